@@ -5,7 +5,7 @@ Many fill in every optional argument: with an empty text, with "null", with 0. W
 
 import re
 from calendar import monthrange
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from typing import Any, Final, NamedTuple
 
@@ -13,6 +13,11 @@ from engram_client.clock import unix_ms
 from engram_client.errors import InvalidError
 
 NOTHING: Final = frozenset({"", "null", "none", "nil", "undefined", "n/a"})
+
+NO: Final = frozenset({"false", "no", "n", "f", "off", "0"})
+
+SHOWN_CHARACTERS: Final = 100
+"""Length to which a rejected value is cut in an error."""
 
 NOON: Final = time(12)
 MOMENT: Final = timedelta(microseconds=1)
@@ -39,6 +44,14 @@ def at_most(largest: int, default: int) -> Callable[[Any], Any]:
         return default if number <= 0 else min(number, largest)
 
     return read
+
+
+def flag(value: Any) -> Any:
+    """Interpret a yes or no; None where it was left out. Models also write what is replaced, which means yes."""
+    if not isinstance(value, str):
+        return value
+    told = given(value)
+    return None if told is None else told.lower() not in NO
 
 
 class Span(NamedTuple):
@@ -104,6 +117,28 @@ def moment(name: str, text: str) -> datetime:
 def now() -> datetime:
     """Return the local time; its offset says in which time zone "yesterday" is meant."""
     return datetime.fromtimestamp(unix_ms() / 1000).astimezone()
+
+
+def misfit(arguments: Mapping[str, Any], schema: Mapping[str, Any], errors: Sequence[Mapping[str, Any]]) -> str:
+    """Return what is wrong with the arguments of a call, and which ones the tool takes.
+
+    `errors` are those of pydantic, which would tell a model of its types and its website instead.
+    """
+    known, needed = schema.get("properties", {}), schema.get("required", ())
+    wrong: dict[str, str] = {}
+    for error in errors:
+        name = str(error["loc"][0])
+        if name not in arguments:
+            meaning = known.get(name, {}).get("description")
+            told = f"{name} is missing ({meaning})" if meaning else f"{name} is missing"
+        else:
+            told = f"{name} is {repr(arguments[name])[:SHOWN_CHARACTERS]}: {error['msg']}"
+        wrong.setdefault(name, told)  # of a type with alternatives the first error says enough
+    unknown = [f"there is no argument {name[:SHOWN_CHARACTERS]!r}" for name in arguments if name not in known]
+    optional = [name for name in known if name not in needed]
+    takes = [f"needed: {', '.join(needed)}"] if needed else []
+    takes += [f"optional: {', '.join(optional)}"] if optional else []
+    return f"{'; '.join([*wrong.values(), *unknown])}. Arguments {'; '.join(takes)}."
 
 
 def is_day(text: str) -> bool:

@@ -128,9 +128,9 @@ class Memory:
         since: datetime | None,
         until: datetime | None,
         *,
-        replaces: bool,
+        replaces: bool | None,
     ) -> str:
-        """State what is true of the user or of something else, and say what that ended."""
+        """State what is true of the user or of something else, and say what that ended. `replaces`: as for the client."""
         for name, text in (("what", what), ("value", value)):
             if given(text) is None:
                 raise InvalidError(f"{name} is blank; it takes what is true, as in what='lives in', value='Porto'")

@@ -9,14 +9,14 @@ from functools import wraps
 from typing import Annotated, Any, Final, ParamSpec
 
 from mcp.server.caching import CacheHint
-from mcp.server.mcpserver import MCPServer
+from mcp.server.mcpserver import Context, MCPServer
 from mcp.server.mcpserver.exceptions import ResourceError, ResourceNotFoundError, ToolError
-from mcp.types import ToolAnnotations
-from pydantic import BeforeValidator, Field
+from mcp.types import CallToolResult, InputRequiredResult, ToolAnnotations
+from pydantic import BeforeValidator, Field, ValidationError
 from pydantic.json_schema import SkipJsonSchema
 
 from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.mcp.arguments import at_most, given, is_day, moment, span
+from engram_client.mcp.arguments import SHOWN_CHARACTERS, at_most, flag, given, is_day, misfit, moment, span
 from engram_client.mcp.memory import Memory
 from engram_client.version import __version__
 
@@ -121,8 +121,9 @@ class _Tools:
         what: Annotated[Text, Field(description="As in: lives in, budget, deadline. The same words for the new value")],
         value: Text,
         replaces: Annotated[
-            bool,
+            bool | SkipJsonSchema[None],
             Field(description="true: it takes the old value's place. false: one of several, as an allergy or a friend"),
+            BeforeValidator(flag),
         ],
         about: Annotated[Some, _text("Who or what, if not the user")] = None,
         since: Annotated[Some, _text("Day, if not today")] = None,
@@ -138,9 +139,27 @@ class _Tools:
         return await self._memory.forget(id)
 
 
+class _Server(MCPServer):
+    """Answers a call that fits no tool with what would fit, so that the model can call again."""
+
+    async def call_tool(
+        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None
+    ) -> CallToolResult | InputRequiredResult:
+        schemas = {tool.name: tool.input_schema for tool in await self.list_tools()}
+        if name not in schemas:
+            raise ToolError(f"there is no tool {name[:SHOWN_CHARACTERS]!r}; there are {', '.join(schemas)}")
+        try:
+            return await super().call_tool(name, arguments, context)
+        except ToolError as error:
+            if not isinstance(error.__cause__, ValidationError):
+                raise
+            wrong = misfit(arguments, schemas[name], error.__cause__.errors())
+            raise ToolError(f"Error executing tool {name}: {wrong}") from error.__cause__
+
+
 def build(memory: Memory, *, prefix: str = "") -> MCPServer:
     """Return a server for a memory. `prefix` goes before the names of its tools."""
-    server = MCPServer(
+    server = _Server(
         "engram",
         title="engram: memory",
         instructions=INSTRUCTIONS.replace("load_context", f"{prefix}load_context")

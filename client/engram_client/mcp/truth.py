@@ -22,7 +22,9 @@ def said_of(edge: EdgeView) -> str:
     return f"{subject}{_plain(edge.relationship_type)}: {edge.to}"
 
 
-def outcome(told: str, what: str, value: str, done: StatementDone, known: Sequence[EdgeView], *, replaces: bool) -> str:
+def outcome(
+    told: str, what: str, value: str, done: StatementDone, known: Sequence[EdgeView], *, replaces: bool | None
+) -> str:
     """Return the answer to a statement that has the id `told`: what it ended, and what the model may have meant to end."""
     lines = [f"Known as [{told}]: {_plain(what)}: {value}."]
     if done.ended:

@@ -224,6 +224,20 @@ async def test_a_model_is_told_what_it_may_have_meant_to_replace(host: Client) -
     assert "what is blank" in blank
 
 
+@pytest.mark.parametrize("told", ["Porto", "true", "yes", True])
+async def test_what_was_replaced_may_stand_for_yes(host: Client, told: object) -> None:
+    await call(host, "know", what="office", value="Porto", replaces=False)
+
+    assert "No longer true: Porto." in await call(host, "know", what="office", value="Oslo", replaces=told)
+
+
+@pytest.mark.parametrize("told", ["", "null", None, "false", "No", False])
+async def test_without_a_yes_the_old_value_stays_and_the_model_hears_of_it(host: Client, told: object) -> None:
+    await call(host, "know", what="office", value="Porto", replaces=told)
+
+    assert "Still true, too: Porto." in await call(host, "know", what="office", value="Oslo", replaces=told)
+
+
 async def test_no_other_users_memory_is_opened_by_its_id(host: Client, engram: Engram, user: str) -> None:
     other = engram.session(f"foreign-{user}", user_id="somebody else")
     other.add("The code is 4711.", id="m1")
@@ -435,7 +449,11 @@ def test_midnight_stands_for_a_day_in_every_zone(monkeypatch: pytest.MonkeyPatch
         ("recall", {"until": "2026-02-30"}, "until"),
         ("recall", {"since": "2026-05-02", "until": "2026-05-01"}, "nothing lies between"),
         ("recall", {"query": "x", "before": "y"}, "leave out query"),
-        ("load_context", {"max_tokens": 99}, "greater than or equal to 100"),
+        ("load_context", {"max_tokens": 99}, "max_tokens is 99: Input should be greater than or equal to 100"),
+        ("load_context", {"about": ["boats"]}, "about is ['boats']: Input should be a valid string. Arguments"),
+        ("pin", {"text": "x"}, "fact is missing; there is no argument 'text'. Arguments needed: fact; optional: repl"),
+        ("know", {"what": "budget", "replaces": True}, "value is missing. Arguments needed: what, value"),
+        ("recollect", {}, "there is no tool 'recollect'; there are load_context, recall, remember, pin, know, forget"),
     ],
 )
 async def test_the_model_reads_what_was_wrong(host: Client, tool: str, arguments: dict[str, Any], text: str) -> None:
