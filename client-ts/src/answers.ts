@@ -90,10 +90,10 @@ export function silenceOf(error: unknown): Silence {
   return { reason, isRefused, isUntrusted: UNTRUSTED.test(reason), wasSent: !isRefused && !UNSENT.test(reason) };
 }
 
-/** `fetch` says "fetch failed", and why in `cause`. Deno adds the whole URL, with ids and questions: they are cut out. */
+/** Why `fetch` failed is in `cause`, or with Bun in `code`. Deno adds the whole URL, with ids and questions: they are cut out. */
 function reasonOf(error: unknown): string {
-  const { message, cause } = error as Error & { cause?: { code?: string; message?: string } };
-  const said = [message, cause?.code, cause?.message].filter(Boolean).join(": ");
+  const { message, code, cause } = error as Error & { code?: unknown; cause?: { code?: string; message?: string } };
+  const said = [message, typeof code === "string" && code, cause?.code, cause?.message].filter(Boolean).join(": ");
   const reason = said.replace(/ for url \(\S*/, ":").replace(/(https?:\/\/[^/\s]+)\S*/g, "$1");
   // Browsers do not tell whether nothing is there, or whether a node refuses pages of this origin.
   return "document" in globalThis ? `${reason}; if a node is there, ENGRAM_CORS_ORIGINS must name this page's origin` : reason;

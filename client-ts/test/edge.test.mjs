@@ -49,6 +49,12 @@ test("a request has no `cache` where a worker does not know it, and `fetch` is c
   assert.deepEqual(asked, ["headers", "method", "redirect", "signal"]);
 });
 
+test("a write that never reached a node is known not to be done, also as Bun words it", async () => {
+  const fetch = () => Promise.reject(Object.assign(new Error("Unable to connect."), { code: "ConnectionRefused" }));
+  const session = new Engram({ url: "http://a:1", fetch, timeoutMs: 20, log: () => {} }).session("s");
+  await assert.rejects(() => session.add("Hi"), { name: "UnavailableError" });
+});
+
 test("a time says in whose day it is", async () => {
   let sent;
   const fetch = (url) => {
