@@ -5,6 +5,7 @@ import { Documents } from "./documents.ts";
 import { InvalidError } from "./errors.ts";
 import { Events } from "./events.ts";
 import { Exchange } from "./exchange.ts";
+import { SharedGraph } from "./graph.ts";
 import { newId } from "./identifiers.ts";
 import { Pages } from "./pages.ts";
 import {
@@ -48,6 +49,8 @@ export interface EngramOptions {
  * Every call is retried if a node does not answer, is busy, or has no leader; retries never write anything twice.
  */
 export class Engram {
+  /** What the sessions know together whose visibility is `Shared`. */
+  readonly shared: SharedGraph;
   #exchange: Exchange;
 
   constructor(options: EngramOptions = {}) {
@@ -63,6 +66,7 @@ export class Engram {
       fetch: options.fetch,
       log: options.log ?? ((line) => console.warn(line)),
     });
+    this.shared = new SharedGraph(this.#exchange);
   }
 
   /** Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist. */
@@ -111,7 +115,7 @@ export class Engram {
     return new Documents(this.#exchange, namespace, owner);
   }
 
-  /** Return a user without sending a request: facts for all sessions of that user, and what is kept. */
+  /** Return a user without sending a request: facts and knowledge for all sessions of that user, and what is kept. */
   user(id: string): User {
     return new User(this.#exchange, id);
   }

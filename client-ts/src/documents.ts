@@ -104,6 +104,19 @@ export class Documents {
     );
   }
 
+  /** Return what happened to the documents of this namespace, without those below it: each version is an event. */
+  history(options: { order?: "asc" | "desc" } & CallOptions = {}): Pages<wire.EventView> {
+    const { order, ...rest } = options;
+    const call = { ...rest, route: routes.GET_DOCUMENTS_HISTORY, inside: [this.#path()], query: { order } };
+    return new Pages(this.#exchange, call, (page: wire.EventHistory) => page.events);
+  }
+
+  /** Return which documents of this namespace changed between two moments, with both values. */
+  async diff(since: AsOf, until?: AsOf, options: CallOptions = {}): Promise<wire.DocumentsDifferenceView> {
+    const query = { from: since, to: until };
+    return await this.#exchange.ask({ ...options, route: routes.GET_DOCUMENTS_DIFFERENCE, inside: [this.#path()], query });
+  }
+
   /**
    * Carry out several operations, and return their results in order. Reads see what was there before the writes; of two writes to
    * one document the last counts. What the node refuses has a `problem` in its result. More than 500 operations (or 1.5 MB) are sent
@@ -120,7 +133,11 @@ export class Documents {
   }
 
   #inside(key: string): string[] {
-    if (this.namespace.length) return [this.namespace.join("."), key];
+    return [this.#path(), key];
+  }
+
+  #path(): string {
+    if (this.namespace.length) return this.namespace.join(".");
     throw new InvalidError('a document has a namespace of 1 to 16 labels: engram.documents(["users", "ann"])');
   }
 

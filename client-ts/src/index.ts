@@ -18,6 +18,8 @@ export { Documents, type DocumentSearchOptions, type Operation, type PutOptions 
 export type { Drafted, Role } from "./drafts.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
+export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
+export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
 export { type Page, Pages } from "./pages.ts";
 export type { ContextOptions, ModelContext, OwnerIds, Scope, SearchOptions } from "./questions.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";

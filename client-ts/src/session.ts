@@ -4,7 +4,9 @@ import { type AsOf, brief, type CallOptions, identifierOf, shown, type Time, whe
 import { batches, type Draft, type Drafted, type Role } from "./drafts.ts";
 import { EngramError, InvalidError } from "./errors.ts";
 import type { Exchange } from "./exchange.ts";
+import { Graph, IN_SESSION } from "./graph.ts";
 import { isNewId } from "./identifiers.ts";
+import { Knowledge, OF_SESSION } from "./knowledge.ts";
 import { ifUnwritten, Pages } from "./pages.ts";
 import {
   contextOf,
@@ -48,6 +50,9 @@ export interface ListOptions extends CallOptions {
  */
 export class Session {
   readonly id: string;
+  /** What is known in this session alone; what is known of its user is `engram.user(id).knowledge`. */
+  readonly knowledge: Knowledge;
+  readonly graph: Graph;
   #exchange: Exchange;
   #owner: wire.Owner;
 
@@ -56,6 +61,8 @@ export class Session {
     this.id = identifierOf("session_id", id);
     this.#exchange = exchange;
     this.#owner = Object.fromEntries(Object.entries(owner).filter(([, value]) => value !== undefined && value !== null));
+    this.knowledge = new Knowledge(exchange, OF_SESSION, this.id, this.#claim());
+    this.graph = new Graph(exchange, IN_SESSION, [this.id]);
   }
 
   /** Add a message. It is durable, and is found by searches, when this resolves. */

@@ -1,10 +1,15 @@
-/** A user: facts for all sessions of that user, and the deletion of everything. */
+/** A user: facts and knowledge for all sessions of that user, and the export and deletion of everything. */
 
 import { type AsOf, type CallOptions, identifierOf } from "./call.ts";
+import { UnavailableError } from "./errors.ts";
 import type { Exchange } from "./exchange.ts";
 import { newId } from "./identifiers.ts";
+import { Knowledge, OF_USER } from "./knowledge.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
+
+/** How long a node may be silent during an export. */
+const SILENCE_MS = 60_000;
 
 export interface PinOptions extends CallOptions {
   id?: string;
@@ -15,11 +20,14 @@ export interface PinOptions extends CallOptions {
 /** A user, who need not be known yet: the first session, fact or document makes that so. */
 export class User {
   readonly id: string;
+  /** What is true of the user, in all sessions. */
+  readonly knowledge: Knowledge;
   #exchange: Exchange;
 
   constructor(exchange: Exchange, id: string) {
     this.id = identifierOf("user_id", id);
     this.#exchange = exchange;
+    this.knowledge = new Knowledge(exchange, OF_USER, this.id);
   }
 
   /** Return how much is kept of the user. */
@@ -42,6 +50,25 @@ export class User {
     const { as_of, ...rest } = options;
     const call = { ...rest, route: routes.LIST_USER_FACTS, inside: [this.id], query: { as_of } };
     return (await this.#exchange.ask<wire.FactList>(call)).facts;
+  }
+
+  /**
+   * Yield all that is kept of the user as lines of JSON, oldest first, in pieces as they arrive. If the download breaks off, it ends
+   * with an `UnavailableError`.
+   */
+  async *export(options: { after?: number } & CallOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
+    const { after, ...rest } = options;
+    const stream = await this.#exchange.open({ ...rest, route: routes.GET_EXPORT, query: { after, user_id: this.id } });
+    const next = () =>
+      stream.read(SILENCE_MS).catch(() => {
+        rest.signal?.throwIfAborted();
+        throw new UnavailableError("the export broke off, so it is not whole");
+      });
+    try {
+      for (let piece = await next(); piece; piece = await next()) yield piece;
+    } finally {
+      stream.close();
+    }
   }
 
   /**
