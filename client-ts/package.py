@@ -1,5 +1,7 @@
 """Make the npm package: `python client-ts/package.py DENO` writes client-ts/dist/engram-js.tgz, and what is in it beside that.
 
+A folder that is named after DENO is filled in place of client-ts/dist.
+
 `deno pack` compiles the sources and declares their types, without npm. What it leaves to do is done here.
 """
 
@@ -13,8 +15,6 @@ import tarfile
 from pathlib import Path
 
 HERE = Path(__file__).parent
-DIST = HERE / "dist"
-PACKAGE = DIST / "package"
 
 ABOUT = {
     "name": "engram-js",  # Deno takes only names with a scope
@@ -25,26 +25,27 @@ ABOUT = {
 }
 
 
-def main(deno: str) -> None:
-    """Write the package."""
-    shutil.rmtree(DIST, ignore_errors=True)
-    DIST.mkdir()
-    packed = DIST / "packed.tgz"
+def main(deno: str, dist: Path) -> None:
+    """Write the package into the folder `dist`."""
+    package = dist / "package"
+    shutil.rmtree(package, ignore_errors=True)
+    dist.mkdir(exist_ok=True)
+    packed = dist / "packed.tgz"
     ignored = [f"--ignore={name}" for name in ("test", "dist", "package.py")]
     environ = {**os.environ, "DENO_NO_UPDATE_CHECK": "1"}
     command = [deno, "pack", "--quiet", "--allow-dirty", "--no-source-maps", *ignored, "--output", str(packed)]
     subprocess.run(command, cwd=HERE, env=environ, check=True)
     with tarfile.open(packed) as archive:
-        archive.extractall(DIST, filter="data")
+        archive.extractall(dist, filter="data")
     packed.unlink()
-    for path in PACKAGE.glob("src/*.d.ts"):
+    for path in package.glob("src/*.d.ts"):
         path.write_text(_declared(path.read_text()))
-    about = PACKAGE / "package.json"
+    about = package / "package.json"
     about.write_text(json.dumps({**json.loads(about.read_text()), **ABOUT}, indent=2) + "\n")
     for name in ("README.md", "LICENSE"):
-        shutil.copy(HERE / name, PACKAGE)
-    with tarfile.open(DIST / "engram-js.tgz", "w:gz") as archive:
-        archive.add(PACKAGE, "package", filter=_anonymous)
+        shutil.copy(HERE / name, package)
+    with tarfile.open(dist / "engram-js.tgz", "w:gz") as archive:
+        archive.add(package, "package", filter=_anonymous)
 
 
 def _declared(text: str) -> str:
@@ -60,4 +61,4 @@ def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1], Path(sys.argv[2]).resolve() if sys.argv[2:] else HERE / "dist")

@@ -1,5 +1,7 @@
 """The TypeScript client: its sources, its package, and its own tests under Deno and Node. `make client-ts` installs both.
 
+With Bun on PATH they run under it, too, and `OLD_NODE=/path/to/node` names a further Node, such as version 18.
+
 `KILLS=20 THOROUGH=1 make client-ts ARGS='-k killed -s'` kills more leaders than CI does, and shows how long the calls took.
 """
 
@@ -42,6 +44,20 @@ def programs() -> str:
 
 DENO = shutil.which("deno", path=programs())
 NODE = shutil.which("node", path=programs())
+BUN = shutil.which("bun")
+OLD_NODE = os.environ.get("OLD_NODE")
+
+RUNTIMES = {
+    name: (path, tests, script)
+    for name, path, tests, script in (
+        ("node", NODE, ["--test"], []),
+        ("deno", DENO, ["test", "-A", "--no-check"], ["run", "-A", "--no-check"]),
+        ("bun", BUN, ["test", "--timeout=60000"], []),
+        ("old-node", OLD_NODE, ["--test"], []),
+    )
+    if path is not None
+}
+"""Those that are there, each with its arguments to run tests, and to run a script."""
 
 pytestmark = pytest.mark.skipif(
     DENO is None, reason="there is no Deno: `make client-ts` installs it, and runs these tests"
@@ -84,18 +100,13 @@ def test_the_sources_are_formatted_and_without_lint() -> None:
     run(DENO, "lint")
 
 
-@pytest.mark.parametrize(
-    "command",
-    [
-        pytest.param([NODE, "--test"], id="node", marks=needs_node),
-        pytest.param([DENO, "test", "-A", "--no-check"], id="deno"),
-    ],
-)
-def test_its_own_tests_pass_with_the_package(command: list[str], package: Path, node: ServerProcess) -> None:
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_its_own_tests_pass_with_the_package(runtime: str, package: Path, node: ServerProcess) -> None:
+    program, arguments, _ = RUNTIMES[runtime]
     environ = {"ENGRAM_URL": node.url, "ENGRAM_JS": str(package.parent / "package")}
     tests = sorted((CLIENT / "test").glob("*.test.mjs"))
 
-    run(*command, *tests, environ=environ)
+    run(program, *arguments, *tests, environ=environ)
 
 
 @needs_node
@@ -115,6 +126,9 @@ def test_the_examples_of_the_manual_have_right_types_and_run(installed: Path, no
     run(DENO, "check", "--node-modules-dir=manual", *paths, cwd=installed)
     for path in paths:
         run(DENO, "run", "-A", "--node-modules-dir=manual", path, cwd=installed, environ={"ENGRAM_URL": node.url})
+    script = paths[0].rename(installed / "readme.mjs")  # it is JavaScript, too
+    for program, _, arguments in RUNTIMES.values():
+        assert "allergic to nuts" in run(program, *arguments, script, cwd=installed, environ={"ENGRAM_URL": node.url})
 
 
 TRUSTING = """
@@ -137,25 +151,26 @@ def test_it_trusts_whom_its_runtime_trusts(installed: Path, tmp_path: Path) -> N
     environ = {"ENGRAM_URL": f"https://{HOST}:{port}"}
 
     with ServerProcess(tmp_path, find_free_port(), {"ENGRAM_TLS_ADDR": f"127.0.0.1:{port}", **shown}):
-        for command, name in (([NODE], "NODE_EXTRA_CA_CERTS"), ([DENO, "run", "-A"], "DENO_CERT")):
+        for runtime, (path, _, arguments) in RUNTIMES.items():
+            command, name = [path, *arguments], "DENO_CERT" if runtime == "deno" else "NODE_EXTRA_CA_CERTS"
             assert "created" in run(*command, program, cwd=installed, environ={**environ, name: str(roots)})
             assert "certificate that is not trusted" in run(*command, program, cwd=installed, environ=environ)
 
 
 @asynccontextmanager
 async def writers(cluster: Cluster, package: Path) -> AsyncIterator[list[Process]]:
-    """Let clients write under both runtimes meanwhile; at the end they check what is there."""
+    """Let clients write under each runtime meanwhile; at the end they check what is there."""
     urls = ",".join(f"http://127.0.0.1:{port}" for port in cluster.ports.values())
     environ = {**os.environ, "ENGRAM_URL": urls, "ENGRAM_JS": str(package.parent / "package")}
     script = str(CLIENT / "test" / "failover.mjs")
-    commands = [[str(NODE), script], [str(DENO), "run", "-A", "--no-check", script]]
+    commands = [[program, *arguments, script] for program, _, arguments in RUNTIMES.values()]
     started = [await asyncio.create_subprocess_exec(*each, env=environ, stdin=PIPE, stdout=PIPE) for each in commands]
     try:
         yield started
-        for command, process in zip(commands, started, strict=True):
+        for name, process in zip(RUNTIMES, started, strict=True):
             printed, _ = await process.communicate(b"")  # else its standard input stays open
             assert process.returncode == 0, printed
-            print(Path(command[0]).name, printed.decode().strip())  # noqa: T201
+            print(name, printed.decode().strip())  # noqa: T201
     finally:
         for process in started:
             if process.returncode is None:
