@@ -218,6 +218,7 @@ class _Deleted(Deletes[MessageDeleted]):
         needs.message_ids.add(event.message_id)
         needs.deleted_ids = needs.deleted_ids or set()
         needs.deleted_ids.add(event.message_id)
+        records.need_of(needs, event.message_id)
 
     def check_next(self, staged: EntrySoFar, event: MessageDeleted) -> Verdict:
         if staged.life is not None or staged.created is not None:

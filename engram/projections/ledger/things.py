@@ -1,33 +1,6 @@
-"""Facts and records as a fold sees them, and what a batch does to those of a session."""
+"""Things that a session holds by name, beside its messages, and what a batch does to them. Each kind has a module of rules."""
 
-from typing import NamedTuple, Protocol, TypeVar
-
-from engram.events import RecordPut
-
-
-class FactState(NamedTuple):
-    """A fact as the fold sees it."""
-
-    slot: int
-    fact_id: str
-    text: str
-    tokens: int
-    at_ms: int
-
-
-class RecordState(NamedTuple):
-    """A record as the fold sees it, without its value."""
-
-    slot: int
-    name: str
-    message_id: str | None
-    size_bytes: int
-    at_ms: int
-    begun_index: int
-    """The entry that put its first version."""
-    created_at_ms: int
-    event: RecordPut | None = None
-    """Only for a version that this batch put."""
+from typing import Generic, Protocol, TypeVar
 
 
 class Slotted(Protocol):
@@ -39,6 +12,12 @@ class Slotted(Protocol):
 
 
 Thing = TypeVar("Thing", bound=Slotted)
+
+
+class ThingKind(Generic[Thing]):
+    """Stands for one kind of things, in a life, in what a batch needs, and among the tables of the store."""
+
+    __slots__ = ()
 
 
 class Things(dict[str, Thing]):

@@ -1,6 +1,6 @@
-"""When sessions and facts were deleted, so that the import of an older export does not restore them.
+"""When sessions and the things in them were deleted, so that the import of an older export does not restore them.
 
-A deleted message leaves a tombstone in its session. A session leaves nothing, and a fact's id may be taken again, so what
+A deleted message leaves a tombstone in its session. A session leaves nothing, and a thing's name may be taken again, so what
 counts is the time: all that is older than the deletion was deleted by it. Names are stored as hashes. A forgotten user has a grave,
 too: an export can have sessions of that user which this store never had.
 """

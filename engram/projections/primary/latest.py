@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.projections.ledger.state import PRESENT, log_index_of
-from engram.projections.primary.load import hash_of
 from engram.projections.primary.queries import messages, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
+from engram.projections.primary.schema import hash_of
 
 _CHANGED: Final = """
 SELECT c.session_id, c.updated_index, coalesce(

@@ -1,15 +1,48 @@
-"""Summaries in projections.db: what they say, and what is left to be summarized."""
+"""Summaries in projections.db: what a fold loads and writes, what they say, and what is left to be summarized."""
 
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
 from engram.disk.database import Connection
-from engram.projections.ledger.state import PRESENT, first_slot, log_index_of
+from engram.disk.many_rows import change_rows, insert_rows
+from engram.projections.ledger.coverage import Coverage, SummaryState
+from engram.projections.ledger.rules import Needs
+from engram.projections.ledger.state import PRESENT, Life, first_slot, log_index_of
 from engram.projections.primary import queries
 from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.schema import TO_SUMMARIZE, UNSUMMARIZED_MIN
+from engram.projections.primary.tables import SUMMARIES
+
+_COVERS: Final = """
+SELECT slot, first_ordinal, last_ordinal, message_count FROM summaries
+WHERE session_key = ?1 AND session_key > 0 AND first_ordinal <= ?3 AND first_ordinal >= coalesce((
+  SELECT max(first_ordinal) FROM summaries WHERE session_key = ?1 AND session_key > 0 AND first_ordinal <= ?2
+), 0)
+"""
+_BETWEEN: Final = "SELECT ordinal FROM messages WHERE session_key = ? AND ordinal > ? AND ordinal < ? LIMIT 1"
+_BEHIND_ALL: Final = 2**62
+"""An ordinal that no message has."""
+
+_FORGET: Final = f"{SUMMARIES.forget} WHERE slot = ?"
+_SETBACK: Final = "INSERT OR IGNORE INTO setbacks VALUES (?,?,?,?)"
+_COUNT: Final = """
+UPDATE sessions SET summary_count = ?2, summarized_count = ?3, conversation_ordinal = coalesce((
+  SELECT last_ordinal + 1 FROM summaries WHERE session_key = ?1 AND session_key > 0 ORDER BY first_ordinal DESC LIMIT 1
+), 0), given_up_ordinal = coalesce((
+  SELECT max(next_ordinal) FROM setbacks b WHERE session_key = ?1 AND NOT EXISTS (
+    SELECT 1 FROM summaries
+    WHERE session_key = ?1 AND session_key > 0 AND first_ordinal <= b.ordinal AND last_ordinal >= b.ordinal
+  )
+), 0) WHERE session_key = ?1
+"""
+_STRANDED: Final = """
+UPDATE sessions SET stranded_count = message_count - summarized_count - (
+  SELECT count(*) FROM messages m WHERE m.session_key = ?1 AND m.ordinal >= conversation_ordinal
+) WHERE session_key = ?1
+"""
+"""Messages before the conversation that no summary covers, because theirs was forgotten."""
 
 _SUMMARY: Final = """
 SELECT summary_id, text, s.tokens, s.slot, s.at_ms, first_ordinal, last_ordinal, message_count,
@@ -29,6 +62,46 @@ SELECT tenant, session_id, session_key, row_number() OVER (PARTITION BY tenant O
 WHERE (stranded_count > 0 OR message_count - summarized_count > :threshold)
 AND (given_up_ordinal = 0 OR next_ordinal - given_up_ordinal > :threshold)
 """
+
+
+def load(connection: Connection, life: Life, needs: Needs) -> None:
+    """Load what summarizing and forgetting need to know of the summaries around the messages that they name."""
+    named = life.messages.keys() & {*(needs.summarized_ids or ()), *(needs.deleted_ids or ())}
+    if not named:
+        return
+    ordinals = [life.messages[message_id].ordinal for message_id in named]
+    if life.summaries is not None:
+        rows = connection.execute(_COVERS, (life.key, min(ordinals), max(ordinals))).fetchall()
+        life.summaries.covers = [Coverage(*row) for row in rows]
+    if needs.summarized_ids:
+        life.summaries = life.summaries or SummaryState()
+        life.summaries.unnamed_ordinals = _unnamed_ordinals(connection, life, min(ordinals))
+
+
+def _unnamed_ordinals(connection: Connection, life: Life, first: int) -> list[int]:
+    """Return an ordinal for each gap after `first` in which there are messages that the batch does not name."""
+    known = sorted(message.ordinal for message in life.messages.values() if message.ordinal >= first)
+    gaps = ((one, other) for one, other in pairwise([*known, _BEHIND_ALL]) if other - one > 1)
+    found = (connection.execute(_BETWEEN, (life.key, *gap)).fetchone() for gap in gaps)
+    return [row[0] for row in found if row is not None]
+
+
+def write(connection: Connection, summarized: Sequence[tuple[Life, SummaryState]]) -> None:
+    """Write summaries and setbacks, and what a session's row says of them."""
+    change_rows(connection, _FORGET, [(each.slot,) for _, state in summarized for each in state.gone])
+    rows = [
+        (each.slot, life.key, *each[1:], new.summary_id, new.text, new.tokens, new.at_ms, new.model, new.prompt_version)
+        for life, state in summarized
+        for each, new in state.new.items()
+    ]
+    insert_rows(connection, SUMMARIES.insert, sorted(rows))  # by slot: the table takes them at its end only
+    for life, state in summarized:
+        gone = [(life.key, ordinal) for ordinal in state.gone_setbacks]
+        change_rows(connection, "DELETE FROM setbacks WHERE session_key = ? AND ordinal = ?", gone)
+        change_rows(connection, _SETBACK, [(life.key, *each) for each in state.new_setbacks])
+        if gone or state.new or state.new_setbacks:
+            connection.execute(_COUNT, (life.key, state.summary_count, state.summarized_count))
+            connection.execute(_STRANDED, (life.key,))
 
 
 def summaries(
