@@ -33,8 +33,10 @@ class DocumentIndex:
         self.rows = SessionIndex.empty()
         self.versions: dict[str, Version] = {}
         """By the name of the record."""
-        self.slots: dict[int, int] = {}
-        """Ordinal of a row -> slot of the version."""
+        self._names: dict[int, str] = {}
+        """By the ordinal of a row."""
+        self.seen_index = 0
+        """It has all changes of the namespace up to this log index."""
         self.last_slot = 0
         """The latest version that it has seen."""
         self._next = 0
@@ -43,6 +45,11 @@ class DocumentIndex:
     def size_bytes(self) -> int:
         """Memory held."""
         return self.rows.size_bytes + 300 * len(self.versions)
+
+    def document_at(self, row: int) -> tuple[str, int]:
+        """Return the name of the document at a place of `rows`, and the slot of its version."""
+        name = self._names[int(self.rows.rows.ordinals[row])]
+        return name, self.versions[name].slot
 
     def forget(self, names: Collection[str]) -> None:
         """Take out documents that were deleted."""
@@ -59,7 +66,7 @@ class DocumentIndex:
             self.last_slot = max(self.last_slot, row.slot)
             if found:
                 texts[self._next] = found
-                self.slots[self._next] = row.slot
+                self._names[self._next] = row.name
                 named = (*self._labels, row.key) if row.paths is None else ()
                 messages.append(_as_message(row, self._next, [*named, *found]))
                 self._next += 1
@@ -68,7 +75,7 @@ class DocumentIndex:
     def _remove(self, versions: Sequence[Version]) -> None:
         gone = [version.ordinal for version in versions if version.ordinal >= 0]
         for ordinal in gone:
-            del self.slots[ordinal]
+            del self._names[ordinal]
         if gone:
             left = without(self.rows, gone)
             assert left is not None, "documents have no speakers"

@@ -1,6 +1,12 @@
-"""Ranks documents for a query: by words and by meaning, without what a dialogue says about its messages. Pure."""
+"""Ranks documents for a query: by words and by meaning, without what a dialogue says about its messages. Pure.
+
+Scores of messages say how far one stands out from the others. Those of documents have a fixed scale, because programs compare them with
+a threshold: about 1 for the very text of the query, about 0 for one that has nothing to do with it, however few documents there are.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import accumulate
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -8,7 +14,23 @@ from engram.recall.documents.index import DocumentIndex
 from engram.recall.index.spaces import Towards
 from engram.recall.ranking.evidence import find, idf, row_bm25
 from engram.recall.ranking.frames import frame
-from engram.recall.ranking.rank import Ranked, Scored, dense, fused, hits, near_lift, understand
+from engram.recall.ranking.rank import best, dense, near_lift, understand
+
+WORDS_SHARE: Final = 0.5
+"""Of a score; the rest is the cosine."""
+
+NEAR_SHARE: Final = 0.1
+"""Of what a score lacks to 1, for a document that was changed at a time that the query names."""
+
+
+class Fit(NamedTuple):
+    """A version of a document, and how well it fits."""
+
+    place: int
+    """Of its namespace, among those that were ranked."""
+    name: str
+    slot: int
+    score: float
 
 
 def ranked(
@@ -17,7 +39,7 @@ def ranked(
     now_ms: int,
     vectors_of: Callable[[Mapping[str, float]], Towards],
     top_k: int,
-) -> list[Ranked]:
+) -> list[Fit]:
     """Return the documents of the namespaces that fit best, best first; all statistics are of all of them together."""
     places = [place for place, namespace in enumerate(namespaces) if len(namespace.rows)]
     indexes = [namespaces[place].rows for place in places]
@@ -29,13 +51,18 @@ def ranked(
     found = find(indexes, list(slot_of))
     term_idf = idf(len(rows.lengths), np.bincount(found.slots, minlength=len(slot_of)))
     towards = vectors_of({word: float(term_idf[slot_of[term]]) for word, term in query.terms.items()})
-    bm25 = row_bm25(found, rows, term_idf, 1.0)
-    similarities = dense(indexes, towards, len(rows.lengths))
-    lexical, semantic = fused(bm25, similarities)
-    near = near_lift(query, rows.whens_ms)
-    scores = lexical + semantic + near
-    scope = Scored(
-        rows, similarities, {"row": bm25}, {"lexical": lexical, "dense": semantic, "near": near}, scores, found, slot_of, term_idf,
-        towards,
-    )  # fmt: skip
-    return hits(indexes, scope, top_k, None, places, repeats=True)
+    # A text of average length that has each word of the query once gets the sum of their weights.
+    whole = float(term_idf[: len(set(query.terms.values()))].sum() or term_idf.sum() or 1.0)
+    words = np.minimum(row_bm25(found, rows, term_idf, 1.0) / whole, 1.0)
+    meaning = np.maximum(dense(indexes, towards, len(rows.lengths)).cosines, 0.0)
+    scores = WORDS_SHARE * words + (1.0 - WORDS_SHARE) * meaning
+    if query.spans:
+        scores += NEAR_SHARE * near_lift(query, rows.whens_ms) * (1.0 - scores)
+    chosen = best(scores, top_k)
+    starts = list(accumulate(rows.sizes, initial=0))
+    numbers = (np.searchsorted(starts, chosen, "right") - 1).tolist()
+    fits: list[Fit] = []
+    for number, row, score in zip(numbers, chosen.tolist(), scores[chosen].tolist(), strict=True):
+        name, slot = namespaces[places[number]].document_at(row - starts[number])
+        fits.append(Fit(places[number], name, slot, score))
+    return fits

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
+from weakref import WeakValueDictionary
 
 import msgspec
 
@@ -16,11 +17,10 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.documents.conditions import DocumentCondition, holds
 from engram.recall.documents.index import DocumentIndex
-from engram.recall.documents.ranking import ranked
+from engram.recall.documents.ranking import Fit, ranked
 from engram.recall.index.owner import IndexThread
 from engram.recall.index.spaces import Towards
 from engram.recall.ranking.query_vectors import space_of
-from engram.recall.ranking.rank import Ranked
 from engram.session_ids import labels_of
 
 DOCUMENTS_MAX: Final = 200_000
@@ -35,7 +35,10 @@ SLICE: Final = 256
 CACHE_SHARE: Final = 4
 """Documents get one part in so many of the memory that recall indexes may take."""
 
-Ranks = Callable[..., Sequence[Ranked]]
+SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
+"""A search within these limits is ranked on the event loop: the way to the thread and back would cost more."""
+
+Ranks = Callable[..., Sequence[Fit]]
 """Ranks the documents of some indexes for the query of a search."""
 
 _value = msgspec.json.Decoder(dict[str, Any])
@@ -85,27 +88,32 @@ class DocumentSearcher:
         self._thread = thread
         self.indexes: LRU[int, DocumentIndex] = LRU(cache_bytes_max // CACHE_SHARE)
         """By session key."""
-        self._loading = asyncio.Lock()
-        self._forgotten = 0
+        self._changing: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
+        """By session key, while an index is changed or waited for."""
+        self._cut_meanwhile: set[int] = set()
+        """Namespaces that had a deletion while their index was loaded."""
+        self._dropped = 0
 
     def drop(self) -> None:
         """Forget all indexes."""
-        self._forgotten += 1
+        self._dropped += 1
         self.indexes.clear()
 
     async def forget(self, session_keys: Iterable[int]) -> None:
-        """Return when no index holds a document of these sessions that was deleted by now."""
-        self._forgotten += 1
+        """Return when no cached index holds a document of these sessions that was deleted by now."""
         for session_key in session_keys:
             if self.indexes.get(session_key) is not None:
-                async with self._loading:
+                async with self._changing.setdefault(session_key, asyncio.Lock()):
                     await self._cut(session_key)
+            elif session_key in self._changing:
+                self._cut_meanwhile.add(session_key)
 
     async def _cut(self, session_key: int) -> None:
         """Take out what was deleted or replaced. A search adds the new versions."""
         index = self.indexes.get(session_key)
         if index is None:
             return
+        index.seen_index = 0
         changes = await self._reads.record_changes(session_key, after=index.last_slot, known=index.versions.keys())
         await self._thread.run([session_key], index.forget, {*changes.gone, *(row.name for row in changes.added)})
         if not index.versions:
@@ -128,31 +136,38 @@ class DocumentSearcher:
         if past is not None:
             return DocumentsFound(await self._hits_then(past, by_key, asked, ranks))
         chosen = _chosen(scope)
-        async with self._loading:
-            indexes = [await self._current(session) for session in chosen]
-        return DocumentsFound(await self._hits(by_key, indexes, asked, ranks), len(scope) - len(chosen))
+        indexes = [await self._current(session) for session in chosen]
+        return DocumentsFound(await self._hits(chosen, indexes, asked, ranks), len(scope) - len(chosen))
 
     async def _hits(
-        self, by_key: Mapping[int, SessionRow], indexes: Sequence[DocumentIndex], asked: DocumentsAsked, ranks: Ranks
+        self, scope: Sequence[SessionRow], indexes: Sequence[DocumentIndex], asked: DocumentsAsked, ranks: Ranks
     ) -> list[DocumentHit]:
         """Rank the documents, and read the best of them until there are enough that may be found."""
-        wanted, top_k = asked.offset + asked.limit, asked.offset + asked.limit
-        total = sum(len(index.rows) for index in indexes)
-        found: list[DocumentHit] = []
+        run = self._thread.run_small if _is_small(scope, asked) else self._thread.run
+        session_keys = [session.session_key for session in scope]
+        wanted = top_k = asked.offset + asked.limit
+        accepted: dict[int, RecordRow | None] = {}
         while True:
-            best = [
-                (indexes[each.place].slots.get(each.ordinal, 0), each.score)
-                for each in await self._thread.run(list(by_key), ranks, indexes, top_k=top_k)
-            ]
-            rows = {row.slot: row for row in await self._reads.records_at([slot for slot, _ in best])}
-            found = [
-                DocumentHit(by_key[row.session_key], row, score)
-                for slot, score in best
-                if (row := rows.get(slot)) is not None and asked.accepts(row)
-            ]
-            if len(found) >= wanted or top_k >= total:
+            fits = await run(session_keys, ranks, indexes, top_k=top_k)
+            accepted |= await self._accepted([fit for fit in fits if fit.slot not in accepted], session_keys, asked)
+            found = [DocumentHit(scope[fit.place], row, fit.score) for fit in fits if (row := accepted[fit.slot])]
+            if len(found) >= wanted or len(fits) < top_k:
                 return found[asked.offset : wanted]
-            top_k = min(total, max(PAGE, 4 * top_k))
+            top_k = max(PAGE, 4 * top_k)
+
+    async def _accepted(
+        self, fits: Sequence[Fit], session_keys: Sequence[int], asked: DocumentsAsked
+    ) -> Mapping[int, RecordRow | None]:
+        """Return the documents by the slots that were ranked; None for one that may not be found.
+
+        One that was changed since is returned as it is now: else a search could miss a document that was there all the time.
+        """
+        rows = {row.slot: row for row in await self._reads.records_at([fit.slot for fit in fits])}
+        accepted: dict[int, RecordRow | None] = {}
+        for fit in fits:
+            row = rows.get(fit.slot) or await self._reads.record_row(session_keys[fit.place], fit.name)
+            accepted[fit.slot] = row if row is not None and asked.accepts(row) else None
+        return accepted
 
     async def _hits_then(
         self, past: PastReads, by_key: Mapping[int, SessionRow], asked: DocumentsAsked, ranks: Ranks
@@ -166,22 +181,32 @@ class DocumentSearcher:
             await self._fold(indexes[-1], there, [])
             rows |= {row.slot: row for row in there}
         best = await self._thread.run([], ranks, indexes, top_k=asked.offset + asked.limit)
-        hits = [(rows[indexes[each.place].slots[each.ordinal]], each.score) for each in best[asked.offset :]]
+        hits = [(rows[fit.slot], fit.score) for fit in best[asked.offset :]]
         return [DocumentHit(by_key[row.session_key], row, score) for row, score in hits]
 
     async def _current(self, session: SessionRow) -> DocumentIndex:
         """Return the index of a namespace, with all that the row says has happened to it."""
-        forgotten = self._forgotten
-        index = self.indexes.get(session.session_key) or DocumentIndex(labels_of(session.session_id) or ())
-        changes = await self._reads.record_changes(
-            session.session_key, after=index.last_slot, known=index.versions.keys()
-        )
-        if changes.gone:
-            await self._thread.run([session.session_key], index.forget, changes.gone)
-        await self._fold(index, changes.added, [session.session_key])
-        if forgotten == self._forgotten:  # else it may hold what was deleted meanwhile
-            self.indexes.put(session.session_key, index, index.size_bytes, owner=session.tenant)
+        key = session.session_key
+        index = self.indexes.get(key)
+        if index is not None and index.seen_index >= session.updated_index:
+            return index
+        async with self._changing.setdefault(key, asyncio.Lock()):
+            dropped = self._dropped
+            index = self.indexes.get(key) or DocumentIndex(labels_of(session.session_id) or ())
+            await self._catch_up(key, index)
+            while key in self._cut_meanwhile:
+                await self._catch_up(key, index)
+            index.seen_index = max(index.seen_index, session.updated_index)
+            if dropped == self._dropped:
+                self.indexes.put(key, index, index.size_bytes, owner=session.tenant)
         return index
+
+    async def _catch_up(self, session_key: int, index: DocumentIndex) -> None:
+        self._cut_meanwhile.discard(session_key)
+        changes = await self._reads.record_changes(session_key, after=index.last_slot, known=index.versions.keys())
+        if changes.gone:
+            await self._thread.run([session_key], index.forget, changes.gone)
+        await self._fold(index, changes.added, [session_key])
 
     async def _fold(self, index: DocumentIndex, rows: Sequence[RecordRow], session_keys: Sequence[int]) -> None:
         embedder = self._embedder
@@ -197,6 +222,11 @@ class DocumentSearcher:
             for row in page:
                 yield row
             before, limit = page[-1].slot, PAGE
+
+
+def _is_small(scope: Sequence[SessionRow], asked: DocumentsAsked) -> bool:
+    is_short = len(asked.query or "") <= SMALL_QUERY_CHARACTERS
+    return is_short and len(scope) <= SMALL_NAMESPACES and sum(each.record_count for each in scope) <= SMALL_DOCUMENTS
 
 
 def _vectors(embedder: LocalEmbedder, weights: Mapping[str, float]) -> Towards:

@@ -97,6 +97,47 @@ async def test_what_was_deleted_is_in_no_index_afterwards(tmp_path: Path) -> Non
         assert (await found(store, searcher, "at home"))[0] == "b"
 
 
+async def test_a_score_says_how_well_a_document_fits_whatever_the_others_are(tmp_path: Path) -> None:
+    async with searching(tmp_path) as (store, searcher):
+        await apply(store, entries_of([put("a", "green tea"), put("b", "green tea")]))
+        scope = await store.sessions(tenant="default", limit=9)
+
+        same, other = [await searcher.search(scope, DocumentsAsked(query, 5, 9)) for query in ("green tea", "a train")]
+
+        assert [(hit.score or 0) > 0.9 for hit in same.hits] == [True, True]
+        assert [(hit.score or 0) < 0.1 for hit in other.hits] == [True, True]
+
+
+async def test_a_document_that_changes_during_a_search_is_found_as_it_is_now(tmp_path: Path) -> None:
+    entries = entries_of([*HISTORY, put("b", "a train to Faro")])
+    async with searching(tmp_path) as (store, searcher):
+        await apply(store, entries[:3])
+        scope = await store.sessions(tenant="default", limit=9)
+        await found(store, searcher, "train")
+        await apply(store, entries[3:])
+
+        answer = await searcher.search(scope, DocumentsAsked("train", 5, 1))
+
+        assert [hit.row.value for hit in answer.hits] == ['{"text":"a train to Faro"}']
+
+
+async def test_an_index_is_kept_without_what_is_deleted_while_it_loads(tmp_path: Path) -> None:
+    entries = entries_of([*(put(f"k{n}", f"tea {n}") for n in range(600)), *(gone(f"k{n}") for n in range(20))])
+    async with searching(tmp_path) as (store, searcher):
+        await apply(store, entries[:600])
+        [notes] = await store.sessions(tenant="default", limit=9)
+        await searcher.search([], DocumentsAsked("tea", 5, 1))  # loads the embedder
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(searcher.search([notes], DocumentsAsked("tea", 5, 1)))
+            for entry in entries[600:]:
+                await apply(store, [entry])
+                await searcher.forget([notes.session_key])
+
+        index = searcher.indexes.get(notes.session_key)
+        assert index is not None
+        assert len(index.versions) == 580
+
+
 async def test_an_expired_document_is_not_found(tmp_path: Path) -> None:
     async with searching(tmp_path) as (store, searcher):
         await apply(store, entries_of([put("a", "tea", expires_at_ms=10), put("b", "tea")]))
