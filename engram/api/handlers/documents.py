@@ -1,7 +1,7 @@
 """Documents: JSON values under keys, which change in place."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -14,7 +14,7 @@ from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.explain import shown
 from engram.api.http.responses import Reply, say
 from engram.api.http.times import format_time
-from engram.api.memory.documents import Documents, Labels, NamespacesAsked, Put, compact
+from engram.api.memory.documents import Documents, Labels, NamespacesAsked, Put, Written, compact
 from engram.api.queries import PageQuery, PastQuery
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.documents import (
@@ -46,7 +46,7 @@ from engram.recall.documents.paths import read_path
 from engram.recall.documents.search import DocumentHit, DocumentsAsked
 from engram.session_ids import labels_of
 
-DEPTH_MAX: Final = 8
+DEPTH_MAX: Final = 16
 """Of `and`, `or` and `not` inside one another."""
 
 IF_MATCH, IF_NONE_MATCH, ETAG = "If-Match", "If-None-Match", "ETag"
@@ -67,7 +67,7 @@ async def put_document(call: Call) -> Reply:
     labels, key = _name(call)
     wanted = await call.body(_new_document)
     put = _put(wanted, key, _expected(call))
-    index = await call.memory.documents.write(labels, [put])
+    index = (await call.memory.documents.write(labels, [put], [], call.see_acknowledged)).indexes[key]
     if call.wants_representation():
         return say(_view(labels, await _found(call, labels, key)), log_index=index, headers=_etag(index))
     return Reply(log_index=index, headers=_etag(index))
@@ -83,11 +83,9 @@ async def get_document(call: QueryCall[PastQuery]) -> Reply:
 async def delete_document(call: Call) -> Reply:
     """Forget a document with all its versions; one that is not there is no error."""
     labels, key = _name(call)
-    await call.see_acknowledged()
-    index = await call.memory.documents.forget(labels, [key])
-    if index:
-        await call.wait_erased(index)
-    return Reply(log_index=index or None)
+    written = await call.memory.documents.write(labels, [], [key], call.see_acknowledged)
+    await _wait_erased(call, written.erasing)
+    return Reply(log_index=written.indexes[key] or None)
 
 
 async def search_documents(call: QueryCall[PastQuery]) -> Reply:
@@ -119,20 +117,41 @@ async def list_namespaces(call: QueryCall[NamespacesPage]) -> Reply:
 async def change_documents(call: Call) -> Reply:
     """Do several things in one request: reads see what was there before its writes, and each namespace is written as a whole."""
     ops = (await call.body(_document_ops)).ops
+    writes = [_write_in(op) for op in ops]
+    _check_rights(call, ops)
+    if any(op.put is None and op.delete is None for op in ops):
+        await call.see_acknowledged()
     results = [OpResult()] * len(ops)
-    writes: dict[tuple[str, ...], list[int]] = {}
-    for place, op in enumerate(ops):
-        write = _write_in(op)
+    namespaces: dict[tuple[str, ...], dict[int, str]] = {}
+    for place, write in enumerate(writes):
         if write is None:
-            results[place] = await _answered(call, op)
+            results[place] = await _answered(call, ops[place])
         else:
-            writes.setdefault(tuple(check_namespace(write.namespace)), []).append(place)
-    for labels, places in writes.items():
-        last = {_key(ops[place]): ops[place] for place in places}  # of two writes to a key the last one counts
-        done = await _written(call, labels, list(last.values()))
-        for place in places:
-            results[place] = done
+            namespaces.setdefault(tuple(check_namespace(write.namespace)), {})[place] = write.key
+    erasing: list[int] = []
+    for labels, keys in namespaces.items():
+        done = await _written(call, labels, [ops[place] for place in keys])
+        erasing += done.erasing if isinstance(done, Written) else ()
+        for place, key in keys.items():
+            results[place] = OpResult(index=done.indexes.get(key, 0)) if isinstance(done, Written) else done
+    await _wait_erased(call, erasing)
     return say(DocumentsDone(results=results))
+
+
+def _check_rights(call: Call, ops: Sequence[DocumentOp]) -> None:
+    """Refuse the whole batch, before any of it is done, if the key lacks a right that an operation needs."""
+    needed: Mapping[Right, bool] = {
+        "read": any(_write_in(op) is None for op in ops),
+        "forget": any(op.delete is not None for op in ops),
+    }
+    for right, is_needed in needed.items():
+        if is_needed and not suffices(call.access.rights, right):
+            raise ForbiddenError(f"the request takes a key with the right {right!r}, too")
+
+
+async def _wait_erased(call: Call, log_indexes: Iterable[int]) -> None:
+    for log_index in log_indexes:
+        await call.wait_erased(log_index)
 
 
 def _write_in(op: DocumentOp) -> PutOp | DocumentName | None:
@@ -142,12 +161,6 @@ def _write_in(op: DocumentOp) -> PutOp | DocumentName | None:
         names = ", ".join(op.__struct_fields__)
         raise InvalidError(f"an operation has {' and '.join(named) or 'nothing'} in it; it takes one of {names}")
     return op.put or op.delete or op.touch
-
-
-def _key(op: DocumentOp) -> str:
-    write = _write_in(op)
-    assert write is not None, "reads are answered before"
-    return write.key
 
 
 async def _answered(call: Call, op: DocumentOp) -> OpResult:
@@ -163,30 +176,37 @@ async def _answered(call: Call, op: DocumentOp) -> OpResult:
     return OpResult(namespaces=list(found[wanted.offset : wanted.offset + wanted.limit]))
 
 
-async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> OpResult:
-    """Carry out the writes to one namespace, all or none."""
+async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Written | OpResult:
+    """Carry out the writes to one namespace, all or none; of two to a key the last one counts. Return the problem, if there is one."""
     documents = call.memory.documents
-    deleted = [op.delete.key for op in ops if op.delete is not None]
-    needed: Mapping[Right, bool] = {"write": len(deleted) < len(ops), "forget": bool(deleted)}
-    for right, is_needed in needed.items():
-        if is_needed and not suffices(call.access.rights, right):
-            raise ForbiddenError(f"the request takes a key with the right {right!r}, too")
+    last: dict[str, Put | None] = {}
     try:
-        puts = [_put(op.put, op.put.key, op.put.if_index) for op in ops if op.put is not None]
-        puts += [put for op in ops if op.touch is not None and (put := await _prolonged(documents, op.touch))]
-        index = await documents.write(labels, puts, deleted)
+        for op in ops:
+            if op.put is not None:
+                last[op.put.key] = _put(op.put, op.put.key, op.put.if_index)
+            elif op.delete is not None:
+                last[op.delete.key] = None
+            elif op.touch is not None:
+                last |= await _prolonged(documents, op.touch, last)
+        puts, deleted = [put for put in last.values() if put], [key for key, put in last.items() if put is None]
+        return await documents.write(labels, puts, deleted, call.see_acknowledged)
     except RequestError as error:
         return OpResult(problem=OpProblem(code=error.code, detail=str(error)))
-    return OpResult(index=index)
 
 
-async def _prolonged(documents: Documents, touch: TouchOp) -> Put | None:
-    """Return a write that lets a document last longer; None: it is gone, or does not expire."""
+async def _prolonged(documents: Documents, touch: TouchOp, before: Mapping[str, Put | None]) -> Mapping[str, Put]:
+    """Return by its key a write that lets a document last longer, as the writes `before` leave it; none if it does not expire."""
+    lasts_ms = int(1000 * touch.expires_in_s)
+    if touch.key in before:
+        put = before[touch.key]
+        if put is None or put.draft.expires_in_ms is None:
+            return {}
+        return {touch.key: put._replace(draft=put.draft._replace(expires_in_ms=lasts_ms))}
     row = await documents.find(touch.namespace, touch.key)
     if row is None or row.expires_at_ms is None:
-        return None
-    lasts_ms = int(1000 * touch.expires_in_s)
-    return Put(RecordDraft(row.key, row.value, paths=row.paths, expires_in_ms=lasts_ms, expected_index=row.log_index))
+        return {}
+    draft = RecordDraft(row.key, row.value, paths=row.paths, expires_in_ms=lasts_ms, expected_index=row.log_index)
+    return {touch.key: Put(draft)}
 
 
 async def _searched(documents: Documents, wanted: DocumentsQuery) -> DocumentResults:

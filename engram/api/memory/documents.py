@@ -1,14 +1,15 @@
 """Documents of one tenant: JSON values under keys, in namespaces that the first write creates."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
 
 from engram.api.memory.records import Records
+from engram.api.memory.writes import TRIES_MAX
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
-from engram.errors import ConflictError
+from engram.errors import ConflictError, OverloadedError
 from engram.events import record_name
 from engram.originals.sameness import is_same_json
 from engram.projections.ledger.state import Outcome
@@ -20,6 +21,8 @@ from engram.session_ids import labels_of, namespace_id
 ANY: Final = "*"
 """Stands for any label of a namespace."""
 
+_PENDING_MAX: Final = 256
+
 Labels = Sequence[str]
 
 
@@ -29,6 +32,15 @@ class Put(NamedTuple):
     draft: RecordDraft
     owner: SessionIfNew | None = None
     """With what the namespace is created if there is none."""
+
+
+class Written(NamedTuple):
+    """The outcome of the writes to one namespace."""
+
+    indexes: Mapping[str, int]
+    """By key: the version that a put left, or the log index of a deletion; 0: there was nothing to delete."""
+    erasing: Sequence[int]
+    """Log indexes of the deletions that the answer must wait for."""
 
 
 class NamespacesAsked(NamedTuple):
@@ -63,61 +75,126 @@ class Documents(Records):
         }
         return sorted(matching)
 
-    async def write(self, labels: Labels, puts: Sequence[Put], deleted: Sequence[str] = ()) -> int:
-        """Write documents of one namespace, and forget those with the keys `deleted`; return the log index.
+    async def write(
+        self,
+        labels: Labels,
+        puts: Sequence[Put],
+        deleted: Sequence[str],
+        see_acknowledged: Callable[[], Awaitable[None]],
+    ) -> Written:
+        """Write documents of one namespace, and forget those with the keys `deleted`, in one entry.
 
-        A request may be repeated after its answer was lost: what is there already is not written again.
+        A request may be repeated after its answer was lost: what is there already is not written again. Before anything is left out
+        or refused, `see_acknowledged` is awaited: a new leader may not have applied the last change yet.
 
         Raises:
-            ConflictError: A document has another version than expected (`document_changed`); none was written.
+            ConflictError: Nothing was written: a document has another version than expected (`document_changed`), or the namespace
+                has another owner (`session_conflict`).
         """
-        session_id = namespace_id(labels)
-        there = await self._there(session_id, [put.draft.key for put in puts])
-        drafts = [put.draft for put in puts if not _is_done(put.draft, there.get(put.draft.key))]
-        index = max((row.log_index for row in there.values()), default=0)
-        if drafts:
-            owner = next((put.owner for put in puts if put.owner is not None), None)
-            receipt = await self.put(session_id, owner, drafts)
-            index = receipt.log_index
-            for draft, verdict in zip(drafts, receipt.verdicts, strict=True):
-                if verdict.outcome is Outcome.CONFLICT:
-                    await self._refuse(session_id, draft)
-        if deleted:
-            index = await self.forget(labels, deleted) or index
-        return index
+        keys = [put.draft.key for put in puts]
+        for _ in range(TRIES_MAX):
+            there = await self._there(labels, puts)
+            if deleted or not all(_is_due(put.draft, there.get(put.draft.key)) for put in puts):
+                await see_acknowledged()
+                there = await self._there(labels, puts)
+            due = [put.draft for put in puts if not _is_done(put.draft, there.get(put.draft.key))]
+            for draft in due:
+                _check_version(draft, there.get(draft.key))
+            gone = await self._names_there(labels, deleted)
+            index = await self._change(labels, _owner(labels, [put.owner for put in puts]), due, gone)
+            if index is not None:
+                changed = {*(draft.key for draft in due), *gone}
+                indexes = {key: index if key in changed else there[key].log_index for key in keys}
+                indexes |= {key: index if key in changed else 0 for key in deleted}
+                earlier = await self._erasing(labels) if len(gone) < len(deleted) else []
+                return Written(indexes, sorted({*earlier, *([index] if gone else [])}))
+        raise OverloadedError(f"documents of {'.'.join(labels)} were changed by others {TRIES_MAX} times meanwhile")
 
-    async def forget(self, labels: Labels, keys: Sequence[str]) -> int:
-        """Forget documents with all their versions; return the log index, 0 if there were none."""
-        session_id = namespace_id(labels)
-        session = await self.session(session_id)
-        if session is None:
+    async def _change(
+        self, labels: Labels, owner: SessionIfNew | None, drafts: Sequence[RecordDraft], gone: Mapping[str, str]
+    ) -> int | None:
+        """Record one entry, and return its log index; 0: there was nothing to record; None: another write came first."""
+        if drafts:
+            receipt = await self.put(namespace_id(labels), owner, drafts, list(gone.values()))
+        elif gone:
+            receipt = await self.delete(namespace_id(labels), dict.fromkeys(gone.values()))
+        else:
             return 0
-        names = [record_name("", key) for key in keys]
-        there = [name for name in names if await self._reads.record_row(session.session_key, name) is not None]
-        return (await self.delete(session_id, dict.fromkeys(there))).log_index if there else 0
+        return None if any(verdict.outcome is Outcome.CONFLICT for verdict in receipt.verdicts) else receipt.log_index
+
+    async def _names_there(self, labels: Labels, keys: Sequence[str]) -> Mapping[str, str]:
+        """Return by key the names of those documents that are there, expired or not."""
+        session = await self.session(namespace_id(labels)) if keys else None
+        if session is None:
+            return {}
+        names = {key: record_name("", key) for key in keys}
+        return {key: name for key, name in names.items() if await self._reads.record_row(session.session_key, name)}
+
+    async def _erasing(self, labels: Labels) -> Sequence[int]:
+        """Return the log indexes of deletions in a namespace that are not erased yet: a retry waits for its first try."""
+        erasures = await self._services.reads.erasures(limit=_PENDING_MAX, log_is_clean=False)
+        place = (self.tenant, namespace_id(labels))
+        return [erasure.log_index for erasure in erasures if (erasure.tenant, erasure.session_id) == place]
 
     async def _under(self, prefix: Labels) -> Sequence[SessionRow]:
         return await self.sessions(
             agent_id=None, user_id=None, prefix=namespace_id(prefix), after=None, limit=-1, descending=False
         )
 
-    async def _there(self, session_id: str, keys: Sequence[str]) -> Mapping[str, RecordRow]:
-        """Return the documents with these keys. Those that have expired are deleted first, so that nothing is there for the write."""
-        session = await self.session(session_id)
+    async def _there(self, labels: Labels, puts: Sequence[Put]) -> Mapping[str, RecordRow]:
+        """Return the documents that the puts replace. Those that have expired are deleted first, so that nothing is there for them.
+
+        Raises:
+            ConflictError: The namespace has another owner than a put names.
+        """
+        session = await self.session(namespace_id(labels)) if puts else None
         if session is None:
             return {}
-        now_ms = await self.now_ms()
+        for put in puts:
+            _check_owner(labels, put.owner, session)
+        now_ms, keys = await self.now_ms(), [put.draft.key for put in puts]
         rows = {key: await self._reads.record_row(session.session_key, record_name("", key)) for key in keys}
         over = {row.name: row.log_index for row in rows.values() if row is not None and row.is_over(now_ms)}
         if over:
-            await self.delete(session_id, over)
+            await self.delete(session.session_id, over)
         return {key: row for key, row in rows.items() if row is not None and row.name not in over}
 
-    async def _refuse(self, session_id: str, draft: RecordDraft) -> None:
-        """Raise the error of a refused write, unless an earlier try of the same request was on its way."""
-        there = (await self._there(session_id, [draft.key])).get(draft.key)
-        if there is not None and _is_done(draft, there):
-            return
+
+def _owner(labels: Labels, named: Sequence[SessionIfNew | None]) -> SessionIfNew | None:
+    """Return the owner that the first of some puts names.
+
+    Raises:
+        ConflictError: A later one names another.
+    """
+    owners = [owner for owner in named if owner is not None]
+    for owner in owners[1:]:
+        _check_owner(labels, owner, owners[0])
+    return owners[0] if owners else None
+
+
+def _check_owner(labels: Labels, wanted: SessionIfNew | None, there: SessionRow | SessionIfNew) -> None:
+    if wanted is None:
+        return
+    for name, asked, has in (("user_id", wanted.user_id, there.user_id), ("agent_id", wanted.agent_id, there.agent_id)):
+        if asked not in {None, has}:
+            raise ConflictError(
+                f"{name} is {asked!r}, and namespace {'.'.join(labels)} has {'none' if has is None else repr(has)}: "
+                "its first write says whose it is",
+                code="session_conflict",
+            )
+
+
+def _is_expected(draft: RecordDraft, there: RecordRow | None) -> bool:
+    return draft.expected_index in {None, 0 if there is None else there.log_index}
+
+
+def _is_due(draft: RecordDraft, there: RecordRow | None) -> bool:
+    return _is_expected(draft, there) and not _is_done(draft, there)
+
+
+def _check_version(draft: RecordDraft, there: RecordRow | None) -> None:
+    """Refuse a write that the fold would refuse: its entry would have to be erased, which costs a flush."""
+    if not _is_expected(draft, there):
         has = "is not there" if there is None else f"has version {there.log_index}"
         wanted = "none was to be there" if draft.expected_index == 0 else f"{draft.expected_index} was expected"
         raise ConflictError(f"document {draft.key!r} {has}, and {wanted}: read it again", code="document_changed")

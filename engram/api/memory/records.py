@@ -29,16 +29,23 @@ class Records(Writes):
         """
         return await self._reads.record_rows(session.session_key, after=after, limit=limit, descending=descending)
 
-    async def put(self, session_id: str, owner: SessionIfNew | None, drafts: Sequence[RecordDraft]) -> Receipt:
+    async def put(
+        self, session_id: str, owner: SessionIfNew | None, drafts: Sequence[RecordDraft], deleted: Sequence[str] = ()
+    ) -> Receipt:
         """Give records of a session their values, in one entry; the session is created with `owner` if there is none.
 
-        The receipt has a verdict for each: CONFLICT where another version was there than expected, and then none was written.
+        The same entry forgets the records with the names `deleted`. The receipt has a verdict for each draft, then for each name:
+        CONFLICT where another version was there than expected, and then nothing was written.
         """
         self._check_level()
+        tenant, names = self.tenant, dict.fromkeys(deleted)
         receipt, _ = await self._write_in(
             session_id,
             owner,
-            lambda at_ms: commands.put_records(tenant=self.tenant, session_id=session_id, drafts=drafts, at_ms=at_ms),
+            lambda at_ms: [
+                *commands.put_records(tenant=tenant, session_id=session_id, drafts=drafts, at_ms=at_ms),
+                *commands.delete_records(tenant=tenant, session_id=session_id, names=names, at_ms=at_ms),
+            ],
         )
         return receipt
 

@@ -1,10 +1,15 @@
 """Documents over HTTP: put, changed in place, found, expired and forgotten."""
 
+import asyncio
 from typing import Any
 
 import pytest
 from aiohttp import ClientSession
 
+from engram.errors import NoLeaderError
+from engram.events import RECORDS_LEVEL
+from tests.api.access.keyed import Keyed
+from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 
 HOME = "/documents/users.ann/home"
@@ -15,6 +20,12 @@ async def searched(http: ClientSession, **wanted: Any) -> list[tuple[str, str]]:
     answer = await http.post("/documents/search", json=wanted)
     assert answer.status == 200, await answer.text()
     return [(".".join(each["namespace"]), each["key"]) for each in (await answer.json())["results"]]
+
+
+async def batch(http: ClientSession, *ops: tuple[str, str, dict[str, Any]]) -> list[Any]:
+    """Return the results of operations in the namespace `a`, each given by its name, its key and what else it has."""
+    said = [{name: {"namespace": ["a"], "key": key, **more}} for name, key, more in ops]
+    return list((await (await http.post("/documents/batch", json={"ops": said})).json())["results"])
 
 
 async def code(answer: Any) -> tuple[int, str]:
@@ -154,6 +165,101 @@ async def test_a_batch_reads_before_it_writes_and_the_last_write_to_a_key_counts
     assert (results[1], results[4], results[5]) == ({"document": None}, {"results": []}, {"namespaces": []})
     assert results[3]["problem"]["code"] == "document_changed"
     assert (await (await http.get("/documents/a/k")).json())["value"] == {"n": 2}
+
+
+async def test_puts_and_deletions_of_one_namespace_are_one_entry(http: ClientSession, node: Node) -> None:
+    await batch(http, ("put", "old", PORTO))
+
+    results = await batch(http, ("put", "new", FARO), ("delete", "old", {}))
+
+    assert (results, len(node.log.held)) == ([{"index": 2}, {"index": 2}], 2)
+    assert await searched(http) == [("a", "new")]
+    assert not any(b"Porto" in entry.data for entry in node.log.held)
+
+
+async def test_each_put_of_a_batch_is_told_the_version_of_its_document(http: ClientSession) -> None:
+    await batch(http, ("put", "same", PORTO))
+
+    assert await batch(http, ("put", "same", PORTO), ("put", "new", FARO)) == [{"index": 1}, {"index": 2}]
+
+
+async def test_a_touch_does_not_take_the_place_of_a_write_before_it(http: ClientSession) -> None:
+    await batch(http, ("put", "gone", {**PORTO, "expires_in_s": 60}))
+
+    lasts = {"expires_in_s": 120}
+    await batch(
+        http, ("put", "k", {**FARO, "expires_in_s": 60}), ("touch", "k", lasts), ("delete", "gone", {}), ("touch", "gone", lasts)
+    )  # fmt: skip
+
+    assert await searched(http) == [("a", "k")]
+    assert (await (await http.get("/documents/a/k")).json())["expires_at"] == "2026-05-01T00:02:00.000Z"
+
+
+async def test_of_two_batches_that_race_for_the_same_value_both_write_their_other_documents(
+    http: ClientSession,
+) -> None:
+    await asyncio.gather(
+        *(batch(http, ("put", "shared", {**PORTO, "if_index": 0}), ("put", f"own{n}", FARO)) for n in range(4))
+    )
+
+    assert sorted(key for _, key in await searched(http)) == ["own0", "own1", "own2", "own3", "shared"]
+
+
+async def test_a_put_over_another_version_is_refused_without_an_entry(http: ClientSession, node: Node) -> None:
+    await http.put(HOME, json=PORTO)
+
+    answer = await http.put(HOME, json=FARO, headers={"If-Match": "7"})
+
+    assert (answer.status, len(node.log.held)) == (412, 1)
+
+
+async def test_a_leader_leaves_no_put_out_unless_it_knows_that_it_leads(
+    cluster: FakeCluster, http: ClientSession
+) -> None:
+    cluster.levels = dict.fromkeys(cluster.levels, RECORDS_LEVEL)
+    await http.put(HOME, json=PORTO)
+    cluster.refuse_with = NoLeaderError("no majority answers")
+
+    assert await code(await http.put(HOME, json=PORTO)) == (503, "no_leader")
+
+
+@pytest.mark.usefixtures("impatient")
+async def test_a_deletion_in_a_batch_and_its_retries_wait_for_the_erasure(http: ClientSession, node: Node) -> None:
+    await batch(http, ("put", "k", PORTO))
+    ops = {"ops": [{"delete": {"namespace": ["a"], "key": "k"}}]}
+
+    async with node.eraser.rewriting:
+        answers = [await http.post("/documents/batch", json=ops), await http.delete("/documents/a/k")]
+
+    assert [await code(answer) for answer in answers] == [(504, "outcome_unknown")] * 2
+
+
+@pytest.mark.parametrize("wanted", [PORTO, FARO])
+async def test_another_owner_is_refused_by_the_name_of_the_namespace(
+    http: ClientSession, wanted: dict[str, Any]
+) -> None:
+    await http.put(HOME, json={**PORTO, "user_id": "ann"})
+
+    answer = await http.put(HOME, json={**wanted, "user_id": "ben"})
+
+    assert await code(answer) == (409, "session_conflict")
+    assert "user_id is 'ben', and namespace users.ann has 'ann'" in (await answer.json())["detail"]
+
+
+@pytest.mark.parametrize(
+    "op",
+    [{"get": {"namespace": ["b"], "key": "k"}}, {"search": {}}, {"namespaces": {}}, {"delete": {"namespace": ["b"], "key": "k"}}],
+)  # fmt: skip
+async def test_a_key_that_only_writes_neither_reads_nor_deletes_in_a_batch(http: ClientSession, op: Any) -> None:
+    keyed = Keyed(http, {})
+    operator = (await keyed.make(None, rights=["operator"]))[1]["key"]
+    writer, reader = [(await keyed.make(operator, rights=[right]))[1]["key"] for right in ("write", "read")]
+    ops = [{"put": {"namespace": ["a"], "key": "k", **PORTO}}, op]
+
+    status, _ = await keyed.ask("POST", "/documents/batch", writer, json={"ops": ops})
+
+    assert status == 403
+    assert (await keyed.ask("GET", "/documents/a/k", reader))[0] == 404
 
 
 async def test_a_document_that_expires_can_be_made_to_last(http: ClientSession) -> None:
