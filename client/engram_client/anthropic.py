@@ -5,7 +5,7 @@ The files that Claude writes are documents, so they are searched like all others
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, get_args
 
 from anthropic.lib.tools import BetaAbstractMemoryTool, BetaAsyncAbstractMemoryTool, ToolError
 from anthropic.types.beta import (
@@ -18,6 +18,7 @@ from anthropic.types.beta import (
     BetaMemoryTool20250818StrReplaceCommand,
     BetaMemoryTool20250818ViewCommand,
 )
+from pydantic import ValidationError
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.errors import RequestError
@@ -26,6 +27,8 @@ from engram_client.synchronous.client import Engram
 from engram_client.twins import refuse_twin
 
 NAMESPACE = ("memories",)
+
+COMMANDS = ("view", "create", "str_replace", "insert", "delete", "rename")
 
 
 class EngramMemoryTool(BetaAbstractMemoryTool):
@@ -48,8 +51,7 @@ class EngramMemoryTool(BetaAbstractMemoryTool):
 
     def execute(self, command: BetaMemoryTool20250818Command) -> Any:
         """Carry out a command, if it has everything that it needs."""
-        _check(command)
-        return super().execute(command)
+        return super().execute(_checked(command))
 
     def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
         return self._do(self._files.view(command.path, command.view_range))
@@ -103,8 +105,7 @@ class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
 
     async def execute(self, command: BetaMemoryTool20250818Command) -> Any:
         """Carry out a command, if it has everything that it needs."""
-        _check(command)
-        return await super().execute(command)
+        return await super().execute(_checked(command))
 
     async def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
         return await self._do(self._files.view(command.path, command.view_range))
@@ -138,12 +139,20 @@ class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
                 return str(done.value)
 
 
-def _check(command: BetaMemoryTool20250818Command) -> None:
-    """Refuse a command without an argument that it needs: the library does not check what the model sends."""
-    fields = type(command).model_fields.items()
-    missing = [name for name, field in fields if field.is_required() and getattr(command, name, None) is None]
+def _checked(command: BetaMemoryTool20250818Command) -> BetaMemoryTool20250818Command:
+    """Return a command whose arguments are all there, and of their types: the library does not check what the model sends."""
+    kind = type(command)
+    given = {name: value for name in kind.model_fields if (value := getattr(command, name, None)) is not None}
+    if given.get("command") not in get_args(kind.model_fields["command"].annotation):
+        raise ToolError(f"command is {given.get('command')!r:.200}; it takes one of {', '.join(COMMANDS)}")
+    missing = [name for name, field in kind.model_fields.items() if field.is_required() and name not in given]
     if missing:
         raise ToolError(f"{command.command} takes {' and '.join(missing)}, too")
+    try:
+        return kind.model_validate(given)
+    except ValidationError as error:
+        [first, *_] = error.errors()
+        raise ToolError(f"{first['loc'][0]} is {first['input']!r:.200}: {first['msg']}") from None
 
 
 @contextmanager

@@ -65,7 +65,7 @@ class Files:
             places = list(_places(text, old))
             if not places:
                 raise RefusedError(f"No replacement was performed, old_str `{old}` did not appear verbatim in {path}.")
-            if len(places) > 1:
+            if text.count(old) > 1:  # those that overlap count as one
                 lines = ", ".join(str(text.count("\n", 0, place) + 1) for place in places)
                 raise RefusedError(
                     f"No replacement was performed. Multiple occurrences of old_str `{old}` in lines: {lines}. "
@@ -133,7 +133,7 @@ class Files:
         """Give a file another text; again, if somebody else changed it meanwhile. `change` returns the text, and what to say."""
         names = _names(path)
         while True:
-            [result] = yield [_get(names)] if names else []
+            [result] = yield [_get(names)]
             if result.document is None:
                 raise _refused("not a regular file", path) if (yield from self._below(names)) else _missing(path)
             text, said = change(_text(result.document))

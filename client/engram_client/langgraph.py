@@ -4,13 +4,13 @@ Items are documents of the node, under the same namespaces and keys. The node em
 """
 
 import asyncio
+import threading
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from datetime import UTC, datetime
-from functools import cached_property
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from langgraph.store.base import (
     BaseStore,
@@ -30,14 +30,15 @@ from langgraph.store.base import (
 
 from engram_client.clock import unix_ms
 from engram_client.errors import DeniedError
-from engram_client.operations import checked, pages
+from engram_client.operations import READS, checked, field_path, pages
 from engram_client.synchronous.client import Engram
 from engram_client.twins import refuse_twin
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
 
-T = TypeVar("T")
-
 THREADS_MAX: Final = 32
+
+LABELS_MAX: Final = 16
+"""Of a namespace on a node."""
 
 REFRESH_SHARE: Final = 0.1
 """An item that was read lasts longer only if so much of its time has passed: else every read would be a write."""
@@ -51,7 +52,7 @@ OPERATORS: Final = frozenset({"$eq", "$ne", "$gt", "$gte", "$lt", "$lte"})
 class EngramStore(BaseStore):
     """Serves synchronous and asynchronous graphs, in any number of threads and event loops.
 
-    Each batch is one request. Searches without a query return the items that changed last. An item that expires is returned until then;
+    Each batch is one request; a single read goes to any node. Searches without a query return the items that changed last. An item that expires is returned until then;
     if reading it makes it last longer (`refresh_ttl`), that is a change, so it moves `updated_at`, too.
     """
 
@@ -74,8 +75,13 @@ class EngramStore(BaseStore):
         if index is not None and ("embed" in index or "dims" in index):
             warnings.warn("the node embeds the items: `embed` and `dims` of the index have no effect", stacklevel=2)
         self.ttl_config = ttl
+        self._client = client
         self._documents = client.documents()
-        self._fields = (index or {}).get("fields")
+        self._fields = (index or {}).get("fields") or None
+        self._threads = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="engram-store")
+        self._writing: dict[tuple[tuple[str, ...], str], Future[list[Result]]] = {}
+        """By namespace and key: the last asynchronous batch that writes an item, until it is done."""
+        self._lock = threading.RLock()
         self._user_of = user_of or (lambda _namespace: None)
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
@@ -86,18 +92,54 @@ class EngramStore(BaseStore):
         """
         ops = list(ops)
         asked = [self._asked(op) for op in ops]
-        done = iter(checked(self._documents.batch([each for several in asked for each in several])))
-        results = [list(islice(done, len(several))) for several in asked]
+        if len(ops) == 1 and all(each.keys() <= READS for each in asked[0]):
+            results = [list(self._read(asked[0]))]
+        else:
+            done = iter(checked(self._documents.batch([each for several in asked for each in several])))
+            results = [list(islice(done, len(several))) for several in asked]
         self._refresh(ops, results)
         return [_result(op, said) for op, said in zip(ops, results, strict=True)]
 
     async def abatch(self, ops: Iterable[Op]) -> list[Result]:
-        """Do what `batch` does, in a thread."""
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self.batch, list(ops))
+        """Do what `batch` does, in a thread. Writes to one item take effect in the order of the calls."""
+        ops = list(ops)
+        items = {(tuple(op.namespace), op.key) for op in ops if isinstance(op, PutOp)}
+        with self._lock:
+            before = {self._writing[item] for item in items if item in self._writing}
+            done = self._threads.submit(self._batch_after, before, ops)
+            self._writing |= dict.fromkeys(items, done)
+            done.add_done_callback(lambda _: self._written(items, done))
+        return await asyncio.wrap_future(done)
 
-    @cached_property
-    def _threads(self) -> ThreadPoolExecutor:
-        return ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="engram-store")
+    def _batch_after(self, before: Iterable[Future[list[Result]]], ops: Sequence[Op]) -> list[Result]:
+        wait(before)  # they were given to the threads first, so none of them waits for a free one
+        return self.batch(ops)
+
+    def _written(self, items: Iterable[tuple[tuple[str, ...], str]], done: Future[list[Result]]) -> None:
+        with self._lock:
+            for item in items:
+                if self._writing.get(item) is done:
+                    del self._writing[item]
+
+    def _read(self, parts: Sequence[Mapping[str, Any]]) -> Iterator[OpResult]:
+        """Yield the results of one read, page by page. Its own route, unlike a batch, needs neither the leader nor a key that writes."""
+        for part in parts:
+            [(kind, asked)] = part.items()
+            if kind == "get":
+                yield OpResult(document=self._client.documents(*asked["namespace"]).get(asked["key"]))
+                continue
+            below, limit, offset = self._client.documents(*asked["prefix"]), asked["limit"], asked["offset"]
+            if kind == "search":
+                hits = below.search(asked["query"], filter=asked["filter"], top_k=limit, offset=offset).results
+                yield OpResult(results=hits)
+                count = len(hits)
+            else:
+                listed = below.namespaces(suffix=asked["suffix"], max_depth=asked["max_depth"])
+                namespaces = [list(labels) for labels in islice(listed, offset, offset + limit)]
+                yield OpResult(namespaces=namespaces)
+                count = len(namespaces)
+            if count < limit:
+                return
 
     def _asked(self, op: Op) -> list[Mapping[str, Any]]:
         """Return the operations of the node for one of LangGraph's."""
@@ -110,13 +152,17 @@ class EngramStore(BaseStore):
             case PutOp():
                 return [{"put": {**_name(op), "value": op.value, **self._kept(op)}}]
             case SearchOp():
-                wanted = {"prefix": op.namespace_prefix, "query": op.query or None, "filter": _filter(op.filter)}
+                wanted = {
+                    "prefix": op.namespace_prefix,
+                    "query": (op.query or "").strip() or None,
+                    "filter": _filter(op.filter),
+                }
                 return [{"search": {**wanted, **page}} for page in pages(op.limit, op.offset)]
             case ListNamespacesOp():
                 paths: dict[str, Any] = {kind: _common(op, kind) for kind in ("prefix", "suffix")}
                 if None in paths.values():
                     return []
-                listed = {**paths, "max_depth": op.max_depth}
+                listed = {**paths, "max_depth": op.max_depth and min(op.max_depth, LABELS_MAX)}
                 return [{"namespaces": {**listed, **page}} for page in pages(op.limit, op.offset)]
             case _:
                 raise ValueError(f"an operation is {op!r:.200}; it takes those of langgraph.store.base")
@@ -153,7 +199,7 @@ class EngramStore(BaseStore):
 
 
 def _name(op: GetOp | PutOp) -> Mapping[str, Any]:
-    return {"namespace": op.namespace, "key": op.key}
+    return {"namespace": op.namespace, "key": str(op.key)}
 
 
 def _filter(wanted: Mapping[str, Any] | None) -> Mapping[str, Mapping[str, Any]] | None:
@@ -166,7 +212,7 @@ def _filter(wanted: Mapping[str, Any] | None) -> Mapping[str, Mapping[str, Any]]
 
 def _comparisons(wanted: Mapping[str, Any], above: str) -> Iterator[tuple[str, str, Any]]:
     for field, value in wanted.items():
-        path = f'{above}["{field.translate(_ESCAPED)}"]'
+        path = above + field_path(field)
         if not isinstance(value, Mapping):
             yield path, "eq", value
         elif not any(name.startswith("$") for name in value):
@@ -176,9 +222,6 @@ def _comparisons(wanted: Mapping[str, Any], above: str) -> Iterator[tuple[str, s
                 if name not in OPERATORS:
                     raise ValueError(f"Unsupported operator: {name}; a filter takes {', '.join(sorted(OPERATORS))}")
                 yield path, name[1:], compared
-
-
-_ESCAPED: Final = str.maketrans({'"': '\\"', "\\": "\\\\"})
 
 
 def _common(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:

@@ -27,7 +27,7 @@ class Memory(Memories):
 
     def __init__(self, config: Any = None, *, client: Engram | None = None) -> None:
         refuse_twin(Engram, client)
-        super().__init__(client or Engram(), _collection(config))
+        super().__init__(client or Engram(), _collection(config), owns_client=client is None)
 
     @classmethod
     def from_config(cls, config_dict: Mapping[str, Any], *, client: Engram | None = None) -> Self:
@@ -40,12 +40,15 @@ class AsyncMemory(AsyncMemories):
 
     def __init__(self, config: Any = None, *, client: AsyncEngram | None = None) -> None:
         refuse_twin(AsyncEngram, client)
-        super().__init__(client or AsyncEngram(), _collection(config))
+        super().__init__(client or AsyncEngram(), _collection(config), owns_client=client is None)
 
     @classmethod
     def from_config(cls, config_dict: Mapping[str, Any], *, client: AsyncEngram | None = None) -> Self:
         """Return memories of the collection that mem0's configuration names; programs for 1.x may await this."""
         return cls(config_dict, client=client)
+
+    def close(self) -> None:
+        """Do nothing: mem0's programs call this without awaiting it. `aclose` and `async with` close the connections."""
 
     def __await__(self) -> Generator[None, None, Self]:
         yield from ()
@@ -65,7 +68,9 @@ class MemoryClient(Platform):
         client: Engram | None = None,
     ) -> None:
         refuse_twin(Engram, client)
-        super().__init__(Memories(client or Engram(_url(host), key=_key(api_key)), COLLECTION))
+        super().__init__(
+            Memories(client or Engram(_url(host), key=_key(api_key)), COLLECTION, owns_client=client is None)
+        )
 
 
 class AsyncMemoryClient(AsyncPlatform):
@@ -81,7 +86,9 @@ class AsyncMemoryClient(AsyncPlatform):
         client: AsyncEngram | None = None,
     ) -> None:
         refuse_twin(AsyncEngram, client)
-        super().__init__(AsyncMemories(client or AsyncEngram(_url(host), key=_key(api_key)), COLLECTION))
+        super().__init__(
+            AsyncMemories(client or AsyncEngram(_url(host), key=_key(api_key)), COLLECTION, owns_client=client is None)
+        )
 
 
 def _collection(config: Any) -> str:

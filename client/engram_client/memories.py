@@ -15,6 +15,7 @@ from uuid import NAMESPACE_OID, uuid5
 
 from engram_client.clock import unix_ms
 from engram_client.identifiers import is_new_id, new_id
+from engram_client.operations import field_path
 from engram_client.wire import DocumentHitView, DocumentView
 
 Payload = Mapping[str, Any]
@@ -29,6 +30,8 @@ NOBODY: Final = "%"
 """Namespace of memories without a user: a user's has `%` only before two digits."""
 
 ID_LENGTH: Final = 36
+
+FOUND, FOUND_OF_FIRST_VERSION = 20, 100
 
 OPERATORS: Final = ("eq", "ne", "gt", "gte", "lt", "lte", "in", "nin", "contains", "icontains")
 
@@ -132,8 +135,31 @@ def written(payload: Payload) -> Payload:
 
 
 def metadata_of(metadata: Payload | None) -> Payload:
-    """Return metadata without owners: a memory cannot be moved to others by it."""
-    return {name: value for name, value in (metadata or {}).items() if name not in {*OWNERS, "actor_id"}}
+    """Return metadata without owners and text: a memory can neither be moved to others by it, nor be replaced.
+
+    Raises:
+        ValueError: It is no dictionary.
+    """
+    if not isinstance(metadata, Mapping | None):
+        raise ValueError(f"metadata is {metadata!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
+    return {name: value for name, value in (metadata or {}).items() if name not in {*OWNERS, "actor_id", "data"}}
+
+
+def time_of(timestamp: object) -> str:
+    """Return a time in seconds since 1970, or in ISO 8601, as mem0 shows it.
+
+    Raises:
+        ValueError: It is no time.
+    """
+    match timestamp:
+        case int() | float():
+            return datetime.fromtimestamp(timestamp, UTC).isoformat()
+        case datetime():
+            return timestamp.replace(tzinfo=timestamp.tzinfo or UTC).astimezone(UTC).isoformat()
+        case str():
+            return time_of(datetime.fromisoformat(timestamp))
+        case _:
+            raise ValueError(f"timestamp is {timestamp!r:.200}; it takes seconds since 1970")
 
 
 def day_of(expiration_date: object) -> str | None:
@@ -190,10 +216,18 @@ def change_of(memory_id: str, before: DocumentView | None, after: DocumentView) 
 
 def wanted_of(filters: Payload | None, given: Payload) -> Payload:
     """Return filters with the owners that were given beside them; a warning names what has no effect."""
+    if not isinstance(filters, Mapping | None):
+        raise ValueError(f"filters is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
     idle = sorted(name for name, value in given.items() if name not in OWNERS and value)
     if idle:
         warnings.warn(f"{', '.join(idle)}: this has no effect on engram", stacklevel=4)
     return {**(filters or {}), **{name: given[name] for name in OWNERS if given.get(name) is not None}}
+
+
+def limit_of(top_k: int | None, limit: int | None, given: Payload) -> int:
+    """Return how many memories are wanted. mem0 1.x, which takes owners beside the filters, returns more by default than 2.x."""
+    default = FOUND_OF_FIRST_VERSION if any(given.get(name) is not None for name in OWNERS) else FOUND
+    return next(count for count in (limit, top_k, default) if count is not None)
 
 
 def check_limits(top_k: object, threshold: object = None) -> None:
@@ -220,11 +254,10 @@ def label_in(filters: Payload) -> str | None:
             f"filters must contain at least one of: {', '.join(OWNERS)}. Example: filters={{'user_id': 'u1'}}"
         )
     user_id = filters.get("user_id", next((each["user_id"] for each in _all_of(filters) if "user_id" in each), None))
-    return (
-        None
-        if user_id is None or user_id == "*" or isinstance(user_id, Mapping | list)
-        else label_of(_owner("user_id", user_id))
-    )
+    if isinstance(user_id, Mapping) and "eq" in user_id:
+        return label_of(_owner("user_id", user_id["eq"]))
+    is_open = user_id is None or user_id == "*" or isinstance(user_id, Mapping | list)
+    return None if is_open else label_of(_owner("user_id", user_id))
 
 
 def _all_of(filters: Payload) -> Sequence[Payload]:
@@ -255,8 +288,11 @@ def condition_of(filters: Payload, *, show_expired: bool) -> Payload:
     return {"and": [condition, lasts]}
 
 
-def _condition(filters: Payload) -> Payload:
-    return {"and": list(_conditions(filters))}
+def _condition(filters: object) -> Payload:
+    if not isinstance(filters, Mapping):
+        raise ValueError(f"a filter is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
+    parts = list(_conditions(filters))
+    return parts[0] if len(parts) == 1 else {"and": parts}
 
 
 def _conditions(filters: Payload) -> Iterator[Payload]:
@@ -268,21 +304,33 @@ def _conditions(filters: Payload) -> Iterator[Payload]:
             yield {"not": {"or": parts}} if name == "NOT" else {name.lower(): parts}
         elif isinstance(wanted, Mapping):
             yield from _compared(name, wanted)
+        elif wanted == "*":
+            yield {"ne": {field_path(name): None}}
         else:
-            value = _owner(name, wanted) if name in OWNERS else wanted
-            yield {"ne": {_path(name): None}} if wanted == "*" else {"eq": {_path(name): value}}
+            yield from _compared(name, {"in" if isinstance(wanted, list) else "eq": wanted})
 
 
 def _compared(name: str, wanted: Payload) -> Iterator[Payload]:
+    path = field_path(name)
     for operator, value in wanted.items():
         if operator not in OPERATORS:
             raise ValueError(f"Unsupported metadata filter operator: {operator}; it takes {', '.join(OPERATORS)}")
-        yield {"not": {"in": {_path(name): value}}} if operator == "nin" else {operator: {_path(name): value}}
+        if operator in {"eq", "ne", "in", "nin"}:
+            among = _among(name, [value] if operator in {"eq", "ne"} else value)
+            yield among if operator in {"eq", "in"} else {"not": among}
+        else:
+            yield {operator: {path: value}}
 
 
-def _path(name: str) -> str:
-    escaped = name.translate({ord('"'): '\\"', ord("\\"): "\\\\"})
-    return f'["{escaped}"]'
+def _among(name: str, values: object) -> Payload:
+    """Return the condition that a field is one of some values; as in mem0's default store, a list fits if one of its items does."""
+    if not isinstance(values, list | tuple | set):
+        raise ValueError(f"{name} is compared with {values!r:.200}; `in` and `nin` take a list")  # noqa: TRY004 - as mem0
+    path = field_path(name)
+    if name in OWNERS:
+        return {"in": {path: [_owner(name, value) for value in values]}}
+    absent = [{"eq": {path: None}}] if None in values else []
+    return {"or": [{"in": {path: list(values)}}, {"in": {f"{path}[*]": list(values)}}, *absent]}
 
 
 def best(hits: Iterable[DocumentHitView], threshold: float | None) -> list[Item]:

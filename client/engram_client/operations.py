@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from engram_client.call import encode, identifier_of
-from engram_client.errors import InvalidError, RequestError
+from engram_client.errors import ConflictError, DeniedError, InvalidError, NotFoundError, RequestError, TooLargeError
 from engram_client.wire import DocumentOp, OpResult
 
 PART_OPS_MAX: Final = 500
@@ -21,6 +21,19 @@ READS: Final = frozenset({"get", "search", "namespaces"})
 
 PREFIXED: Final = frozenset({"search", "namespaces"})
 """Operations that take the first labels of namespaces, and not a namespace."""
+
+_KINDS: Final[Mapping[str, type[RequestError]]] = {
+    "document_changed": ConflictError,
+    "nodes_too_old": ConflictError,
+    "session_conflict": ConflictError,
+    "forbidden": DeniedError,
+    "quota_reached": DeniedError,
+    "unauthenticated": DeniedError,
+    "session_not_found": NotFoundError,
+    "tenant_not_found": NotFoundError,
+    "too_large": TooLargeError,
+}
+"""The errors for problems of operations, as if each had been a request; all others are InvalidError."""
 
 Operation = DocumentOp | Mapping[str, Any]
 """An operation as a struct, or as the API has it: `{"put": {"key": "home", "value": {"city": "Porto"}}}`."""
@@ -108,6 +121,11 @@ def _fields(asked: Any) -> Any:
     return msgspec.structs.asdict(asked) if isinstance(asked, msgspec.Struct) else asked
 
 
+def field_path(name: object) -> str:
+    """Return the step of a path that leads to a field, whatever signs its name has."""
+    return f"[{encode(str(name)).decode()}]"
+
+
 def pages(limit: int, offset: int = 0) -> Iterator[Mapping[str, int]]:
     """Yield the limit and offset of each search that it takes for `limit` results."""
     end = min(offset + limit, OFFSET_MAX + PAGE)
@@ -123,5 +141,5 @@ def checked(results: Sequence[OpResult]) -> Sequence[OpResult]:
     """
     for result in results:
         if result.problem is not None:
-            raise RequestError(result.problem.detail, code=result.problem.code)
+            raise _KINDS.get(result.problem.code, InvalidError)(result.problem.detail, code=result.problem.code)
     return results

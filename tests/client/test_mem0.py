@@ -58,6 +58,17 @@ class TestAProgram:
         assert texts(found) == ["I row on Sundays."]
         assert texts(memory.get_all(filters={"agent_id": "coach"})) == ["I row on Sundays."]
 
+    def test_each_version_gets_as_many_as_it_does_by_default(self, memory: Memory) -> None:
+        memory.add([f"note {number}" for number in range(30)], user_id="ann")
+
+        assert len(memory.get_all(user_id="ann")["results"]) == 30
+        assert len(memory.get_all(filters={"user_id": "ann"})["results"]) == 20
+
+    def test_closing_leaves_a_client_open_that_was_given(self, memory: Memory) -> None:
+        memory.close()
+
+        assert memory.client.ready() is not None
+
     async def test_an_asynchronous_one_works(self, node: ServerProcess, session_id: str) -> None:
         async with AsyncEngram(node.url) as client:
             memory = await AsyncMemory.from_config({}, client=client)
@@ -104,6 +115,14 @@ class TestOwners:
 
         item = memory.get(added["id"]) or {}
         assert (item["user_id"], item["metadata"], "agent_id" in item, "run_id" in item) == ("ann", None, False, False)
+
+    def test_a_star_erases_nobody_else(self, memory: Memory) -> None:
+        memory.add("I row.", user_id="ann", agent_id="coach")
+
+        memory.delete_all(user_id="*")
+        memory.delete_all(agent_id="*")
+
+        assert texts(memory.get_all(user_id="ann")) == ["I row."]
 
     def test_only_the_named_are_erased(self, memory: Memory) -> None:
         for user_id, run_id in (("ann", "1"), ("ann", "2"), ("ben", "1")):
@@ -163,7 +182,11 @@ class TestFilters:
     @pytest.fixture(autouse=True)
     def _memories(self, memory: Memory) -> None:
         self.memory = memory
-        kept: dict[str, dict[str, Any]] = {"a": {"n": 1, "tag": "Red"}, "b": {"n": 2, "tag": "blue"}, "c": {"x.y": 1}}
+        kept: dict[str, dict[str, Any]] = {
+            "a": {"n": 1, "tag": "Red"},
+            "b": {"n": 2, "tag": "blue", "of": ["x", "y"]},
+            "c": {"x.y": 1},
+        }
         for name, metadata in kept.items():
             memory.add(name, user_id="ann", metadata=metadata)
 
@@ -183,6 +206,11 @@ class TestFilters:
             ({"AND": [{"n": {"gt": 0}}, {"tag": "blue"}]}, "b"),
             ({"NOT": [{"n": 1}, {"n": 2}]}, "c"),
             ({"role": "assistant"}, ""),
+            ({"n": [2, 3]}, "b"),
+            ({"of": "x"}, "b"),
+            ({"of": {"nin": ["y"]}}, "ac"),
+            ({"user_id": ["ann", "ben"]}, "abc"),
+            ({"AND": [{"n": "*"}, {"OR": [{"n": 5}, {"NOT": [{"n": 2, "tag": {"ne": "x"}}]}]}]}, "a"),
         ],
     )
     def test_a_filter_is_about_metadata(self, wanted: dict[str, Any], found: str) -> None:
@@ -226,6 +254,28 @@ class TestThePlatformsClient:
         platform.batch_delete([{"memory_id": each["id"]} for each in page["results"]])
         platform.delete_users(user_id="ben.lee")
         assert platform.get_all(filters={"OR": [{"user_id": "ann"}, {"user_id": "ben.lee"}]})["count"] == 3
+
+    def test_a_deletion_takes_only_what_fits_all_that_is_said(self, platform: MemoryClient) -> None:
+        platform.add("of an app", user_id="ann", app_id="diary")
+        platform.add("of a kind", user_id="ann", metadata={"kind": "note"})
+        platform.add("kept", user_id="ann")
+
+        platform.delete_all(user_id="ann", app_id="diary")
+        platform.delete_all(filters={"user_id": "ann", "kind": "note"})
+
+        assert texts(platform.get_all(user_id="ann")) == ["kept"]
+
+    def test_an_update_takes_a_text_or_options(self, platform: MemoryClient) -> None:
+        class Options:
+            def model_dump(self, *, exclude_unset: bool) -> dict[str, Any]:
+                return {"metadata": {"kind": "sport"}, **({} if exclude_unset else {"text": None})}
+
+        [added] = platform.add("I row.", user_id="ann")["results"]
+        platform.update(added["id"], "I sail.")
+        platform.update(added["id"], Options())
+
+        item = platform.get(added["id"]) or {}
+        assert (item["memory"], item["metadata"]) == ("I sail.", {"kind": "sport"})
 
     def test_what_only_the_platform_has_names_what_does_that_here(self, platform: MemoryClient) -> None:
         with pytest.raises(

@@ -1,6 +1,5 @@
 """Memories with the methods of mem0's classes."""
 
-from datetime import UTC, datetime
 from types import TracebackType
 from typing import Any, Self
 
@@ -21,10 +20,12 @@ from engram_client.memories import (
     item_of,
     label_in,
     label_of,
+    limit_of,
     metadata_of,
     owners_of,
     payloads_of,
     place_of,
+    time_of,
     wanted_of,
     written,
 )
@@ -33,16 +34,15 @@ from engram_client.wire import DocumentHitView, DocumentView
 
 INDEXED = ["data"]
 
-FOUND = 20
-
 
 class AsyncMemories:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
 
-    def __init__(self, client: AsyncEngram, collection: str) -> None:
-        """`collection`: the namespace that all of them are in."""
+    def __init__(self, client: AsyncEngram, collection: str, *, owns_client: bool = True) -> None:
+        """`collection`: the namespace that all of them are in. `owns_client`: closing this closes the client."""
         self.client = client
         self._collection = collection
+        self._owns_client = owns_client
 
     async def __aenter__(self) -> Self:
         return self
@@ -53,8 +53,9 @@ class AsyncMemories:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Close the connections."""
-        await self.client.aclose()
+        """Close the connections, unless the client is the caller's."""
+        if self._owns_client:
+            await self.client.aclose()
 
     async def add(
         self,
@@ -64,7 +65,7 @@ class AsyncMemories:
         agent_id: object = None,
         run_id: object = None,
         metadata: Payload | None = None,
-        timestamp: float | None = None,
+        timestamp: object = None,
         expiration_date: object = None,
         infer: bool = True,  # noqa: ARG002 - mem0's programs give it
         memory_type: str | None = None,
@@ -77,7 +78,7 @@ class AsyncMemories:
         owners = owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
         about: dict[str, Any] = {**metadata_of(metadata), **owners}
         if timestamp is not None:
-            about["created_at"] = datetime.fromtimestamp(timestamp, UTC).isoformat()
+            about["created_at"] = time_of(timestamp)
         if (last_day := day_of(expiration_date)) is not None:
             about["expiration_date"] = last_day
         if memory_type is not None:
@@ -103,7 +104,7 @@ class AsyncMemories:
         self,
         query: str,
         *,
-        top_k: int = FOUND,
+        top_k: int | None = None,
         filters: Payload | None = None,
         threshold: float | None = None,
         show_expired: bool = False,
@@ -120,7 +121,7 @@ class AsyncMemories:
         question = str(query or "").strip()
         if not question:
             raise ValueError(f"query is {query!r:.200}; it takes a question")
-        top_k = top_k if limit is None else limit
+        top_k = limit_of(top_k, limit, given)
         check_limits(top_k, threshold)
         wanted = wanted_of(filters, given)
         where = condition_of(wanted, show_expired=show_expired)
@@ -131,13 +132,13 @@ class AsyncMemories:
         self,
         *,
         filters: Payload | None = None,
-        top_k: int = FOUND,
+        top_k: int | None = None,
         show_expired: bool = False,
         limit: int | None = None,
         **given: object,
     ) -> Item:
         """Return the memories that changed last. The owners are given as for `search`."""
-        top_k = top_k if limit is None else limit
+        top_k = limit_of(top_k, limit, given)
         check_limits(top_k)
         wanted = wanted_of(filters, given)
         where = condition_of(wanted, show_expired=show_expired)
@@ -167,6 +168,8 @@ class AsyncMemories:
             raise ValueError("At least one of text, metadata, or expiration_date must be provided.")
         changes: dict[str, Any] = dict(metadata_of(metadata))
         if text is not None:
+            if not isinstance(text, str) or not text.strip():
+                raise ValueError(f"text is {text!r:.200}; it takes a text that is not blank")
             changes["data"] = text
         if expiration_date is not UNSET:
             changes["expiration_date"] = day_of(expiration_date)
@@ -194,7 +197,16 @@ class AsyncMemories:
             ValueError: None is given; `reset` erases everything.
         """
         owners = owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
-        await self._erase(label_in(owners), condition_of(owners, show_expired=True))
+        return await self.delete_where({name: {"eq": owner} for name, owner in owners.items()})
+
+    async def delete_where(self, filters: Payload) -> Item:
+        """Erase all memories that fit a filter.
+
+        Raises:
+            ValueError: It names no owner.
+        """
+        where = condition_of(filters, show_expired=True)
+        await self._erase(label_in(filters), where)
         return {"message": "Memories deleted successfully!"}
 
     async def reset(self) -> None:

@@ -4,8 +4,10 @@ import asyncio
 import itertools
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any, TypedDict
 
+import httpx2
 import pytest
 
 pytest.importorskip("langgraph", reason="langgraph is not installed: make frameworks")
@@ -23,7 +25,7 @@ from langgraph.store.base import (
 from langgraph.store.memory import InMemoryStore
 
 from engram_client import AsyncEngram, Documents, Engram
-from engram_client.errors import RequestError
+from engram_client.errors import ConflictError, TooLargeError
 from engram_client.langgraph import EngramStore
 from tests.server_process import ServerProcess
 
@@ -157,6 +159,7 @@ class TestSearching:
             ({"x.y": 1}, "a"),
             ({"x": {"y": 1}}, ""),
             ({'say "hi"': 1}, "c"),
+            ({"two\nlines": None}, "abc"),
         ],
     )
     def test_a_filter_compares_fields(self, wanted: Any, found: str) -> None:
@@ -214,6 +217,7 @@ class TestNamespaces:
         [
             ({}, ["ann notes", "ann tasks", "ben notes", "ben notes old", "cy"]),
             ({"max_depth": 2}, ["ann", "ben", "cy"]),
+            ({"max_depth": 99, "limit": 1}, ["ann notes"]),
             ({"suffix": ("notes",)}, ["ann notes", "ben notes"]),
             ({"suffix": ("ben", "*")}, ["ben notes"]),
             ({"suffix": ("*", "old"), "max_depth": 3}, ["ben notes"]),
@@ -252,6 +256,11 @@ class TestEventLoops:
         assert item is not None
         assert (item.value, found[0].key, listed) == ({"text": "tea"}, "home", [(root,)])
         assert store.get((root,), "home") is None  # also inside a running loop
+
+    async def test_writes_that_run_at_once_count_in_the_order_of_their_calls(self, store: BaseStore, root: str) -> None:
+        await asyncio.gather(*(store.aput((root,), key, {"n": n}) for key in "abcdef" for n in range(8)))
+
+        assert [item.value for item in await store.asearch((root,))] == [{"n": 7}] * 6
 
     def test_several_loops_share_a_store(self, store: BaseStore, root: str) -> None:
         async def put_some(name: str) -> None:
@@ -308,7 +317,7 @@ class TestExpiry:
 
 class TestOurs:
     def test_a_refusal_is_an_error(self, ours: EngramStore, root: str) -> None:
-        with pytest.raises(RequestError, match="262144"):
+        with pytest.raises(TooLargeError, match="262144"):
             ours.put((root,), "home", {"text": "x" * 300_000})
 
     def test_more_than_a_page_is_found(self, ours: EngramStore, root: str) -> None:
@@ -320,8 +329,21 @@ class TestOurs:
         store = EngramStore(engram, user_of=lambda namespace: namespace[1])
         store.put((root, "ann"), "home", {"city": "Porto"})
 
-        with pytest.raises(RequestError, match="ann"):
+        with pytest.raises(ConflictError, match="ann"):
             EngramStore(engram, user_of=lambda _: "ben").put((root, "ann"), "home", {"city": "Faro"})
+
+    def test_a_key_that_only_reads_is_enough_to_read(self, tmp_path: Path, free_port: int) -> None:
+        with ServerProcess(tmp_path, free_port) as node, httpx2.Client(base_url=node.url) as http:
+            with Engram(node.url) as anybody:
+                EngramStore(anybody).put(("notes",), "boat", {"text": "a boat"})
+            operator = http.post("/keys", json={"name": "operator", "rights": ["operator"]}).json()["key"]
+            made = http.post("/keys", json={"name": "reader", "rights": ["read"]}, headers={"X-API-Key": operator})
+            with Engram(node.url, key=made.json()["key"]) as reader:
+                store = EngramStore(reader)
+
+                assert store.get(("notes",), "boat") is not None
+                assert keys(store.search(("notes",), query="boat")) == {"boat"}
+                assert store.list_namespaces() == [("notes",)]
 
     def test_an_embedder_is_not_needed(self, engram: Engram) -> None:
         with pytest.warns(UserWarning, match="`embed` and `dims` of the index have no effect"):
