@@ -1,16 +1,20 @@
 """Does a document that changes all the time get dearer?
 
-    python -m benchmarks.bench_documents              two minutes; writes nothing
+    python -m benchmarks.bench_documents              600 changes, one after the other; writes nothing
+    python -m benchmarks.bench_documents --paced      one a second, so ten minutes
     python -m benchmarks.bench_documents --quick      some seconds, less exact
 
 One document among many of its namespace is changed and searched for again and again. Measured is the processor time of the whole node for a
-change and for the search after it; shown is the first tenth of the changes beside the last.
+change and for the search after it; shown is the first tenth of the changes beside the last. With `--paced` also what the node spends between the requests,
+on work that time brings.
 """
 
 import argparse
 import statistics
 import sys
 import tempfile
+import time
+from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -28,6 +32,7 @@ from tests.server_process import ServerProcess, find_free_port
 
 SEED = 20261222
 BATCH = 200
+PACE_S = 1.0
 
 
 class Sizes(NamedTuple):
@@ -45,11 +50,12 @@ def main(arguments: Sequence[str]) -> int:
     """Measure and show a table."""
     parser = argparse.ArgumentParser(prog="bench_documents", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="some seconds, less exact")
-    sizes = QUICK if parser.parse_args(arguments).quick else FULL
+    parser.add_argument("--paced", action="store_true", help="a change every second")
+    options = parser.parse_args(arguments)
+    sizes = QUICK if options.quick else FULL
     said = Conversations(SEED)
     texts = [turn["content"] for turn in said.turns(sizes.documents)]
-    changes_us: list[float] = []
-    searches_us: list[float] = []
+    spent_us: dict[str, list[float]] = defaultdict(list)
     with (
         tempfile.TemporaryDirectory() as name,
         ServerProcess(Path(name), find_free_port(), {"ENGRAM_FRONTS": "0"}) as server,
@@ -64,10 +70,13 @@ def main(arguments: Sequence[str]) -> int:
         _send(server, search)
         wait_idle(server)
         for number in track(range(sizes.changes), "changes", console=Console(stderr=True), transient=True):
+            next_s = time.perf_counter() + PACE_S
             value = {"text": f"{texts[number % len(texts)]} {number}"}
-            changes_us.append(_send(server, build_request("PUT", "/documents/notes/k0", {"value": value})))
-            searches_us.append(_send(server, search))
-    Console().print(_table({"a change": changes_us, "a search after it": searches_us}))
+            spent_us["a change"].append(_send(server, build_request("PUT", "/documents/notes/k0", {"value": value})))
+            spent_us["a search after it"].append(_send(server, search))
+            if options.paced:
+                spent_us["the rest of the second"].append(_rest(server, next_s))
+    Console().print(_table(spent_us))
     return 0
 
 
@@ -75,6 +84,13 @@ def _send(server: ServerProcess, request: bytes) -> float:
     """Send a request; return its processor time in microseconds."""
     before_s = processor_s(server.pid)
     uvloop.run(drive(server.port, [[request]], lambda _: None))
+    return (processor_s(server.pid) - before_s) * 1e6
+
+
+def _rest(server: ServerProcess, until_s: float) -> float:
+    """Ask nothing until a moment; return the node's processor time meanwhile in microseconds."""
+    before_s = processor_s(server.pid)
+    time.sleep(max(0.0, until_s - time.perf_counter()))
     return (processor_s(server.pid) - before_s) * 1e6
 
 
