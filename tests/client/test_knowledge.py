@@ -1,10 +1,12 @@
 """What is known, through the Python client."""
 
 from datetime import UTC, datetime
+from typing import Any
 
 import pytest
 
 from engram_client import ConflictError, Engram, NewStatement
+from engram_client.errors import InvalidError
 
 MAY, AUGUST = datetime(2026, 5, 1, tzinfo=UTC), datetime(2026, 8, 1, tzinfo=UTC)
 
@@ -52,6 +54,13 @@ def test_many_are_stated_in_parts(engram: Engram, session_id: str) -> None:
     assert [each.status for each in done] == ["created"] * 250
     assert len(knowledge.ask("likes")) == 250
     assert engram.session(session_id).view().user_id == session_id
+
+
+def test_what_is_no_statement_is_refused_by_name(engram: Engram, session_id: str) -> None:
+    wrong: Any = {"relation": "likes", "object": "tea"}
+
+    with pytest.raises(InvalidError, match=r"statements\[0\] is a dict; it takes a NewStatement"):
+        engram.session(session_id).knowledge.state_all([wrong])
 
 
 def test_what_people_say_is_a_graph(engram: Engram, session_id: str) -> None:

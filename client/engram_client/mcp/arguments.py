@@ -114,6 +114,20 @@ def moment(name: str, text: str) -> datetime:
     return _here(name, datetime.combine(day, NOON) if told.time() == time.min else told)
 
 
+def period(since: str | None, until: str | None) -> Span:
+    """Return from when to when something is true. Today means now: noon may be still to come, or before what was stated an hour ago.
+
+    Raises:
+        InvalidError: One is neither a date nor a time.
+    """
+    first, last = (None if text is None else moment(name, text) for name, text in (("since", since), ("until", until)))
+    present = now()
+    today = _here("today", datetime.combine(present.date(), NOON))
+    if first == today and (last is None or last >= today):
+        first = None  # the node's clock knows best what it stated before
+    return Span(first, present if last == today else last)
+
+
 def now() -> datetime:
     """Return the local time; its offset says in which time zone "yesterday" is meant."""
     return datetime.fromtimestamp(unix_ms() / 1000).astimezone()

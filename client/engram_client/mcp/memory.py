@@ -1,5 +1,6 @@
 """What the tools do, each a method that answers with text."""
 
+import re
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime
 from secrets import token_hex
@@ -22,10 +23,20 @@ from engram_client.mcp.listing import (
     part,
     part_of,
     place_of,
+    similar,
     text_in,
 )
-from engram_client.mcp.truth import OF_USER, TRUE_NOW, USER, outcome, said_of
-from engram_client.wire import Context, MessageView
+from engram_client.mcp.truth import (
+    OF_USER,
+    in_words_of_tool,
+    known_as,
+    outcome,
+    said_of,
+    stated_as,
+    subject_in,
+    when_true,
+)
+from engram_client.wire import Context, EdgeView, MessageView
 
 NOTHING_YET: Final = "Nothing is remembered yet."
 
@@ -51,6 +62,8 @@ EXCERPT_CHARACTERS: Final = 300
 """Longest excerpt of a memory in the sections of a context that was requested with `explain`."""
 
 SAME_TEXTS_MAX: Final = 10
+
+_STATEMENT_ID: Final = re.compile(rf"\[?{OF_USER}/(m[0-9a-f]{{{2 * ID_BYTES}}})\]?")
 
 
 class Found(NamedTuple):
@@ -88,7 +101,7 @@ class Memory:
             return await self._newest(within, limit, before)
         if before is not None:
             raise InvalidError("before continues a list of the newest memories: leave out query, or before")
-        facts = [*await self._pinned(within), *await self._true(within)]
+        facts = [*await self._pinned(within), *await self._true(within, or_about=query)]
         fit = [facts[place] for place in fitting(query, (fact.text for fact in facts))[:FACTS_MAX]]
         found = [*await self._searched(query, limit, within), *fit]
         return joined([*map(self._line, found)]) if found else await self._nothing("fits")
@@ -134,16 +147,27 @@ class Memory:
         for name, text in (("what", what), ("value", value)):
             if given(text) is None:
                 raise InvalidError(f"{name} is blank; it takes what is true, as in what='lives in', value='Porto'")
-        knowledge = await self._knowledge()
-        done = await knowledge.state(
-            what, value, subject=about or "", since=since, until=until, replaces=replaces, id=_new_id()
-        )
-        known = await knowledge.ask(subject=about or USER)
-        return outcome(self._label(Place(OF_USER, done.id)), what, value, done, known, replaces=replaces)
+        knowledge, subject = await self._knowledge(), subject_in(about)
+        try:
+            done = await knowledge.state(
+                what, value, subject=subject, since=since, until=until, replaces=replaces, id=_new_id()
+            )
+        except InvalidError as error:
+            raise InvalidError(in_words_of_tool(error.detail)) from error
+        told = known_as(self._label(Place(OF_USER, done.id)), subject, what, value)
+        return outcome(told, what, done, await knowledge.history(subject=subject), now(), replaces=replaces)
 
     async def forget(self, told: str) -> str:
         """Erase a memory, a pinned fact or a statement."""
-        await self._erase(await self._find(told))
+        try:
+            found = await self._find(told)
+        except NotFoundError:
+            stated = _STATEMENT_ID.fullmatch(told.strip())
+            if stated is None:
+                raise
+            await (await self._knowledge()).forget(stated[1])  # what held for no time is in no list
+            return "Nothing is kept under this id any more."
+        await self._erase(found)
         return "Erased for good."
 
     async def facts(self) -> str:
@@ -214,13 +238,13 @@ class Memory:
         client = await self._home.client()
         return client.user(self._home.user_id).knowledge
 
-    async def _true(self, within: Span = EVER) -> list[Found]:
-        """Return what is true now of the user."""
-        edges = await (await self._knowledge()).ask()
+    async def _true(self, within: Span = EVER, *, or_about: str = "") -> list[Found]:
+        """Return what is true now of the user, and what is true at other times if it shares a word with `or_about`."""
+        knowledge = await self._knowledge()
         return [
-            Found(Place(OF_USER, edge.id or ""), edge.valid_from, TRUE_NOW, said_of(edge))
-            for edge in edges
-            if within.has(edge.valid_from)
+            _stated(edge)
+            for edge in await (knowledge.history() if or_about else knowledge.ask())
+            if within.has(edge.valid_from) and (edge.current or similar(or_about, said_of(edge)))
         ]
 
     async def _lacking_facts(self, context: Context) -> list[tuple[Place, str]]:
@@ -243,9 +267,8 @@ class Memory:
             NotFoundError: There is none.
         """
         if place.session_id == OF_USER:
-            for known in await self._true():
-                if known.place == place:
-                    return known
+            if edge := stated_as(place.memory_id, await (await self._knowledge()).history()):
+                return _stated(edge)
             raise NotFoundError(f"nothing is known as {place.memory_id!r}", code="statement_not_found")
         session = await self._session(place.session_id)
         for fact in await session.facts():
@@ -275,7 +298,7 @@ class Memory:
         """Return the facts and memories with exactly this text."""
         if not text:
             return []
-        found = [*await self._pinned(), *await self._true(), *await self._searched(text, SAME_TEXTS_MAX)]
+        found = [*await self._pinned(), *await self._true(or_about=text), *await self._searched(text, SAME_TEXTS_MAX)]
         return [each for each in found if each.text.strip() == text]
 
     async def _searched(self, query: str, count: int, within: Span = EVER) -> list[Found]:
@@ -298,12 +321,11 @@ class Memory:
         return "; the old one is erased"
 
     async def _erase(self, found: Found) -> None:
-        if found.who == TRUE_NOW:
+        if found.place.session_id == OF_USER:
             knowledge = await self._knowledge()
-            for edge in await knowledge.ask():
-                if edge.id == found.place.memory_id:  # it may have been stated several times
-                    for source in edge.sources:
-                        await knowledge.forget(source.statement_id or "")
+            edge = stated_as(found.place.memory_id, await knowledge.history())
+            for source in () if edge is None else edge.sources:  # it may have been stated several times
+                await knowledge.forget(source.statement_id or "")
             return
         session = await self._session(found.place.session_id)
         await (session.unpin if found.who == PINNED else session.forget)(found.place.memory_id)
@@ -317,6 +339,10 @@ class Memory:
 
 def _found(session_id: str, message: MessageView) -> Found:
     return Found(Place(session_id, message.id), message.timestamp, message.role, message.content)
+
+
+def _stated(edge: EdgeView) -> Found:
+    return Found(Place(OF_USER, edge.id or ""), edge.valid_from, when_true(edge, now()), said_of(edge))
 
 
 def _dated(context: Context, room_tokens: int) -> str:

@@ -16,7 +16,7 @@ from pydantic import BeforeValidator, Field, ValidationError
 from pydantic.json_schema import SkipJsonSchema
 
 from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.mcp.arguments import SHOWN_CHARACTERS, at_most, flag, given, is_day, misfit, moment, span
+from engram_client.mcp.arguments import SHOWN_CHARACTERS, at_most, flag, given, is_day, misfit, moment, period, span
 from engram_client.mcp.memory import Memory
 from engram_client.version import __version__
 
@@ -129,10 +129,7 @@ class _Tools:
         since: Annotated[Some, _text("Day, if not today")] = None,
         until: Annotated[Some, _text("Day when it ended, if it is true no more")] = None,
     ) -> str:
-        days = [
-            None if (day := given(text)) is None else moment(name, day)
-            for name, text in (("since", since), ("until", until))
-        ]
+        days = period(given(since), given(until))
         return await self._memory.know(what, value, given(about), *days, replaces=replaces)
 
     async def forget(self, id: Text) -> str:  # noqa: A002 - what models call it

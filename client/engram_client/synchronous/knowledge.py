@@ -10,6 +10,7 @@ import msgspec
 
 from engram_client import routes
 from engram_client.call import AsOf, Call, Page, Route, encode, nothing, page_reader, reader, when
+from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.synchronous.exchange import Exchange
 from engram_client.synchronous.pages import Pages
@@ -98,10 +99,7 @@ class Knowledge:
 
     def state_all(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         """State several things, in parts of 100 that count as a whole or not at all."""
-        wanted = [
-            each if each.id is not None else msgspec.structs.replace(each, id=new_id())  # so that a retry counts once
-            for each in statements
-        ]
+        wanted = [_with_id(place, each) for place, each in enumerate(statements)]
         done: list[StatementDone] = []
         for start in range(0, len(wanted), PART_STATEMENTS):
             part = wanted[start : start + PART_STATEMENTS]
@@ -141,3 +139,10 @@ class Knowledge:
         query = {"relation": relation, "subject": subject, "valid_at": at, "as_of": as_of, "history": history or None}
         call = Call(route=self._place.read, read=self._place.page, inside=[self._inside], query=query)
         return Pages(self._exchange, call).all()
+
+
+def _with_id(place: int, statement: object) -> NewStatement:
+    """Return a statement that has an id, so that a retry counts once."""
+    if not isinstance(statement, NewStatement):
+        raise InvalidError(f"statements[{place}] is a {type(statement).__name__}; it takes a NewStatement")
+    return statement if statement.id is not None else msgspec.structs.replace(statement, id=new_id())

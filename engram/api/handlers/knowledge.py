@@ -112,6 +112,8 @@ def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: b
     """
     check_text(f"{place}.object", wanted.object)
     check_id(f"{place}.relation", check_text(f"{place}.relation", wanted.relation))
+    if not relation_key(wanted.relation):
+        raise InvalidError(f"{place}.relation is {wanted.relation!r}; it takes a word, such as 'lives_in'")
     subject = wanted.subject or ""
     if subject:
         check_text(f"{place}.subject", subject)

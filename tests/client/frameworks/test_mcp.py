@@ -23,7 +23,7 @@ from mcp.client.stdio import StdioServerParameters
 from mcp.types import INVALID_PARAMS
 
 from engram_client import Engram
-from engram_client.mcp.arguments import moment
+from engram_client.mcp.arguments import moment, now
 from engram_client.mcp.home import Home
 from engram_client.mcp.listing import ANSWER_BYTES_MAX
 from engram_client.mcp.memory import NOTHING_YET, Memory
@@ -236,6 +236,55 @@ async def test_without_a_yes_the_old_value_stays_and_the_model_hears_of_it(host:
     await call(host, "know", what="office", value="Porto", replaces=told)
 
     assert "Still true, too: Porto." in await call(host, "know", what="office", value="Oslo", replaces=told)
+
+
+@pytest.mark.parametrize("about", ["me", "I", "The user", "user's"])
+async def test_the_user_is_the_user_by_any_word_for_that(host: Client, about: str) -> None:
+    await call(host, "know", what="office", value="Porto", replaces=True)
+
+    assert "No longer true: Porto." in await call(host, "know", what="office", value="Oslo", replaces=True, about=about)
+
+
+async def test_what_begins_or_ends_today_does_so_at_any_hour(host: Client) -> None:
+    today = now().date().isoformat()
+    await call(host, "know", what="car", value="Golf", replaces=True)
+
+    begun = await call(host, "know", what="car", value="Polo", replaces=True, since=today)
+    ended = await call(host, "know", what="car", value="Polo", replaces=True, until=today)
+
+    assert "No longer true: Golf." in begun
+    assert "No longer true: Polo." in ended
+    assert "car" not in await call(host, "load_context")
+
+
+async def test_what_is_not_true_now_is_said_to_be_so_and_can_be_recalled(host: Client) -> None:
+    await call(host, "know", what="lives in", value="Oslo", replaces=True, since="2025-05-01")
+
+    earlier = await call(host, "know", what="lives in", value="Rome", replaces=True, since="2020-01-01")
+    later = await call(host, "know", what="job", value="nurse", replaces=True, since="2999-03-01", about="Ana")
+
+    assert "lives in: Rome. That was true until 2025-05-01. True now: Oslo." in earlier
+    assert "Ana job: nurse. That is true from 2999-03-01 on." in later
+    assert "2020-01-01 true until 2025-05-01: lives in: Rome" in await call(host, "recall", query="Where did I live?")
+    assert "Rome" not in await call(host, "recall", query="boats")
+
+
+async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: Engram, user: str) -> None:
+    told = [
+        await call(host, "know", what="lives in", value=place, replaces=True, since=day)
+        for place, day in (
+            ("Faro", "2020-01-01"),  # replaced on its first day: it never held
+            ("Rome", "2020-01-01"),
+            ("Oslo", "2021-01-01"),
+            ("Oslo", "2022-01-01"),
+            ("Bern", "2999-01-01"),
+        )
+    ]
+
+    for place in (0, 1, 3, 4):
+        await call(host, "forget", id=id_in(told[place]))
+
+    assert engram.user(user).knowledge.history() == []
 
 
 async def test_no_other_users_memory_is_opened_by_its_id(host: Client, engram: Engram, user: str) -> None:
@@ -453,6 +502,9 @@ def test_midnight_stands_for_a_day_in_every_zone(monkeypatch: pytest.MonkeyPatch
         ("load_context", {"about": ["boats"]}, "about is ['boats']: Input should be a valid string. Arguments"),
         ("pin", {"text": "x"}, "fact is missing; there is no argument 'text'. Arguments needed: fact; optional: repl"),
         ("know", {"what": "budget", "replaces": True}, "value is missing. Arguments needed: what, value"),
+        ("know", {"what": "x" * 65, "value": "y", "replaces": True}, "know: what has 65 characters; it takes 1 to 64"),
+        ("know", {"what": "x", "value": "y", "replaces": True, "since": "2026-05", "until": "2026-04"}, "before since"),
+        ("know", {"what": "_", "value": "y", "replaces": True}, "what is '_'"),
         ("recollect", {}, "there is no tool 'recollect'; there are load_context, recall, remember, pin, know, forget"),
     ],
 )
