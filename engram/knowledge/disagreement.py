@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from engram.knowledge.names import name_key, relation_key
-from engram.knowledge.statements import Held, Said, history
+from engram.knowledge.names import name_key
+from engram.knowledge.statements import Held, Said, by_topic, history
 
 
 class Conflict(NamedTuple):
@@ -32,33 +32,24 @@ def named_by(said: Iterable[Said], user_id: str | None) -> list[Said]:
 
 
 def conflicts(said: Iterable[Said], speakers: Mapping[str, str], at_ms: int) -> list[Conflict]:
-    """Return where speakers, given by session id, say different things last, or where two things begin at the same time.
+    """Return where speakers, given by session id, say different things last, or where the latest two things begin at the same time.
 
     What one speaker says later is a change, and no conflict.
     """
-    groups: defaultdict[tuple[str, str], list[Said]] = defaultdict(list)
-    for each in said:
-        if each.statement.replaces:
-            groups[name_key(each.statement.subject), relation_key(each.statement.relation)].append(each)
+    groups = by_topic(each for each in said if each.statement.replaces)
     found = (_conflict(group, speakers, at_ms) for _, group in sorted(groups.items()))
     return [conflict for conflict in found if conflict is not None]
 
 
 def _conflict(group: Sequence[Said], speakers: Mapping[str, str], at_ms: int) -> Conflict | None:
     by_speaker: defaultdict[str, list[Said]] = defaultdict(list)
-    by_time: defaultdict[int, list[Said]] = defaultdict(list)
     for each in group:
         by_speaker[speakers[each.session_id]].append(each)
-        by_time[each.from_ms].append(each)
     last = [held for own in by_speaker.values() for held in history(own) if held.holds_at(at_ms)]
-    together = [
-        held
-        for begun in by_time.values()
-        if begun[0].from_ms <= at_ms and len({name_key(each.statement.object) for each in begun}) > 1
-        for each in begun
-        for held in history([each])
-        if held.holds_at(at_ms)
-    ]
+    latest_ms = max((each.from_ms for each in group if each.from_ms <= at_ms), default=None)
+    begun = [each for each in group if each.from_ms == latest_ms]
+    is_tied = len({name_key(each.statement.object) for each in begun}) > 1
+    together = [held for each in begun if is_tied for held in history([each]) if held.holds_at(at_ms)]
     said = {name_key(held.object): held for held in [*last, *together]}
     if len(said) < 2:  # noqa: PLR2004 - one alone contradicts nothing
         return None

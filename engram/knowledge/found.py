@@ -8,6 +8,7 @@ from typing import Final
 from engram.knowledge.names import replaces_by_default
 from engram.knowledge.rules import FOUND_MAX, statements_in
 from engram.knowledge.statements import Said, Statement
+from engram.projections.ledger.state import ENTRY_BITS
 from engram.projections.primary.rows import MessageRow
 
 _PLACES: Final = 2**15
@@ -18,7 +19,7 @@ def found_in(message: MessageRow) -> list[Said]:
     """Return what a message of a person states; who speaks is the user, unless the message has a name."""
     if message.role != "user":
         return []
-    first = (message.log_index << 20) + message.ordinal % _PLACES * FOUND_MAX
+    first = (message.log_index << ENTRY_BITS) + message.ordinal % _PLACES * FOUND_MAX
     return [
         Said(
             Statement(

@@ -3,7 +3,6 @@
 A name is itself: only its spelling in Unicode, its white space and its case are ignored. Names are never merged because they look alike.
 """
 
-import re
 import unicodedata
 from typing import Final
 
@@ -15,8 +14,6 @@ ONE_AT_A_TIME: Final = frozenset(
 )
 """Relations that have one object at a time where a statement does not say whether it replaces earlier ones."""
 
-_joiners = re.compile(r"[_\s-]+")
-
 
 def name_key(name: str) -> str:
     """Return what equal names have in common."""
@@ -26,7 +23,7 @@ def name_key(name: str) -> str:
 
 def relation_key(relation: str) -> str:
     """Return what equal relations have in common: `lives_in` and `Lives in` are one."""
-    return _joiners.sub(" ", name_key(relation)).strip()
+    return name_key(relation.replace("_", " ").replace("-", " "))
 
 
 def subject_of(name: str) -> str:

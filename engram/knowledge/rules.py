@@ -32,7 +32,7 @@ _code: Final = re.compile(r"```.*?(?:```|\Z)|`[^`\n]*`|^(?:>| {4}|\t).*$", re.DO
 _clause: Final = re.compile(r"[^.!?;\n]+(?:[.!?;](?!\s|$)[^.!?;\n]*)*[.!?;]?")
 _doubt: Final = re.compile(
     r"\b(?:if|wish|would|could|should|might|(?-i:may)|maybe|perhaps|imagine|like|pretend|suppose|not|never|no longer|used to|when|once|hope|want|"
-    r"think|thinking|guess|say|says|said|let's)\b|n't\b|'d\b|\?",
+    r"think|thinking|guess|say|says|said|let's)\b|n['\u2019]t\b|['\u2019]d\b|\?",
     re.IGNORECASE,
 )
 
@@ -154,7 +154,7 @@ def _stated(clause: str) -> Iterator[Found]:
             continue
         groups = match.groupdict()
         subject = groups.get("subject") or ""
-        if subject.split(" ")[0] in _NO_NAMES or groups["object"].split(" ")[0] in _NO_NAMES:
+        if any(name.partition(" ")[0].partition("'")[0] in _NO_NAMES for name in (subject, groups["object"])):
             continue
         thing = groups["object"].removesuffix("'s")
         yield Found(subject, rule.relation + (groups.get("kin") or "").lower(), thing, match[0].strip(" ,("))

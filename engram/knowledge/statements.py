@@ -16,6 +16,9 @@ COLLECTION: Final = "knowledge"
 By = Literal["client", "rules"]
 """Who says that a statement holds: a client stated it, or rules found it in a message."""
 
+Topic = tuple[str, str]
+"""Subject and relation, as they are compared: only statements with the same topic can end one another."""
+
 
 class Statement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The value of a record: `subject` has `relation` to `object`."""
@@ -100,12 +103,22 @@ def said_in(row: RecordRow, session_id: str = "") -> Said:
     return Said(statement, row.key, row.slot, row.log_index, row.created_at_ms, place, message_id)
 
 
+def topic_of(statement: Statement) -> Topic:
+    """Return what a statement is about."""
+    return name_key(statement.subject), relation_key(statement.relation)
+
+
+def by_topic(said: Iterable[Said]) -> dict[Topic, list[Said]]:
+    """Return statements by what they are about, in the order given."""
+    groups: defaultdict[Topic, list[Said]] = defaultdict(list)
+    for each in said:
+        groups[topic_of(each.statement)].append(each)
+    return dict(groups)
+
+
 def history(said: Iterable[Said]) -> list[Held]:
     """Return all that ever held, in log order. What held for no time is left out."""
-    groups: defaultdict[tuple[str, str], list[Said]] = defaultdict(list)
-    for each in said:
-        groups[name_key(each.statement.subject), relation_key(each.statement.relation)].append(each)
-    held = [found for group in groups.values() for found in _history_of(group)]
+    held = [found for group in by_topic(said).values() for found in _history_of(group)]
     return sorted(held, key=attrgetter("slot"))
 
 

@@ -35,3 +35,7 @@ def test_the_user_has_a_name_for_others_or_is_left_out() -> None:
 
     assert [each.statement.subject for each in named_by([own, said("X", "a", 1)], "ben")] == ["ben", "Ann"]
     assert [each.statement.subject for each in named_by([own, said("X", "a", 1)], None)] == ["Ann"]
+
+
+def test_a_later_statement_settles_two_that_began_at_the_same_time() -> None:
+    assert targets([said("X", "a", 1), said("Y", "a", 1), said("Z", "a", 2)], a="ben") == []

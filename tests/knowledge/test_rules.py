@@ -38,6 +38,8 @@ def test_what_people_say_of_themselves_and_others_is_found(text: str, statements
         "hello my friend, I am Bob",
         "my job is hard, and my boss is worse",
         "She works at Acme",
+        "my friend I'm sure is wrong",
+        "I don\N{RIGHT SINGLE QUOTATION MARK}t believe Ana lives in Porto",
         "`I live in Rome` is the text of the button",
         "Translate:\n```\nI live in Rome\n```",
         "> I live in Rome",

@@ -1,6 +1,9 @@
 """Statements of one tenant: recorded, forgotten, and read as what holds."""
 
+import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 import msgspec
@@ -12,9 +15,9 @@ from engram.errors import ConflictError, NotFoundError
 from engram.events import record_name
 from engram.knowledge.disagreement import named_by
 from engram.knowledge.found import found_in
-from engram.knowledge.names import name_key, relation_key
-from engram.knowledge.statements import COLLECTION, Said, Statement, history, said_in
-from engram.projections.ledger.state import Outcome
+from engram.knowledge.names import name_key
+from engram.knowledge.statements import COLLECTION, Said, Statement, by_topic, history, said_in, topic_of
+from engram.projections.ledger.state import ENTRY_BITS, Outcome
 from engram.projections.primary.queries import EVERY
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.recorder import Receipt
@@ -22,6 +25,11 @@ from engram.recorder import Receipt
 STATEMENTS_MAX: Final = 10_000
 """Statements of one session or user: all of them are read to tell what holds."""
 
+TOLD_MAX: Final = 20
+"""Objects that an answer names as ended, and as true beside a new one: a user may like thousands of things."""
+
+INLINE_MAX: Final = 1_000
+"""More statements are compared in a thread, so that other requests go on."""
 
 MESSAGES_MAX: Final = 200_000
 """Messages of all shared sessions that are read for one answer, as many as a search ranks."""
@@ -101,16 +109,19 @@ class Knowledge(Records):
             receipt = await self.put(session_id, owner, list(new.values()))
             _check_written(list(new.values()), receipt)
             log_index = receipt.log_index
-        before = {key: said_in(row, session_id) for key, row in rows.items()}
-        after = before | {key: _stated(session_id, draft, before, log_index, at_ms) for key, draft in new.items()}
+        written = [
+            _stated(draft, rows.get(key), log_index, place, at_ms) for place, (key, draft) in enumerate(new.items())
+        ]
+        effects = partial(_effects, drafts, rows.values(), written, at_ms)
+        told = effects() if len(rows) <= INLINE_MAX else await asyncio.to_thread(effects)
         return [
             Stated(
                 draft.key,
                 log_index if draft.key in new else rows[draft.key].log_index,
                 "duplicate" if draft.key not in new else "changed" if draft.key in rows else "created",
-                *_effect(after[draft.key].statement, before.values(), after.values(), at_ms),
+                *effect,
             )
-            for draft in wanted
+            for draft, effect in zip(wanted, told, strict=True)
         ]
 
     async def forget(self, session_id: str, statement_id: str) -> Receipt:
@@ -153,15 +164,14 @@ class Knowledge(Records):
         )
 
 
-def _stated(session_id: str, draft: RecordDraft, before: Mapping[str, Said], log_index: int, at_ms: int) -> Said:
-    """Return what a record says that was just written."""
-    there = before.get(draft.key)
-    slot = (log_index << 20) + len(before)  # behind all others, which is all that matters here
-    created_at_ms = at_ms if there is None else there.at_ms
+def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: int, at_ms: int) -> Said:
+    """Return what a record says that was just written, over the one that was `there`."""
+    slot = (log_index << ENTRY_BITS) + place
+    created_at_ms = at_ms if there is None else there.created_at_ms
     row = RecordRow(
         0, slot, "", COLLECTION, draft.key, draft.value, None, draft.message_id, None, at_ms, log_index, created_at_ms
     )
-    return said_in(row, session_id)
+    return said_in(row)
 
 
 def _is_there(row: RecordRow | None, draft: RecordDraft) -> bool:
@@ -195,21 +205,31 @@ def _check_written(drafts: Sequence[RecordDraft], receipt: Receipt) -> None:
             raise ConflictError(f"statement {draft.key!r} was changed by others meanwhile", code="statement_conflict")
 
 
-def _effect(
-    statement: Statement, before: Iterable[Said], after: Iterable[Said], at_ms: int
-) -> tuple[Sequence[str], Sequence[str]]:
-    """Return which objects are current no more, and which others are."""
-    then, now = (_current(statement, said, at_ms) for said in (before, after))
-    own = name_key(statement.object)
-    return [then[key] for key in then if key not in now], [now[key] for key in now if key != own]
-
-
-def _current(statement: Statement, said: Iterable[Said], at_ms: int) -> Mapping[str, str]:
-    """Return the current objects with the same subject and relation, by what equal names have in common."""
-    subject, relation = name_key(statement.subject), relation_key(statement.relation)
-    alike = [
-        each
-        for each in said
-        if name_key(each.statement.subject) == subject and relation_key(each.statement.relation) == relation
+def _effects(
+    drafts: Sequence[StatementDraft], rows: Iterable[RecordRow], written: Sequence[Said], at_ms: int
+) -> list[tuple[Sequence[str], Sequence[str]]]:
+    """Return for each statement which objects are current no more after `written`, and which others are."""
+    before, added = by_topic(map(said_in, rows)), by_topic(written)
+    corrected = {said.statement_id for said in written}
+    topics = [topic_of(draft.statement) for draft in drafts]
+    then, now = {}, {}
+    for topic in set(topics):
+        earlier = before.get(topic, ())
+        kept = [said for said in earlier if said.statement_id not in corrected]
+        then[topic], now[topic] = _current(earlier, at_ms), _current([*kept, *added.get(topic, ())], at_ms)
+    return [
+        _effect(then[topic], now[topic], name_key(draft.statement.object))
+        for draft, topic in zip(drafts, topics, strict=True)
     ]
-    return {name_key(held.object): held.object for held in history(alike) if held.holds_at(at_ms)}
+
+
+def _effect(then: Mapping[str, str], now: Mapping[str, str], own: str) -> tuple[Sequence[str], Sequence[str]]:
+    """Return the latest of the objects that ended, and of those beside `own`, in log order."""
+    ended = (thing for key, thing in then.items() if key not in now)
+    beside = (thing for key, thing in now.items() if key != own)
+    return list(islice(ended, TOLD_MAX))[::-1], list(islice(beside, TOLD_MAX))[::-1]
+
+
+def _current(said: Iterable[Said], at_ms: int) -> Mapping[str, str]:
+    """Return the current objects of one topic by what equal names have in common, the newest first."""
+    return {name_key(held.object): held.object for held in reversed(history(said)) if held.holds_at(at_ms)}

@@ -105,6 +105,34 @@ async def test_an_earlier_moment_knows_what_was_stated_until_then(http: ClientSe
     ]
 
 
+async def test_what_is_stated_late_was_not_known_before_but_was_true(http: ClientSession) -> None:
+    await state(http, lives("Porto", "2026-01-01"))
+    await state(http, lives("Oslo", "2026-03-01"))
+
+    at = "valid_at=2026-03-02T00:00:00Z"
+    assert await known(http, f"{at}&as_of=1") == ["Porto 2026-01-01 to"]
+    assert await known(http, at) == ["Oslo 2026-03-01 to"]
+
+
+async def test_a_new_conversation_has_what_was_stated_in_an_earlier_one(http: ClientSession) -> None:
+    for session_id, text in (("s1", "Send it to Rua Nova 1 from now on"), ("s2", "Hello")):
+        said = {"id": "m1", "role": "user", "content": text, "session": {"user_id": "ann"}}
+        await http.post(f"/sessions/{session_id}/messages", json=said)
+    await state(http, {"relation": "address", "object": "Rua Nova 1", "session_id": "s1", "message_id": "m1"}, url=HOME)
+
+    context = await (await http.get("/sessions/s2/context?scope=user")).json()
+
+    assert "- address: Rua Nova 1 (since 2026-05-01)" in context["context"]
+
+
+async def test_of_many_others_only_the_latest_are_told(http: ClientSession) -> None:
+    await state(http, *({"relation": "likes", "object": f"song {number}"} for number in range(30)))
+
+    [done] = await state(http, {"relation": "likes", "object": "rain"})
+
+    assert done["beside"] == [f"song {number}" for number in range(10, 30)]
+
+
 async def test_others_that_are_true_too_are_told(http: ClientSession) -> None:
     await state(http, {"relation": "has_friend", "object": "Ana"})
 
@@ -166,6 +194,7 @@ async def test_a_list_can_be_read_in_pages(http: ClientSession) -> None:
     [
         ({"relation": "lives_in"}, 400, "statements[0].object is missing"),
         ({"relation": "lives_in", "object": " "}, 400, "statements[0].object must not be blank"),
+        ({"relation": "_", "object": "x"}, 400, "statements[0].relation is '_'; it takes a word"),
         ({"relation": "r" * 65, "object": "x"}, 400, "statements[0].relation has 65 characters; it takes 1 to 64"),
         (lives("Porto", valid_from="yesterday"), 400, "statements[0].valid_from is 'yesterday'"),
         (lives("Porto", "2026-03-01", valid_to="2026-02-01T00:00:00Z"), 400, "before valid_from"),
