@@ -25,6 +25,9 @@ WORDS_MAX: Final = 64
 OTHERS_MAX: Final = 5
 """Rows beyond those that can fit: the answer names them as left out."""
 
+JOINED_MAX: Final = 4
+"""Sessions with statements of their own for which a user's are kept together with theirs."""
+
 UNCOUNTED: Final = -1
 
 DAY_MS: Final = 24 * 60 * 60 * 1000
@@ -58,11 +61,13 @@ class Lines(NamedTuple):
     """The newest first."""
     places: Mapping[int, Sequence[int]]
     """In which of the rows each term occurs."""
+    weights: Sequence[float]
+    """What a term is worth in each row: the less else a row says, the more it is about that term."""
 
     def by_worth(self, question: str, room_tokens: int, count: Callable[[str], int]) -> Sequence[KnownRow]:
         """Return the rows for a context that has so much room for them, and a few more: more would cost time and not be shown.
 
-        Those that share words with the question come first: the rarer these are, the better. Then the newest.
+        Those that share words with the question come first: the rarer these are and the shorter the row, the better. Then the newest.
         """
         chosen: list[KnownRow] = []
         others = OTHERS_MAX
@@ -70,9 +75,9 @@ class Lines(NamedTuple):
         told = set(asked)
         for place in chain(asked, (place for place in range(len(self.rows)) if place not in told)):
             row = self._counted(place, count)
-            room_tokens -= row.tokens
-            others -= room_tokens < 0
-            if others < 0:
+            if row.tokens <= room_tokens:
+                room_tokens -= row.tokens
+            elif (others := others - 1) < 0:
                 break
             chosen.append(row)
         return chosen
@@ -90,7 +95,8 @@ class Lines(NamedTuple):
             rarity = math.log(1 + len(self.rows) / len(found)) if found else 0.0
             for place in found:
                 worth[place] -= rarity
-        return [place for _, place in sorted(zip(worth.values(), worth, strict=True))]
+        weights = self.weights
+        return [place for _, place in sorted([(total * weights[place], place) for place, total in worth.items()])]
 
 
 class Known:
@@ -102,13 +108,18 @@ class Known:
         """In place of session ids by the statements' log index, if they are about a user: they stand in no conversation."""
         self._held = history(said)
         self._lines: Lines | None = None
-        self._joined: tuple[Known, Known] | None = None
+        self._joined: dict[int, tuple[Sequence[Said], Known]] = {}
 
-    def joined(self, other: "Known") -> "Known":
-        """Return what both say together: what one of them says can end what the other does."""
-        if self._joined is None or self._joined[0] is not other:
-            self._joined = (other, Known([*self.said, *other.said]))
-        return self._joined[1]
+    def joined(self, other: "Known", session_key: int) -> "Known":
+        """Return what this and a session say together: what one of them says can end what the other does."""
+        kept = self._joined.pop(session_key, None)
+        # Equal is enough: a session's statements are read anew after each of its messages.
+        if kept is None or (kept[0] is not other.said and kept[0] != other.said):
+            kept = (other.said, Known([*self.said, *other.said]))
+        if len(self._joined) >= JOINED_MAX:
+            del self._joined[next(iter(self._joined))]
+        self._joined[session_key] = (other.said, kept[1])
+        return kept[1]
 
     def lines(self, now_ms: int, ahead_min: int) -> Lines:
         """Return what is true at a time, with its days by a clock that is `ahead_min` ahead of UTC."""
@@ -136,9 +147,9 @@ async def stated(reads: KnownReads, homes: Sequence[SessionRow], session: Sessio
         NOTHING if row is None or not row.record_count else await reads.of_records(row, known_in)
         for row in (home, session)
     ]
-    if not here.said:
+    if session is None or not here.said:
         return Stated(of_user, of_user)
-    return Stated(of_user.joined(here) if of_user.said else here, of_user)
+    return Stated(of_user.joined(here, session.session_key) if of_user.said else here, of_user)
 
 
 def known_in(rows: Sequence[RecordRow]) -> Known:
@@ -151,8 +162,11 @@ def _lines(held: Sequence[Held], now_ms: int, ahead_min: int) -> Lines:
     current = sorted((each for each in held if each.holds_at(now_ms)), key=attrgetter("from_ms", "slot"), reverse=True)
     rows = [_row(each, ahead_min) for each in current]
     places: defaultdict[int, list[int]] = defaultdict(list)
+    weights = []
     for place, row in enumerate(rows):
-        for term in set(terms(words(row.text)[:WORDS_MAX])):
+        found = set(terms(words(row.text)[:WORDS_MAX]))
+        weights.append(1 / math.sqrt(len(found) or 1))
+        for term in found:
             places[term].append(place)
     return Lines(
         max((at_ms for at_ms in changes if at_ms <= now_ms), default=-math.inf),
@@ -160,6 +174,7 @@ def _lines(held: Sequence[Held], now_ms: int, ahead_min: int) -> Lines:
         ahead_min,
         rows,
         places,
+        weights,
     )
 
 

@@ -121,3 +121,27 @@ def test_lines_are_worked_out_again_when_time_ends_one() -> None:
     assert lines[2] is lines[3]
     assert "until 1970-01-01" in lines[2].rows[0].text
     assert NOTHING.lines(0, 0).rows == []
+
+
+def test_a_statement_too_long_for_its_room_keeps_no_others_out() -> None:
+    short = [stated(place, "likes", f"thing {place}", 9) for place in range(2, 22)]
+    lines = known_in([stated(1, "motto", "word " * 190), *short]).lines(NOON_MS, 0)
+
+    assert len(lines.by_worth("", 150, lambda text: len(text.split()))) == 21
+
+
+def test_a_message_does_not_make_a_users_statements_be_worked_out_again() -> None:
+    of_user, here = known_in([stated(1, "likes", "tea")]), [stated(2, "plan", "Pro")]
+    first = of_user.joined(known_in(here), 1)
+    of_user.joined(known_in([stated(3, "plan", "Free")]), 2)
+
+    assert of_user.joined(known_in(here), 1) is first
+    assert len(of_user.joined(known_in([*here, stated(4, "seat", "12A")]), 1).lines(NOON_MS, 0).rows) == 3
+
+
+def test_a_statement_about_the_question_comes_before_one_that_mentions_it() -> None:
+    rows = [stated(1, "budget", "5000 EUR", 9), stated(2, "plan", "ask Ben about venue, music, budget and guests")]
+
+    first, _ = known_in(rows).lines(NOON_MS, 0).by_worth("What is my budget?", 60, TOKENS.count)
+
+    assert first.statement_id == "st-1"
