@@ -31,7 +31,10 @@ def test_a_forgotten_statement_is_in_no_file(node: Node) -> None:
     state("/users/ann/knowledge", "corrected", "st-2")
     state("/users/ann/knowledge", "forgotten", "st-2")
     state("/users/ann/knowledge", "kept", "st-3")
-    assert len(node.ask("GET", "/sessions/s1/knowledge")["edges"]) == 2  # what the message says, too
+    node.ask("PUT", "/sessions/s1/visibility", {"visibility": "Shared"})
+    edges = node.ask("GET", "/knowledge/global")["edges"]
+    assert len(edges) == 2  # what the message says, too
+    stated = edges[-1]["sources"][0]["index"]
     assert MARKERS["forgotten"] in node.ask("GET", "/sessions/s1/context")["context"]
     assert all(node.places(marker) for marker in MARKERS.values())
 
@@ -39,5 +42,9 @@ def test_a_forgotten_statement_is_in_no_file(node: Node) -> None:
     node.ask("DELETE", "/users/ann/knowledge/statements/st-2")
 
     assert [name for name, marker in MARKERS.items() if node.places(marker)] == ["kept"]
-    assert node.ask("GET", "/sessions/s1/knowledge")["edges"] == []
+    for path in ("/sessions/s1/knowledge?history=true", "/sessions/s1/knowledge/export", "/knowledge/global"):
+        assert node.ask("GET", path)["edges"] == []
+    assert node.ask("GET", f"/sessions/s1/knowledge?as_of={stated}")["edges"] == []
+    context = node.ask("GET", "/sessions/s1/context")["context"]
+    assert [name for name, marker in MARKERS.items() if marker in context] == ["kept"]
     assert [edge["to"] for edge in node.ask("GET", "/users/ann/knowledge")["edges"]] == [MARKERS["kept"]]

@@ -1,0 +1,149 @@
+"""Knowledge over random statements, messages and deletions: what is answered follows from what is left, on every node."""
+
+import asyncio
+import tempfile
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+import msgspec
+from aiohttp import ClientSession
+from hypothesis import given
+from hypothesis import strategies as st
+
+from engram.api.app import build
+from engram.api.server import HttpServer
+from tests.api.node import Entry, Node, running_node
+
+SESSIONS = ("s1", "s2")
+HOME = "/users/ann/knowledge"
+LISTS = (HOME, *(f"/sessions/{session_id}/knowledge" for session_id in SESSIONS))
+READS = (
+    *(f"{path}{query}" for path in LISTS for query in ("", "?history=true", "?valid_at=2026-02-15T00:00:00Z")),
+    "/sessions/s1/knowledge/entities/user",
+    "/sessions/s1/knowledge/path?from=user&to=Porto",
+    "/sessions/s1/knowledge/export?format=dot",
+    "/knowledge/global",
+    "/knowledge/global/conflicts",
+    "/knowledge/global/entities/Ana/sources",
+)
+
+
+class Step(NamedTuple):
+    """A write; each kind uses the fields that it needs."""
+
+    kind: Literal["say", "state", "state of user", "forget", "forget of user", "delete message", "delete session"]
+    session_id: str
+    item: str
+    message_id: str | None
+    subject: str
+    place: str
+    month: int
+
+
+STEPS = st.lists(
+    st.builds(
+        Step,
+        st.sampled_from(
+            ["say", "state", "state of user"] * 3 + ["forget", "forget of user", "delete message", "delete session"]
+        ),
+        st.sampled_from(SESSIONS),
+        st.sampled_from(["i1", "i2"]),
+        st.sampled_from([None, "i1", "i2"]),
+        st.sampled_from(["", "Ana"]),
+        st.sampled_from(["Porto", "Oslo", "Rome"]),
+        st.integers(1, 4),
+    ),
+    min_size=6,
+    max_size=20,
+)
+
+
+@asynccontextmanager
+async def serving(folder: Path, log: Sequence[Entry] = ()) -> AsyncIterator[tuple[Node, ClientSession]]:
+    await asyncio.to_thread(folder.mkdir)
+    async with running_node(folder, log) as node:
+        await node.projector.wait_applied(len(log), timeout_s=30)
+        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        await server.start()
+        try:
+            async with ClientSession(server.url) as http:
+                yield node, http
+        finally:
+            await server.stop()
+
+
+async def write(http: ClientSession, step: Step) -> None:
+    session, when = f"/sessions/{step.session_id}", f"2026-0{step.month}-01T00:00:00Z"
+    owner = {"user_id": "ann" if step.session_id == "s1" else "ben"}
+    statement = {
+        "id": step.item, "subject": step.subject, "relation": "lives_in", "object": step.place, "valid_from": when,
+        "message_id": step.message_id,
+    }  # fmt: skip
+    match step.kind:
+        case "say":
+            text = f"Well. Ana lives in {step.place}" if step.subject else f"Well. I moved to {step.place}"
+            said = {"id": step.item, "role": "user", "content": text, "timestamp": when, "session": owner}
+            await http.post(f"{session}/messages", json=said)
+            answer = await http.put(f"{session}/visibility", json={"visibility": "Shared"})
+        case "state":
+            answer = await http.post(f"{session}/knowledge", json={"statements": [statement], "session": owner})
+        case "state of user":
+            statement["session_id"] = step.message_id and step.session_id
+            answer = await http.post(HOME, json={"statements": [statement]})
+        case "forget":
+            answer = await http.delete(f"{session}/knowledge/statements/{step.item}")
+        case "forget of user":
+            answer = await http.delete(f"{HOME}/statements/{step.item}")
+        case "delete message":
+            answer = await http.delete(f"{session}/messages/{step.item}")
+        case _:
+            answer = await http.delete(session)
+    assert answer.status in {200, 204, 404, 409}, await answer.text()
+
+
+async def answers(http: ClientSession) -> dict[str, bytes]:
+    found = {path: await (await http.get(path)).read() for path in READS}
+    context = await (await http.get("/sessions/s1/context?long_term_top_k=0")).json()
+    return {path: body for path, body in found.items() if b'"request_id"' not in body} | {
+        "context": context.get("context", "").encode()
+    }
+
+
+def edges_in(answered: Mapping[str, bytes], path: str) -> list[Any]:
+    edges: list[Any] = msgspec.json.decode(answered[path])["edges"]
+    return edges
+
+
+async def check_sources(http: ClientSession, edges: Sequence[Any]) -> None:
+    for source in (source for edge in edges for source in edge["sources"]):
+        if source["message_id"] is None:
+            assert (source["quote"], source["statement_id"] is None) == ("", False)
+            continue
+        message = await http.get(f"/sessions/{source['session_id']}/messages/{source['message_id']}")
+        assert message.status == 200
+        assert source["quote"] in (await message.json())["content"]
+
+
+@given(STEPS)
+def test_knowledge_follows_from_what_is_left_of_the_log(steps: list[Step]) -> None:
+    async def check(folder: Path) -> None:
+        whole: list[Entry] = []
+        async with serving(folder / "first") as (node, http):
+            for step in steps:
+                await write(http, step)
+                whole += node.log.held[len(whole) :]
+                for path in ("/sessions/s1/knowledge", "/sessions/s1/context"):  # what is cached now must not stay
+                    await (await http.get(path)).read()
+            answered, erased = await answers(http), list(node.log.held)
+            for path in LISTS:
+                await check_sources(http, edges_in(answered, f"{path}?history=true"))
+                subjects = [edge["from"] for edge in edges_in(answered, path)]
+                assert len(subjects) == len(set(subjects)), "one lives in one place at a time"
+        for name, log in (("whole", whole), ("erased", erased)):
+            async with serving(folder / name, log) as (_, http):
+                assert await answers(http) == answered, name
+
+    with tempfile.TemporaryDirectory() as name:
+        asyncio.run(check(Path(name)))
