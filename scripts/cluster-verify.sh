@@ -125,6 +125,17 @@ summarized() { # all nodes have the same summaries, and there is one
     done
 }
 
+knows() { # NODE ...: all have the same bytes for what is true in the session, which is the later harbour
+    local node first='' edges
+    for node in "$@"; do
+        edges=$(ask --fail "$(url "$node")/sessions/$session/knowledge?min_index=$index") ||
+            { why="node $node does not answer what is known"; return 1; }
+        [[ $edges == *'"to":"Oslo"'* && $edges != *'"to":"Porto"'* ]] ||
+            { why="node $node does not know Oslo in place of Porto: ${edges:0:200}"; return 1; }
+        [ "${first:=$edges}" = "$edges" ] || { why="node $node knows something else than node $1"; return 1; }
+    done
+}
+
 # --- the criteria -----------------------------------------------------------------------------------------------------
 
 election() {
@@ -194,6 +205,27 @@ summary() {
     [ "$(status <<<"$answer")" = 202 ] || { why="asking for a summary gave $(status <<<"$answer")"; return 1; }
     within 15 summarized || { why='no summary is the same on all nodes within 15 s'; return 1; }
     why="$(number consumed_count <<<"$summaries") messages have the same summary on all three"
+}
+
+knowledge() {
+    local answer node harbour
+    # What rules find is in no log: each node finds it by itself.
+    ask --fail --output /dev/null --header 'Content-Type: application/json' \
+        --data '{"role":"user","content":"My sister Ana takes the ferry."}' "$(url "$leader")/sessions/$session/messages" ||
+        { why="the leader, node $leader, did not take a message"; return 1; }
+    for harbour in Porto Oslo; do
+        answer=$(ask --dump-header - --output /dev/null --header 'Content-Type: application/json' \
+            --data "{\"statements\":[{\"relation\":\"harbour\",\"object\":\"$harbour\",\"replaces\":true}]}" \
+            "$(url "$leader")/sessions/$session/knowledge")
+        [ "$(status <<<"$answer")" = 200 ] || { why="a statement gave $(status <<<"$answer")"; return 1; }
+    done
+    index=$(header Engram-Index <<<"$answer")
+    knows 1 2 3 || return 1
+    for node in 1 2 3; do
+        ask --fail "$(url "$node")/sessions/$session/context?min_index=$index" | grep -F 'harbour: Oslo (since' >/dev/null ||
+            { why="the context of node $node lacks what is true now"; return 1; }
+    done
+    why='all three know the same, and the new value is in their contexts'
 }
 
 failover() {
@@ -272,7 +304,7 @@ if [ -z "${COMPOSE:-}" ]; then
 fi
 command -v curl >/dev/null || { echo 'cluster-verify: curl is needed' >&2; exit 2; }
 
-all=(election replication redirect linearizable metrics summary failover rejoin digests forget)
+all=(election replication redirect linearizable metrics summary knowledge failover rejoin digests forget)
 case "$*" in
 '') criteria=("${all[@]}") ;;
 digests) criteria=(digests) ;;

@@ -12,7 +12,7 @@ from tests.cluster.cluster_process import Cluster, Plan
 SCRIPTS = Path(__file__).parents[2] / "scripts"
 KEY = "k" * 40
 
-PASSED = ("election", "replication", "redirect", "linearizable", "metrics", "summary")
+PASSED = ("election", "replication", "redirect", "linearizable", "metrics", "summary", "knowledge")
 """What does not need containers to be killed."""
 
 
