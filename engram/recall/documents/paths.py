@@ -5,8 +5,10 @@ and `a["b.c"]` a field whose name has such signs. These are the paths of LangGra
 written for one of them means the same here.
 """
 
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from types import EllipsisType
 from typing import Any, Final
 
@@ -15,6 +17,10 @@ import msgspec
 from engram.errors import InvalidError
 
 WHOLE: Final = "$"
+
+CHARACTERS_MAX: Final = 1024
+BRANCHES_MAX: Final = 64
+"""Plain paths that one with `{a,b}` stands for: they multiply."""
 
 _STEP: Final = re.compile(r'\[(\*|-?\d+)\]|\{([^{}]*)\}|\[("(?:[^"\\]|\\.)*")\]|([^.\[\]{}]+)')
 _SEPARATORS: Final = re.compile(r"\.?")
@@ -28,10 +34,22 @@ def read_path(text: str) -> Path:
     """Return the steps of a path.
 
     Raises:
-        InvalidError: It is none.
+        InvalidError: It is none, or over a limit.
     """
     if text in {"", WHOLE}:
         return ()
+    if len(text) > CHARACTERS_MAX:
+        raise InvalidError(f"the path {text[:40]!r}... has {len(text)} characters; the limit is {CHARACTERS_MAX}")
+    path = _steps(text)
+    branches = math.prod(len(step) for step in path if isinstance(step, tuple))
+    if branches > BRANCHES_MAX:
+        raise InvalidError(f"the path {text!r} stands for {branches} paths; the limit is {BRANCHES_MAX}")
+    return path
+
+
+def _steps(text: str) -> Path:
+    if not text:
+        raise InvalidError("a path has an empty place between its braces; it takes {a,b}")
     steps: list[Step] = []
     place = 0
     while place < len(text):
@@ -44,7 +62,7 @@ def read_path(text: str) -> Path:
         if item is not None:
             steps.append(... if item == "*" else int(item))
         elif several is not None:
-            steps.append(tuple(read_path(each.strip()) for each in several.split(",")))
+            steps.append(tuple(_steps(each.strip()) for each in several.split(",")))
         elif quoted is not None:
             steps.append(_unquoted(quoted))
         else:
@@ -89,11 +107,18 @@ def _parts(value: Any, step: Step) -> Iterator[Any]:
 def searched_texts(value: Mapping[str, Any], paths: Sequence[str] | None) -> list[str]:
     """Return the texts that a document is found by: those at `paths`, or with None all texts and numbers, each with its field."""
     if paths is not None:
-        return [_text(part) for path in paths for part in at_path(value, read_path(path)) if part is not None]
+        return list(dict.fromkeys(text for path in paths for text in _texts_at(value, path)))
     leaves = list(_leaves(value, ""))
     if len(leaves) == 1:
         return [leaves[0][1]]
     return [f"{field}: {text}" if field else text for field, text in leaves]
+
+
+def _texts_at(value: Mapping[str, Any], path: str) -> Iterator[str]:
+    with suppress(
+        InvalidError
+    ):  # an import brings paths unread: one document must not end every search of its namespace
+        yield from (_text(part) for part in at_path(value, read_path(path)) if part is not None)
 
 
 def _leaves(value: Any, field: str) -> Iterator[tuple[str, str]]:

@@ -1,7 +1,7 @@
 """Ranks documents for a query: by words and by meaning, without what a dialogue says about its messages. Pure.
 
 Scores of messages say how far one stands out from the others. Those of documents have a fixed scale, because programs compare them with
-a threshold: about 1 for the very text of the query, about 0 for one that has nothing to do with it, however few documents there are.
+a threshold: about 1 for the very text of the query, and under 0.3 for most that have nothing to do with it, however few documents there are.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -61,8 +61,9 @@ def ranked(
     chosen = best(scores, top_k)
     starts = list(accumulate(rows.sizes, initial=0))
     numbers = (np.searchsorted(starts, chosen, "right") - 1).tolist()
+    shown = np.sqrt(scores[chosen])  # else an answer in other words has 0.06, which usual thresholds leave out
     fits: list[Fit] = []
-    for number, row, score in zip(numbers, chosen.tolist(), scores[chosen].tolist(), strict=True):
+    for number, row, score in zip(numbers, chosen.tolist(), shown.tolist(), strict=True):
         name, slot = namespaces[places[number]].document_at(row - starts[number])
         fits.append(Fit(places[number], name, slot, score))
     return fits

@@ -72,3 +72,21 @@ def test_any_text_is_a_path_or_refused(text: str) -> None:
 )
 def test_a_document_is_found_by_its_texts(value: dict[str, Any], paths: Sequence[str] | None, texts: list[str]) -> None:
     assert searched_texts(value, paths) == texts
+
+
+@pytest.mark.parametrize(
+    ("path", "told"),
+    [
+        ("a[" + "9" * 5000 + "]", "5003 characters; the limit is 1024"),
+        ("{a,a}" * 7, "128 paths; the limit is 64"),
+        ("{,}", "an empty place"),
+    ],
+    ids=["long", "many", "empty"],
+)
+def test_a_path_that_would_take_long_is_refused(path: str, told: str) -> None:
+    with pytest.raises(InvalidError, match=told):
+        read_path(path)
+
+
+def test_a_stored_path_that_is_none_finds_nothing() -> None:
+    assert searched_texts({"a": "tea"}, ["a[", "a"]) == ["tea"]

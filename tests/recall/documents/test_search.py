@@ -105,7 +105,7 @@ async def test_a_score_says_how_well_a_document_fits_whatever_the_others_are(tmp
         same, other = [await searcher.search(scope, DocumentsAsked(query, 5, 9)) for query in ("green tea", "a train")]
 
         assert [(hit.score or 0) > 0.9 for hit in same.hits] == [True, True]
-        assert [(hit.score or 0) < 0.1 for hit in other.hits] == [True, True]
+        assert [(hit.score or 0) < 0.3 for hit in other.hits] == [True, True]
 
 
 async def test_a_document_that_changes_during_a_search_is_found_as_it_is_now(tmp_path: Path) -> None:
