@@ -1,4 +1,6 @@
-"""The released version is replaced by this one, node by node, while clients write; each version leads for a time in between."""
+"""A released version is replaced by this one, node by node, while clients write; each version leads for a time in between."""
+
+import os
 
 from tests.cluster.asking import AnswerError
 from tests.cluster.cluster_process import Plan
@@ -6,8 +8,8 @@ from tests.cluster.scene import Scene
 from tests.cluster.upgrade_clients import Forgetter, Pioneer, check_left
 from tests.cluster.workload import Habits
 
-RELEASED = "95d9928"
-"""Whatever it wrote, and whoever talks to it, has to work for ever."""
+RELEASED = os.environ.get("UPGRADE_FROM") or "95d9928"
+"""The commit that the nodes begin with: 95d9928 or 81004bc. Whatever they wrote, and whoever talks to them, has to work for ever."""
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a node that is a little late."""
 
@@ -72,5 +74,6 @@ async def _lead_in_turn(scene: Scene, pioneer: Pioneer) -> None:
         first_write_ms = await scene.first_write(fault)
         if leader in newer:
             await pioneer.write(cluster)
+            await pioneer.change_documents(cluster)
         await scene.write_on(0.5)
         scene.end(fault, first_write_ms)

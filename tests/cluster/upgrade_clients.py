@@ -22,6 +22,7 @@ DELETED_EVERY = 8
 PICTURE_BYTES = 1536 * 1024
 LONG_BYTES = 1024 * 1024
 """The longest text of a message. The released version itself accepts a quarter of it."""
+DOCUMENT, FORGOTTEN_DOCUMENT = "/documents/pioneer/state", "/documents/pioneer.own/state"
 
 
 class Forgetter:
@@ -81,6 +82,8 @@ class Pioneer:
     def __init__(self) -> None:
         self.sent: dict[str, list[dict[str, Any]]] = {}
         """What each session must have: fields of its messages, as they are given back."""
+        self.document: Mapping[str, int] | None = None
+        """The value that DOCUMENT must have."""
 
     async def write(self, cluster: Cluster) -> None:
         """Write one session, by way of nodes of the new version alone."""
@@ -105,9 +108,21 @@ class Pioneer:
             {"id": "shown", "original": shown},
         ]
 
+    async def change_documents(self, cluster: Cluster) -> None:
+        """Write a document, and forget a user: refused while a node could not read that, and done once all can."""
+        value = {"sessions": len(self.sent)}
+        forgotten = {"value": value, "user_id": "pioneer"}
+        for request in (
+            ("PUT", DOCUMENT, {"value": value}),
+            ("PUT", FORGOTTEN_DOCUMENT, forgotten),
+            ("DELETE", "/users/pioneer", None),
+        ):
+            await _do(cluster, *request, is_too_new=bool(cluster.older))
+        self.document = None if cluster.older else value
 
-async def _do(cluster: Cluster, method: str, path: str, body: object = None) -> None:
-    """Have a node of the new version do it, which leads, or is made to lead again."""
+
+async def _do(cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False) -> None:
+    """Have a node of the new version do it, which leads, or is made to lead again; with `is_too_new` it must refuse."""
     while True:
         leader = await cluster.find_leader()
         if leader in cluster.older:
@@ -115,7 +130,7 @@ async def _do(cluster: Cluster, method: str, path: str, body: object = None) -> 
             await cluster.change("/cluster/transfer-leadership", {"node_id": newer})
             continue
         answer = await ask(cluster.ports[leader], method, path, body, timeout_s=PATIENT.timeout_s)
-        if answer is not None and answer.status in {200, 204}:
+        if answer is not None and (b"nodes_too_old" in answer.body if is_too_new else answer.status in {200, 204}):
             return
         if answer is not None and answer.status not in {307, 503, 504}:
             raise AnswerError(f"node {leader} answered {told(answer)}")
@@ -145,6 +160,10 @@ async def check_left(cluster: Cluster, forgetter: Forgetter, pioneer: Pioneer) -
             for session_id, drafts in pioneer.sent.items():
                 stored = await _listed(connection, session_id, "messages")
                 problems += [f"node {node_id}: {session_id}: {line}" for line in _changed(drafts, stored)]
+            for path, value in ((DOCUMENT, pioneer.document), (FORGOTTEN_DOCUMENT, None)):
+                answer = await connection.ask(build_request("GET", path))
+                if msgspec.json.decode(answer.body).get("value") != value:
+                    problems.append(f"node {node_id}: {path} is not {value}: {told(answer)}")
     return problems
 
 

@@ -1,7 +1,8 @@
-"""Upgrade clusters of the released version to this one, under load.
+"""Upgrade clusters of a released version to this one, under load.
 
     python -m tests.cluster.upgrade_drill                           one cluster
     python -m tests.cluster.upgrade_drill --rounds 10 --seed 7      ten, each in another order
+    UPGRADE_FROM=81004bc python -m tests.cluster.upgrade_drill      from that release, not from the first
 
 What is done is told in `upgrade`, and how clients are looked after in `drill`.
 """
