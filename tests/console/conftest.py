@@ -44,6 +44,7 @@ def page(browser: "Browser", node: ServerProcess) -> Iterator["Page"]:
             faults.append(f"a request to {request.url}")
 
     page.on("request", look)
+    page.on("requestfailed", lambda request: print(request.failure, request.url))  # noqa: T201 - shown if the test fails
     yield page
     context.close()
     assert faults == []

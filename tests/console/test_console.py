@@ -1,6 +1,7 @@
 """The console in a real browser, which looks at a real node: `make console`."""
 
 import json
+import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -17,6 +18,8 @@ from tests.server_process import ServerProcess, find_free_port
 
 PHONE = {"width": 390, "height": 844}
 WIDE = {"width": 1280, "height": 900}
+LOOKS = [("dark", PHONE), ("light", WIDE), *([("light", PHONE), ("dark", WIDE)] if os.environ.get("ALL_LOOKS") else [])]
+"""Each colour and each width once; with ALL_LOOKS=1 each colour in each width."""
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +45,7 @@ SCREENS = {
     "answer": "#/sessions/new-year/context?for=new-year-4",
     "comparison": "#/sessions/new-year/context?other-budget=200",
     "log": "#/sessions/weekend/changes",
-    "search": "#/search?q=allergic",
+    "search": "#/search?q=allergic&why=1",
     "people": "#/users",
     "person": "#/users/ann",
     "first message": "#/users/ann/context",
@@ -56,11 +59,11 @@ OPEN_ALL = "for (const one of document.querySelectorAll('main details:not(.menu,
 
 @pytest.mark.parametrize("name", SCREENS)
 def test_a_screen_is_filled_and_everybody_can_use_it(page: Page, name: str) -> None:
-    for scheme, size in (("dark", PHONE), ("light", WIDE)):
+    opened(page, SCREENS[name])
+    page.evaluate(OPEN_ALL)
+    for scheme, size in LOOKS:
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size(size)
-        opened(page, SCREENS[name])
-        page.evaluate(OPEN_ALL)
         found = Axe().run(page)
 
         assert found.violations_count == 0, (scheme, size, found.generate_report())
@@ -119,6 +122,20 @@ def test_an_address_that_was_released_leads_to_the_same(page: Page, place: str) 
     expect(page.locator("main")).to_contain_text(RELEASED[place])
 
 
+def test_an_endless_name_does_not_widen_a_phone(page: Page, node: ServerProcess) -> None:
+    name = "w" * 150
+    said = {"role": "user", "content": name, "name": name, "session": {"user_id": name, "agent_id": name}}
+    ask(node, "POST", "/sessions/wide/messages", said)
+    ask(node, "POST", "/sessions/wide/messages", {"role": "assistant", "content": name})
+    ask(node, "PUT", f"/users/{name}/core-memory", {"fact": name})
+    page.set_viewport_size(PHONE)
+
+    places = ["", f"users/{name}", f"users/{name}/context", "sessions/wide", "sessions/wide/context", "search?q=www"]
+    for place in places:
+        page.goto("about:blank")
+        assert opened(page, f"#/{place}").evaluate("document.documentElement.scrollWidth") <= PHONE["width"], place
+
+
 def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
     opened(page, "#/recalls")
     page.get_by_label("X-Request-ID").fill("agent-43")
@@ -127,6 +144,40 @@ def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
 
     expect(page.locator("h1")).to_contain_text("A first message of ann")
     expect(page.locator(".sheet")).to_contain_text("Allergic to walnuts.")
+
+
+def test_a_recall_for_a_chat_api_opens_with_the_tokens_that_the_agent_got(page: Page, node: ServerProcess) -> None:
+    got = ask(node, "GET", "/sessions/weekend/context?format=openai&max_tokens=200", request_id="agent-44")
+    opened(page, "#/recalls?request=agent-44")
+    page.locator("a.recall").click()
+
+    expect(page.locator(".budget .figure b")).to_have_text(str(got["tokens"]))
+
+
+def test_conversations_are_found_by_how_their_ids_begin(page: Page) -> None:
+    opened(page, "")
+    page.get_by_text("Filter", exact=True).click()
+    page.get_by_label("Id begins with").fill("wheel")
+    page.keyboard.press("Enter")
+
+    expect(page.locator("a.talk")).to_contain_text(["from Leeds"])
+    expect(page.locator("a.talk")).to_have_count(1)
+
+
+def test_a_context_is_compared_with_that_for_any_question(page: Page) -> None:
+    opened(page, SCREENS["comparison"])
+    page.get_by_text("Compare with something else").click()
+    page.get_by_label("Other question").fill("Who has a van?")
+    page.keyboard.press("Enter")
+
+    expect(page.locator(".sides")).to_contain_text("for “Who has a van?”")
+
+
+def test_a_search_tells_why_each_hit_is_there(page: Page) -> None:
+    opened(page, "#/search?q=allergic")
+    page.get_by_role("link", name="Why these?").click()
+
+    expect(page.locator(".hits li").first.locator(".scores")).to_contain_text("same words")
 
 
 def test_an_answer_that_was_kept_with_its_question_is_not_among_what_was_known_before(

@@ -86,6 +86,15 @@ def test_keys_alone_reach_a_conversation_a_comparison_and_each_screen(page: Page
     expect(page.locator("main")).to_contain_text("What if")
 
 
+def test_the_link_to_the_content_stays_on_its_screen(page: Page) -> None:
+    opened(page, "#/users")
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+
+    expect(page.locator("main")).to_be_focused()
+    assert page.url.endswith("#/users")
+
+
 def test_what_is_said_meanwhile_appears_by_itself(page: Page, node: ServerProcess) -> None:
     ask(node, "POST", "/sessions/talk/messages", {"role": "user", "content": "One."})
     ask(node, "POST", "/sessions/talk/messages", {"role": "assistant", "content": "Two."})
@@ -104,6 +113,34 @@ def test_what_is_said_meanwhile_appears_by_itself(page: Page, node: ServerProces
     expect(page.locator("main")).not_to_contain_text("Four.")
     page.keyboard.press(".")
     expect(page.locator("main .message").last).to_contain_text("Four.")
+
+
+def test_an_open_conversation_follows_from_its_first_message_to_its_last_deletion(
+    page: Page, node: ServerProcess
+) -> None:
+    ask(node, "POST", "/sessions", {"session_id": "open"})
+    opened(page, "#/sessions/open")
+    said = [{"role": "user", "content": f"Word {number}.", "id": f"m{number}"} for number in range(3)]
+    ask(node, "POST", "/sessions/open/messages", {"messages": said})
+    expect(page.locator("main .message")).to_have_count(3)
+    expect(page.locator(".bars b")).to_have_count(3)
+
+    ask(node, "DELETE", "/sessions/open/messages/m2")
+    expect(page.locator("main")).not_to_contain_text("Word 2.")
+    ask(node, "DELETE", "/sessions/open/messages")
+    expect(page.locator("main .message")).to_have_count(0)
+    ask(node, "POST", "/sessions/open/messages", {"role": "user", "content": "Again."})
+    expect(page.locator("main .message")).to_contain_text("Again.")
+
+
+def test_what_another_conversation_has_under_the_same_id_can_be_left_out(page: Page, node: ServerProcess) -> None:
+    for session_id, text in (("before", "My boat is green. " * 40), ("after", "Which colour has my boat?")):
+        said = {"role": "user", "content": text, "id": "m1", "session": {"user_id": "dan"}}
+        ask(node, "POST", f"/sessions/{session_id}/messages", said)
+
+    opened(page, "#/sessions/after/context?budget=30")
+
+    expect(page.locator(".left-out")).to_contain_text("My boat is green.")
 
 
 def test_a_fact_is_added_and_forgotten_unless_that_is_taken_back(page: Page, node: ServerProcess) -> None:

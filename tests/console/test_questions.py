@@ -4,6 +4,7 @@ With PICTURES=1 the pictures of the README and the manual are taken, and with ST
 """
 
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -63,10 +64,9 @@ def test_what_does_the_agent_know_about_ann(page: Page) -> None:
 
     known = page.locator(".statements")
     expect(known).to_contain_text("Allergic to walnuts.")
-    expect(known).to_contain_text("Lives in Porto")
-    expect(known).to_contain_text("since 28")  # the day that it was said, and where
-    expect(known).to_contain_text("before: Lisbon")
-    expect(known).to_contain_text("I got the job!")
+    home = known.locator("li", has_text="Lives in: Porto")
+    expect(home).to_contain_text(re.compile(r"since \d+ \w+( \d+)?, from “I got the job! I'm moving to Porto"))
+    expect(home).to_contain_text("before: Lisbon")
     assert walk.clicks == 1
 
 
@@ -99,16 +99,16 @@ def test_what_was_left_out_and_why(page: Page) -> None:
     assert walk.clicks == 3
 
 
-def test_what_was_known_of_ann_in_november_is_seen_by_dragging(page: Page) -> None:
+def test_what_was_known_of_ann_weeks_ago_is_seen_by_dragging(page: Page) -> None:
     opened(page, "#/users/ann")
     page.get_by_label("The day", exact=True).focus()
     page.keyboard.press("Home")
 
     expect(page.locator("html")).to_have_class("past")
-    expect(page.locator(".statements")).to_contain_text("Lives in Lisbon")
+    expect(page.locator(".statements")).to_contain_text("Lives in: Lisbon")
     expect(page.locator(".statements")).not_to_contain_text("Porto")
     page.get_by_role("button", name="Back to now").click()
-    expect(page.locator(".statements")).to_contain_text("Lives in Porto")
+    expect(page.locator(".statements")).to_contain_text("Lives in: Porto")
 
 
 PLACES = {

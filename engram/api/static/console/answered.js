@@ -2,11 +2,8 @@
 
 import { ask } from "./api.js";
 
-/** @typedef {import("./answers.d.ts").MessageView} MessageView */
-/** @typedef {import("./answers.d.ts").MessageList} MessageList */
-/** @typedef {import("./answers.d.ts").RecallList} RecallList */
-/** @typedef {import("./answers.d.ts").RecallView} RecallView */
-/** @typedef {import("./place.js").Place} Place */
+/** @import { MessageList, MessageView, RecallList, RecallView, SessionView } from "./answers.d.ts" */
+/** @import { Place } from "./place.js" */
 /** @typedef {{ asked: Place, answer?: MessageView, recall?: RecallView }} Asked */
 
 const BEFORE = 20;
@@ -25,6 +22,7 @@ export function stateOf({ query, index, now, parameters, session_id: session }) 
     at: index,
     now,
     budget: given.max_tokens,
+    format: given.format,
     top: given.long_term_top_k,
     threshold: given.similarity_threshold,
     scope: session ? given.scope ?? "session" : null,
@@ -35,7 +33,7 @@ export function stateOf({ query, index, now, parameters, session_id: session }) 
  * Return the place of the context before an answer, if the address names one. What the address says besides is left as it is.
  *
  * @param {Place} place
- * @param {import("./answers.d.ts").SessionView} view
+ * @param {SessionView} view
  * @param {AbortSignal} signal
  * @returns {Promise<Asked>}
  */

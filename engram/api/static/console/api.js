@@ -118,8 +118,9 @@ export async function* stream(path, parameters, signal) {
   const answer = await sent(address(path, parameters), { headers, signal });
   if (!answer.ok || !answer.body) throw new Problem((await answer.json()).detail, "", answer.status);
   let text = "";
-  for await (const part of answer.body.pipeThrough(new TextDecoderStream())) {
-    const messages = (text + part).split("\n\n");
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader(); // not every browser iterates a stream
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const messages = (text + part.value).split("\n\n");
     text = messages.pop() ?? "";
     for (const message of messages) {
       const fields = Object.fromEntries(message.split("\n").map((line) => line.split(/: (.*)/s, 2)));

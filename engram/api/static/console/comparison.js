@@ -2,12 +2,11 @@
 
 import { h, said } from "./dom.js";
 import { composition } from "./known.js";
-import { changed } from "./place.js";
+import { changed, fieldsOf, foldedForm } from "./place.js";
 import { clock, counted, date, number, SECTIONS } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").Context} Context */
-/** @typedef {import("./answers.d.ts").Item} Item */
-/** @typedef {import("./place.js").Place} Place */
+/** @import { Context, Item } from "./answers.d.ts" */
+/** @import { Place } from "./place.js" */
 /** @typedef {"minus" | "plus" | "both"} Side */
 
 /** @type {Record<Side, string>} */
@@ -31,6 +30,7 @@ export function compared(place, found, other, state) {
   const told = state.map((name) => settingOf(name, place.query.get(name) ?? "")).join(", ");
   const scale = Math.max(found.tokens, other.tokens);
   const end = changed(place, Object.fromEntries(state.map((name) => [name, null])));
+  const field = fieldsOf(place.query);
   const verdict = [
     `${counted(own.size - only, "piece")} in both. `,
     only ? h("span", { class: "minus" }, `− ${number(only)} only as asked`) : "",
@@ -50,6 +50,14 @@ export function compared(place, found, other, state) {
       { class: "verdict" },
       only || more ? verdict : "Both are the same.",
       h("a", { class: "button", "data-key": "compare", href: end }, "End the comparison"),
+    ),
+    foldedForm(
+      place,
+      "Compare with something else",
+      false,
+      field("other-q", "Other question"),
+      field("other-budget", "Other budget", { type: "number", min: 0 }),
+      field("other-at", "Other time, or log entry"),
     ),
     ...Object.entries(SECTIONS).map(([name, heading]) => {
       const both = [found, other].flatMap((each) => each.sections.find((part) => part.name === name)?.items ?? []);
@@ -72,7 +80,7 @@ function settingOf(name, value) {
     "other-budget": `with a budget of ${number(Number(value))}`,
     "other-scope": { session: "with this conversation alone", agent: "with all of this agent" }[value] ??
       "with all of this user",
-    "other-at": "at an earlier moment",
+    "other-at": "at another moment",
     "other-q": `for “${value}”`,
     "other-top": `with ${value} memories at most`,
   });

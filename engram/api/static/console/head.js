@@ -7,7 +7,7 @@ import { icon } from "./icons.js";
 import { to } from "./place.js";
 import { clock, date, day, minute, number } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").SessionView} SessionView */
+/** @import { SessionView } from "./answers.d.ts" */
 
 const SCREENS = [["", "Conversation"], ["context", "What the model gets"], ["changes", "Log"]];
 
@@ -31,7 +31,9 @@ export function headOf(view, screen) {
       h(
         "span",
         { title: `${clock(began)} to ${clock(ended)}` },
-        isOneDay ? `${day(began)}, ${minute(began)} to ${minute(ended)}` : `${date(began)} to ${date(ended)}`,
+        isOneDay
+          ? `${day(began)}, ${[...new Set([began, ended].map(minute))].join(" to ")}`
+          : `${date(began)} to ${date(ended)}`,
       ),
       more(view),
     ),

@@ -1,16 +1,14 @@
 // What is known at a moment of a conversation, and how much of it the model gets.
 
-import { pin, unpin } from "./acts.js";
+import { forgetAt, pin } from "./acts.js";
 import { ask } from "./api.js";
 import { fill, h, said } from "./dom.js";
 import { icon } from "./icons.js";
 import { to } from "./place.js";
+import { knownOf } from "./statements.js";
 import { counted, date, day, minute, number, SECTIONS } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").MessageView} MessageView */
-/** @typedef {import("./answers.d.ts").SessionView} SessionView */
-/** @typedef {import("./answers.d.ts").Context} Context */
-/** @typedef {import("./answers.d.ts").Item} Item */
+/** @import { Context, Item, KnowledgeView, MessageView, SessionView, SummaryList } from "./answers.d.ts" */
 
 /**
  * @param {SessionView} view
@@ -21,15 +19,17 @@ export async function knownAt(view, message, signal) {
   const id = view.session_id;
   const parameters = { as_of: message?.index, scope: view.user_id ? "user" : null, explain: true };
   const context = /** @type {Context} */ (await ask(["sessions", id, "context"], { parameters, signal }));
-  const itemsOf = (/** @type {string} */ name) => context.sections.find((each) => each.name === name)?.items ?? [];
-  const facts = [...itemsOf("knowledge"), ...[...itemsOf("core")].reverse()];
+  const facts = context.sections.filter(({ name }) => name === "core" || name === "knowledge")
+    .flatMap(({ name, items }) => items.map((item) => ({ ...item, isStated: name === "knowledge" })))
+    .sort((one, other) => other.index - one.index);
   return [
     h("h2", {}, message ? `Known on ${moment(message.timestamp)}` : "Known now"),
     facts.length
       ? h("ul", { class: "known" }, ...facts.map((fact) => factRow(view, fact, !message)))
       : h("p", { class: "empty" }, message ? "No fact yet." : "No fact yet. An agent keeps one, or you do:"),
-    message ? "" : pin(id),
-    view.counts.summaries ? summaries(view, message) : "",
+    message ? "" : pin(["sessions", id]),
+    folded("Statements of this conversation", "statements", () => statements(id, message)),
+    view.counts.summaries ? folded("Summaries of older messages", "", () => summaries(id, message)) : "",
     h("h2", {}, message ? "The model got" : "The model gets"),
     h("p", { class: "figure" }, h("b", {}, number(context.tokens)), ` of ${number(context.max_tokens)} tokens`),
     composition(context),
@@ -44,78 +44,65 @@ export function moment(time) {
 
 /**
  * @param {SessionView} view
- * @param {Item} fact
+ * @param {Item & { isStated: boolean }} fact Without a session it is the user's.
  * @param {boolean} isNow
  */
-function factRow(view, fact, isNow) {
-  const isOwn = fact.session_id === view.session_id;
-  const isPinned = Boolean(fact.session_id);
-  const person = view.user_id ? to(["users", view.user_id]) : null;
-  const source = isOwn ? `learned here, ${date(fact.timestamp)}` : isPinned
-    ? h(
-      "a",
-      { href: to(["sessions", fact.session_id], { at: fact.index }) },
-      `${date(fact.timestamp)}, in another conversation`,
-    )
-    : h("a", { href: person }, `since ${date(fact.timestamp)}, known of ${view.user_id ?? "the user"}`);
+function factRow(view, { id, session_id: session, excerpt, index, timestamp, isStated }, isNow) {
+  const isOwn = session === view.session_id;
+  const owner = session ? ["sessions", session] : ["users", view.user_id ?? ""];
+  const since = date(timestamp);
+  const source = isOwn
+    ? `learned here, ${since}`
+    : session
+    ? h("a", { href: to(owner, { at: index }) }, `${since}, in another conversation`)
+    : h("a", { href: to(owner) }, `since ${since}, known of `, said(view.user_id));
+  const plain = (excerpt ?? "").replace(/ \(since [\d-]+\)$/, ""); // the date stands below it
+  const words = isStated ? plain.charAt(0).toUpperCase() + plain.slice(1) : excerpt ?? "";
   return h(
     "li",
     { class: isOwn ? "own" : null },
     icon("fact"),
-    h("span", {}, said(isPinned ? fact.excerpt : stated(fact)), h("small", {}, source)),
-    isNow && isPinned ? unpin(fact.session_id, fact.id, fact.excerpt ?? "") : "",
+    h("span", {}, said(words), h("small", {}, source)),
+    isNow && !isStated ? forgetAt([[...owner, "core-memory", id]], words) : "",
   );
 }
 
 /**
- * Return a statement without its date, which stands below it.
+ * Return a list that is loaded when it is opened: for a long conversation the node has to read much.
  *
- * @param {Item} fact
+ * @param {string} title
+ * @param {string} kind
+ * @param {() => Promise<HTMLElement[]>} load
  */
-function stated({ excerpt }) {
-  const words = (excerpt ?? "").replace(/ \(since [\d-]+\)$/, "");
-  return words.charAt(0).toUpperCase() + words.slice(1);
+function folded(title, kind, load) {
+  const list = h("ul", { class: kind });
+  const ontoggle = async () => {
+    if (!list.childElementCount) fill(list, await load().catch((error) => [h("li", {}, error.message)]));
+  };
+  return h("details", { class: "summaries", ontoggle }, h("summary", {}, title), list);
 }
 
 /**
- * @param {SessionView} view
+ * @param {string} id
  * @param {MessageView | undefined} message
  */
-function summaries(view, message) {
-  const list = h("ul", {});
-  const open = h(
-    "details",
-    {
-      class: "summaries",
-      ontoggle: async () => {
-        if (!open.open || list.childElementCount) return;
-        const parameters = { as_of: message?.index, order: "desc", limit: 20 };
-        const page = /** @type {import("./answers.d.ts").SummaryList} */ (
-          await ask(["sessions", view.session_id, "summaries"], { parameters })
-        );
-        fill(
-          list,
-          page.summaries.map((each) =>
-            h(
-              "li",
-              {},
-              h(
-                "small",
-                {},
-                `${counted(each.consumed_count, "message")}, ${date(each.first_timestamp)} to ${
-                  date(each.last_timestamp)
-                }`,
-              ),
-              said(each.text, "text"),
-            )
-          ),
-        );
-      },
-    },
-    h("summary", {}, "Summaries of older messages"),
-    list,
+async function statements(id, message) {
+  const parameters = { as_of: message?.index, history: true };
+  const { edges } = /** @type {KnowledgeView} */ (await ask(["sessions", id, "knowledge"], { parameters }));
+  const rows = knownOf(["sessions", id], [], edges, message ? Date.now() : Infinity).slice(0, 200);
+  return rows.length ? rows.map((row) => row.draw()) : [h("li", { class: "empty" }, "Nothing is stated.")];
+}
+
+/**
+ * @param {string} id
+ * @param {MessageView | undefined} message
+ */
+async function summaries(id, message) {
+  const parameters = { as_of: message?.index, order: "desc", limit: 20 };
+  const page = /** @type {SummaryList} */ (await ask(["sessions", id, "summaries"], { parameters }));
+  return page.summaries.map(({ consumed_count: count, first_timestamp: first, last_timestamp: last, text }) =>
+    h("li", {}, h("small", {}, `${counted(count, "message")}, ${date(first)} to ${date(last)}`), said(text, "text"))
   );
-  return open;
 }
 
 /**

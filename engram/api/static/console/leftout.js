@@ -5,7 +5,7 @@ import { icon } from "./icons.js";
 import { to } from "./place.js";
 import { counted, date, number } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").Context} Context */
+/** @import { Context } from "./answers.d.ts" */
 /** @typedef {{ id: string, session?: string, index?: number | null, text?: string | null, role?: string | null, at?: string | null, reason: string, tokens: number, left?: number }} Missing */
 
 /** @type {Record<string, string>} */
@@ -26,9 +26,11 @@ const ROWS_MAX = 50;
  * @returns {Missing[]}
  */
 export function missing({ sections, explain, omitted }) {
-  const shown = new Set(sections.flatMap((part) => part.items.map((item) => item.id)));
+  const items = sections.flatMap((part) => part.items);
+  const shown = new Set(items.flatMap((item) => [item.id, `${item.session_id}\n${item.id}`])); // conversations can have the same ids
   const candidates = (explain?.candidates ?? [])
-    .filter((each) => !["memory", "conversation", "asked"].includes(each.outcome) && !shown.has(each.id))
+    .filter((each) => !["memory", "conversation", "asked"].includes(each.outcome))
+    .filter((each) => !shown.has(`${each.session_id}\n${each.id}`))
     .map((
       {
         id,
@@ -84,7 +86,12 @@ function group(reason, some, isOpen) {
   return h(
     "details",
     { open: isOpen },
-    h("summary", {}, (REASONS[reason] ?? reason) + room, h("span", { class: "count" }, number(some.length))),
+    h(
+      "summary",
+      {},
+      (REASONS[reason] ?? reason) + room,
+      h("span", { class: "count" }, `· ${counted(some.length, "piece")}`),
+    ),
     h("ul", {}, ...some.slice(0, ROWS_MAX).map(row)),
   );
 }

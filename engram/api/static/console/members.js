@@ -4,7 +4,7 @@ import { h, said } from "./dom.js";
 import { icon } from "./icons.js";
 import { clock, counted } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").ClusterView} ClusterView */
+/** @import { ClusterView } from "./answers.d.ts" */
 
 /** @param {ClusterView} cluster */
 export function members(cluster) {

@@ -7,8 +7,7 @@ import { icon } from "./icons.js";
 import { to } from "./place.js";
 import { called, clock, counted, day, minute, number } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").MessageView} MessageView */
-/** @typedef {import("./answers.d.ts").SessionView} SessionView */
+/** @import { MessageView, SessionView } from "./answers.d.ts" */
 /** @typedef {{ kind: "fact" | "summary" | "deletion", index: number, text?: string }} Note Something besides messages that happened. */
 /** @typedef {{ id: string, name: string, given: unknown }} Call */
 

@@ -8,8 +8,7 @@ import { paged } from "./list.js";
 import { to } from "./place.js";
 import { clock, counted, number, when } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").SessionView} SessionView */
-/** @typedef {import("./answers.d.ts").UserView} UserView */
+/** @import { SessionView, UserList, UserView } from "./answers.d.ts" */
 /** @typedef {{ id: string, latest: SessionView | null }} Person */
 
 /** The first page has those of the latest conversations; the next ones all others, as the API lists them. */
@@ -36,7 +35,7 @@ export async function people(_place, signal) {
         return { rows, next: OTHERS };
       }
       const parameters = { limit: 100, cursor: cursor === OTHERS ? null : cursor };
-      const page = /** @type {import("./answers.d.ts").UserList} */ (await ask(["users"], { parameters, signal }));
+      const page = /** @type {UserList} */ (await ask(["users"], { parameters, signal }));
       const others = page.users.map((each) => each.user_id).filter((id) => !shown.has(id));
       return { rows: others.map((id) => ({ id, latest: null })), next: page.next_cursor };
     },

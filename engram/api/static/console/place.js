@@ -1,5 +1,7 @@
 // The address is the only state: whoever opens a link sees the same.
 
+import { h } from "./dom.js";
+
 /** @typedef {{ path: string[], query: URLSearchParams }} Place */
 
 /**
@@ -47,6 +49,34 @@ export function sending(place, read = String) {
     const data = new FormData(/** @type {HTMLFormElement} */ (event.target));
     location.hash = changed(place, Object.fromEntries([...data].map(([name, value]) => [name, read(value)])));
   };
+}
+
+/**
+ * Return what makes a field for a part of the state.
+ *
+ * @param {URLSearchParams} query
+ * @returns {(name: string, told: string, more?: Record<string, string | number>) => HTMLElement}
+ */
+export function fieldsOf(query) {
+  return (name, told, more) =>
+    h("label", {}, h("span", {}, told), h("input", { name, value: query.get(name) ?? "", ...more }));
+}
+
+/**
+ * Return a form whose fields are folded.
+ *
+ * @param {Place} place
+ * @param {string} title
+ * @param {boolean} open
+ * @param {HTMLElement[]} fields
+ */
+export function foldedForm(place, title, open, ...fields) {
+  const all = h("div", { class: "fields" }, fields, h("button", {}, "Apply"));
+  return h(
+    "form",
+    { class: "question", onsubmit: sending(place) },
+    h("details", { open }, h("summary", {}, title), all),
+  );
 }
 
 /**

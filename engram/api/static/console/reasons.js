@@ -3,8 +3,7 @@
 import { h } from "./dom.js";
 import { counted, date, number } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").Context} Context */
-/** @typedef {import("./answers.d.ts").Item} Item */
+/** @import { Context, HitExplained, Item } from "./answers.d.ts" */
 /** @typedef {import("./answers.d.ts").CandidateExplained} Candidate */
 
 const SMALL = new Set(
@@ -131,9 +130,9 @@ function nth(place) {
   return `${place}${["th", "st", "nd", "rd"][place % 100 > 10 && place % 100 < 14 ? 0 : place % 10] ?? "th"}`;
 }
 
-/** @param {Candidate | undefined} candidate */
-export function scores(candidate) {
-  const lifts = candidate?.search?.lifts ?? {};
+/** @param {HitExplained | null | undefined} hit */
+export function scores(hit) {
+  const lifts = hit?.lifts ?? {};
   const given = Object.entries(lifts).filter(([, lift]) => lift > .01).sort(([, one], [, other]) => other - one);
   const top = Math.max(...given.map(([, lift]) => lift), 1);
   return h(

@@ -7,9 +7,8 @@ import { to } from "./place.js";
 import { candidateOf, scores, why } from "./reasons.js";
 import { counted, date, minute } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").Context} Context */
-/** @typedef {import("./answers.d.ts").Item} Item */
-/** @typedef {import("./api.js").Parameters} Parameters */
+/** @import { Context, Item } from "./answers.d.ts" */
+/** @import { Parameters } from "./api.js" */
 /** @typedef {{ section: string, item: Item, text: string }} Piece */
 /** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
 
@@ -139,7 +138,7 @@ function pieceOf(found, { section, item, text }, short, whole) {
       "div",
       { class: "reason" },
       h("p", {}, whole),
-      section === "memories" ? scores(candidateOf(found, item)) : "",
+      section === "memories" ? scores(candidateOf(found, item)?.search) : "",
       h(
         "p",
         { class: "sub" },

@@ -1,142 +1,135 @@
-// What is known of a person at a moment: facts that were kept, and statements with what was true before.
+// What is known at a moment: facts that were kept, and statements with their words and with what was true before.
 
 import { forgetAt } from "./acts.js";
 import { titleOf } from "./directory.js";
 import { h, said } from "./dom.js";
 import { icon } from "./icons.js";
 import { to } from "./place.js";
-import { date } from "./words.js";
+import { date, sentence, short } from "./words.js";
 
-/** @typedef {import("./answers.d.ts").FoundFact} FoundFact */
-/** @typedef {import("./answers.d.ts").EdgeView} EdgeView */
-/** @typedef {{ since: number, element: HTMLElement }} Row */
+/** @import { EdgeView, FoundFact } from "./answers.d.ts" */
+/** @typedef {{ since: number, holds: boolean, draw: () => HTMLElement }} Row */
 
 /**
- * Return what was known of a user at a moment, the latest first.
+ * Return what was known at a moment, the latest first.
  *
- * @param {string} user
+ * @param {string[]} owner The path of a user, or of a conversation.
  * @param {FoundFact[]} facts
  * @param {EdgeView[]} edges
  * @param {number} moment Infinity: now.
- * @returns {HTMLElement[]}
+ * @returns {Row[]}
  */
-export function knownOf(user, facts, edges, moment) {
-  const isNow = moment === Infinity;
-  const kept = facts.filter((fact) => Date.parse(fact.pinned_at) <= moment)
-    .map((fact) => ({ since: Date.parse(fact.pinned_at), element: factRow(user, fact, isNow) }));
+export function knownOf(owner, facts, edges, moment) {
+  const kept = facts.map((fact) => ({
+    since: Date.parse(fact.pinned_at),
+    holds: true,
+    draw: () => factRow(owner, fact, moment === Infinity),
+  })).filter((row) => row.since <= moment);
   /** @type {Map<string, EdgeView[]>} */
   const subjects = new Map();
   for (const edge of edges.filter((each) => Date.parse(each.valid_from) <= moment)) {
     const key = `${edge.from}\n${edge.relationship_type}`;
-    subjects.set(key, [...(subjects.get(key) ?? []), edge]);
+    subjects.get(key)?.push(edge) ?? subjects.set(key, [edge]);
   }
-  const stated = [...subjects.values()].flatMap((all) => statedRows(user, all, moment));
-  return [...kept, ...stated].sort((one, other) => other.since - one.since).map((each) => each.element);
+  const stated = [...subjects.values()].flatMap((all) => statedRows(owner, all, moment));
+  return [...kept, ...stated].sort((one, other) => other.since - one.since);
 }
 
 /**
  * Return the rows of one subject and relation: what held at the moment, with what had held before.
  *
- * @param {string} user
+ * @param {string[]} owner
  * @param {EdgeView[]} all
  * @param {number} moment
  * @returns {Row[]}
  */
-function statedRows(user, all, moment) {
+function statedRows(owner, all, moment) {
+  const isNow = moment === Infinity;
+  const end = (/** @type {EdgeView} */ each) => each.valid_to === null ? Infinity : Date.parse(each.valid_to);
   const isOver = (/** @type {EdgeView} */ each) =>
-    each.valid_to !== null && Date.parse(each.valid_to) <= Math.min(moment, Date.now());
-  const over = all.filter(isOver).reverse();
+    isNow ? !each.current && end(each) < Date.now() + CLOCKS_MS : end(each) <= moment;
+  const over = all.filter(isOver).sort((one, other) => end(other) - end(one));
   const held = all.filter((each) => !isOver(each));
   if (!held.length) {
     const [last, ...before] = over;
-    return [{ since: Date.parse(last.valid_to ?? ""), element: statement(user, last, before, "over") }];
+    return [{ since: end(last), holds: false, draw: () => statement(owner, last, before, "until", isNow) }];
   }
-  return held.map((edge, place) => ({
-    since: Date.parse(edge.valid_from),
-    element: statement(user, edge, place ? [] : over, moment === Infinity ? "now" : "then"),
-  }));
+  return held.map((edge, place) => {
+    const holds = edge.current || !isNow;
+    const draw = () => statement(owner, edge, place ? [] : over, holds ? "since" : "from", isNow);
+    return { since: Date.parse(edge.valid_from), holds, draw };
+  });
 }
 
-/** @param {EdgeView} edge */
-function sentence({ from, relationship_type: relation, to: object }) {
-  const words = `${from === "user" ? "" : `${from} `}${relation.replaceAll("_", " ")} ${object}`;
-  return words.charAt(0).toUpperCase() + words.slice(1);
-}
+/** How far the node's clock may be ahead of the browser's. */
+const CLOCKS_MS = 60_000;
 
 /**
- * @param {string} user
+ * @param {string[]} owner
  * @param {EdgeView} edge
  * @param {EdgeView[]} before What was true before it, the latest first.
- * @param {"now" | "then" | "over"} state
+ * @param {"since" | "until" | "from"} when It holds, is over, or is still to come.
+ * @param {boolean} isNow
  */
-function statement(user, edge, before, state) {
-  const [source] = edge.sources;
-  const path = ["users", user, "knowledge", "statements", source?.statement_id ?? ""];
+function statement(owner, edge, before, when, isNow) {
+  const words = sentence(edge.from, edge.relationship_type, edge.to);
+  const paths = edge.sources.flatMap(({ statement_id: id }) => id ? [[...owner, "knowledge", "statements", id]] : []);
   return h(
     "li",
-    { class: state === "over" ? "gone" : null },
-    icon(state === "over" ? "gone" : "fact"),
-    h("p", {}, said(sentence(edge))),
+    { class: when === "since" ? null : "gone" },
+    icon(when === "until" ? "gone" : "fact"),
+    h("p", {}, said(words)),
     h(
       "small",
       {},
-      state === "over" ? `until ${date(edge.valid_to ?? "")}` : `since ${date(edge.valid_from)}`,
-      source?.session_id ? [", said in ", sourceOf(source.session_id, { m: source.message_id, at: null })] : "",
+      `${when === "from" ? "not before" : when} ${date(when === "until" ? edge.valid_to ?? "" : edge.valid_from)}`,
+      quoted(edge),
+      edge.by === "rules" ? ". Found by rules, not told to the model" : "",
     ),
     before.length
       ? h(
         "details",
         { class: "before" },
-        h("summary", {}, `before: ${before[0].to}, until ${date(before[0].valid_to ?? "")}`),
+        h("summary", {}, "before: ", said(before[0].to), `, until ${date(before[0].valid_to ?? "")}`),
         h("ul", {}, ...before.map(formerRow)),
       )
       : "",
-    state === "now" && source?.statement_id ? forgetAt(path, sentence(edge)) : "",
+    isNow && paths.length ? forgetAt(paths, words) : "",
   );
 }
 
 /** @param {EdgeView} edge */
 function formerRow(edge) {
-  const [source] = edge.sources;
-  return h(
-    "li",
-    {},
-    said(edge.to),
-    h(
-      "small",
-      {},
-      ` ${date(edge.valid_from)} to ${date(edge.valid_to ?? "")}`,
-      source?.session_id ? [", said in ", sourceOf(source.session_id, { m: source.message_id, at: null })] : "",
-    ),
-  );
+  const span = ` ${date(edge.valid_from)} to ${date(edge.valid_to ?? "")}`;
+  return h("li", {}, said(edge.to), h("small", {}, span, quoted(edge)));
 }
 
 /**
- * @param {string} session
- * @param {{ m: string | null, at: number | null }} place
+ * Return the words that say it, as a link to their message.
+ *
+ * @param {EdgeView} edge
  */
-function sourceOf(session, place) {
-  return h("a", { href: to(["sessions", session], place) }, "“", titleOf(session), "”");
+function quoted({ sources }) {
+  const source = sources.find((each) => each.quote && each.session_id);
+  if (!source) return "";
+  const href = to(["sessions", source.session_id ?? ""], { m: source.message_id });
+  return [", from ", h("a", { href }, "“", said(short(source.quote, 140)), "”")];
 }
 
 /**
- * @param {string} user
+ * @param {string[]} owner
  * @param {FoundFact} fact
  * @param {boolean} isNow
  */
-function factRow(user, fact, isNow) {
-  const path = fact.session_id ? ["sessions", fact.session_id] : ["users", user];
+function factRow(owner, { id, fact, session_id: session, pinned_at: at, index }, isNow) {
+  const path = session ? ["sessions", session] : owner;
+  const source = session ? [", kept in ", h("a", { href: to(path, { at: index }) }, "“", titleOf(session), "”")] : "";
   return h(
     "li",
     {},
     icon("fact"),
-    h("p", {}, said(fact.fact)),
-    h(
-      "small",
-      {},
-      `since ${date(fact.pinned_at)}`,
-      fact.session_id ? [", said in ", sourceOf(fact.session_id, { m: null, at: fact.index })] : "",
-    ),
-    isNow ? forgetAt([...path, "core-memory", fact.id], fact.fact) : "",
+    h("p", {}, said(fact)),
+    h("small", {}, `since ${date(at)}`, source),
+    isNow ? forgetAt([[...path, "core-memory", id]], fact) : "",
   );
 }

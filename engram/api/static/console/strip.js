@@ -5,7 +5,7 @@ import { icon } from "./icons.js";
 
 /** @typedef {{ kind: string, height: number }} Bar */
 /** @typedef {{ kind: "fact" | "gone", place: number, told?: string }} Mark `place`: from 0 to 1. */
-/** @typedef {import("./dom.js").Child} Child */
+/** @import { Child } from "./dom.js" */
 
 const BAR_PX = 22;
 
