@@ -17,8 +17,7 @@ from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import NewSession, SessionList, SessionMade, SessionView, VisibilityWanted
 from engram.api.schemas.views import view_previewed, view_session
 from engram.errors import NotFoundError
-from engram.events import Role
-from engram.projections.primary.latest import Owned
+from engram.events import Reach, Role
 from engram.projections.primary.outline import Point
 from engram.projections.primary.rows import SessionRow
 
@@ -82,7 +81,7 @@ async def list_sessions(call: QueryCall[SessionsQuery]) -> Reply:
 async def _active_sessions(call: QueryCall[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. One that gets a new one meanwhile is no more on the pages that follow."""
     query, limit = call.query, call.query.limit
-    wanted = Owned(query.user_id, query.agent_id, query.prefix)
+    wanted = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
     of = ("active sessions", call.memory.tenant, *wanted)
     before = None if query.cursor is None else read_cursor(query.cursor, of)
     found = await call.memory.latest.sessions(wanted, before=before, limit=limit + 1)

@@ -5,8 +5,9 @@ from functools import partial
 
 from engram.api.access.rights import Access
 from engram.api.services import Services
+from engram.events import Reach
 from engram.projections.primary import latest
-from engram.projections.primary.latest import ActiveSession, Ends, Owned, OwnedFact
+from engram.projections.primary.latest import ActiveSession, Ends, OwnedFact
 
 
 class Latest:
@@ -16,9 +17,9 @@ class Latest:
         self._reads = services.reads
         self._access = access
 
-    async def sessions(self, of: Owned, *, before: int | None, limit: int) -> Sequence[ActiveSession]:
+    async def sessions(self, of: Reach, *, before: int | None, limit: int) -> Sequence[ActiveSession]:
         """Return sessions by their latest message; only those whose latest one is before a log index."""
-        seen = self._seen(of)
+        seen = of.within(self._access.reach)
         if seen is None:
             return ()
         asked = partial(latest.active_sessions, tenant=self._access.tenant, of=seen, before=before, limit=limit)
@@ -28,20 +29,9 @@ class Latest:
         """Return by its key how each session begins and ends."""
         return await self._reads.ask(partial(latest.ends, session_keys=session_keys))
 
-    async def facts(self, of: Owned, *, limit: int) -> Sequence[OwnedFact]:
+    async def facts(self, of: Reach, *, limit: int) -> Sequence[OwnedFact]:
         """Return the facts that were pinned last."""
-        seen = self._seen(of)
+        seen = of.within(self._access.reach)
         if seen is None:
             return ()
         return await self._reads.ask(partial(latest.latest_facts, tenant=self._access.tenant, of=seen, limit=limit))
-
-    def _seen(self, of: Owned) -> Owned | None:
-        """Return which of the wanted sessions the caller sees; None: none of them."""
-        reach = self._access.reach
-        allowed = Owned(reach.user_id, reach.agent_id, reach.session_prefix)
-        if any(None not in (asked, may) and asked != may for asked, may in zip(of[:2], allowed[:2], strict=True)):
-            return None
-        short, long = sorted([of.prefix or "", allowed.prefix or ""], key=len)
-        if not long.startswith(short):
-            return None
-        return Owned(of.user_id or allowed.user_id, of.agent_id or allowed.agent_id, long or None)

@@ -5,6 +5,7 @@ from heapq import nlargest
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
+from engram.events import Reach
 from engram.projections.ledger.state import PRESENT, log_index_of
 from engram.projections.primary.queries import messages, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
@@ -33,15 +34,6 @@ ENDS: Final = 3
 """Messages at the beginning and at the end of a conversation among which one has words: calls of tools have none."""
 
 
-class Owned(NamedTuple):
-    """Whose sessions are meant; None: anybody's."""
-
-    user_id: str | None = None
-    agent_id: str | None = None
-    prefix: str | None = None
-    """How their ids begin."""
-
-
 class ActiveSession(NamedTuple):
     """A session, and the log index of its latest message; of its creation, if it has none."""
 
@@ -66,7 +58,7 @@ class OwnedFact(NamedTuple):
 
 
 def active_sessions(
-    connection: Connection, *, tenant: str, of: Owned, before: int | None, limit: int
+    connection: Connection, *, tenant: str, of: Reach, before: int | None, limit: int
 ) -> list[ActiveSession]:
     """Return the sessions of clients with the latest messages, the latest first; only those whose latest one is before a log index.
 
@@ -102,7 +94,7 @@ def ends(connection: Connection, session_keys: Iterable[int]) -> dict[int, Ends]
         }
 
 
-def latest_facts(connection: Connection, *, tenant: str, of: Owned, limit: int) -> list[OwnedFact]:
+def latest_facts(connection: Connection, *, tenant: str, of: Reach, limit: int) -> list[OwnedFact]:
     """Return the facts that were pinned last, the latest first."""
     narrowed, values = _narrowed(tenant, of)
     rows = connection.execute(_FACTS.format(narrowed=narrowed), (tenant, *values, limit)).fetchall()
@@ -112,14 +104,14 @@ def latest_facts(connection: Connection, *, tenant: str, of: Owned, limit: int) 
     ]
 
 
-def _narrowed(tenant: str, of: Owned) -> tuple[str, list[str | int | None]]:
+def _narrowed(tenant: str, of: Reach) -> tuple[str, list[str | int | None]]:
     """Return conditions on the sessions, and their values."""
     conditions, values = "", list[str | int | None]()
     for column, value in (("agent", of.agent_id), ("user", of.user_id)):
         if value is not None:
             conditions += f" AND {column}_hash = ? AND {column}_id = ?"
             values += [hash_of(tenant, value), value]
-    if of.prefix is not None:
+    if of.session_prefix is not None:
         conditions += " AND substr(session_id, 1, ?) = ?"
-        values += [len(of.prefix), of.prefix]
+        values += [len(of.session_prefix), of.session_prefix]
     return conditions, values
