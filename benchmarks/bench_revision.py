@@ -121,6 +121,7 @@ def _groups(number: int, requests: int) -> list[tuple[str, Sequence[bytes]]]:
     turns = list(said.turns(STORED))
     asked = [said.query() for _ in range(requests)]
     return [
+        ("/health", [build_request("GET", "/health")] * 4 * requests),
         ("write", [build_request("POST", session_path(f"write-{number}", "/messages"), t) for t in said.turns(requests)]),
         ("write of a hundred", [build_request("POST", session_path(session, "/messages"), {"messages": turns[at : at + 100]}) for at in range(0, STORED, 100)]),
         ("search", [build_request("POST", session_path(session, "/search"), {"query": query, "top_k": 10}) for query in asked]),

@@ -1,4 +1,4 @@
-"""The aims of a quality run with the built-in embedder, over HTTP, on the development data, and which of them it has met."""
+"""The aims of a quality run over HTTP, on the development data, and which of them it has met."""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -7,7 +7,7 @@ from benchmarks.quality_metrics import Judged, Metrics, Spread
 from benchmarks.quality_results import ENGRAM
 
 MINILM = "all-MiniLM"
-"""Prefix of the name of the model that comes with the optional extra."""
+"""Prefix of the name of the model of `EMBEDDER=minilm`."""
 
 INGEST_S_MAX = 2.0
 CONTEXT_MS_MAX = 6.0
@@ -37,16 +37,27 @@ AIMS: Mapping[str, Sequence[Aim]] = {
     "LoCoMo": (
         Aim("turn", "recall_any@5", 0.80),
         Aim("turn", "recall_all@10", 0.76),
-        Aim("turn", "ndcg@10", 0.66),
+        Aim("turn", "ndcg@10", 0.69),
     ),
-    "BEAM": (Aim("turn", "recall_any@5", 0.90), Aim("turn", "ndcg@10", 0.72)),
+    "BEAM": (Aim("turn", "recall_any@5", 0.90), Aim("turn", "ndcg@10", 0.74)),
+    "BEAM-500K": (Aim("turn", "ndcg@10", 0.66),),
+    "LoCoMo-MiniLM": (Aim("turn", "ndcg@10", 0.68),),
+    "LoCoMo-reranker": (Aim("turn", "ndcg@10", 0.72),),
+    "BEAM-reranker": (Aim("turn", "ndcg@10", 0.76),),
+    "BEAM-500K-reranker": (Aim("turn", "ndcg@10", 0.69),),
 }
-MINILM_AIMS: Mapping[str, Sequence[Aim]] = {**AIMS, "LoCoMo": (Aim("turn", "ndcg@10", 0.68),)}
+"""By the name of a run. One that has none of its own has those of its data set."""
+
+
+def name_of(run: Metrics) -> str:
+    """Return what a run is called: the data set, and the models, if it has any besides the built-in one."""
+    is_longer = "500K" in f"{run.file} {run.settings.get('tier')}".upper()
+    has = {"500K": is_longer, "MiniLM": run.embedder.startswith(MINILM), "reranker": run.settings.get("reranker")}
+    return "-".join([run.dataset, *filter(has.get, has)])
 
 
 def judge(metrics: Metrics) -> list[Judged]:
     """Return the aims for the data set with the measured values."""
-    aims = MINILM_AIMS if metrics.embedder.startswith(MINILM) else AIMS
     judged = [
         Judged(
             aim=f"{aim.level} {aim.measure} >= {aim.least:.2f}",
@@ -54,7 +65,7 @@ def judge(metrics: Metrics) -> list[Judged]:
             limit=aim.least,
             is_met=round(measured, 3) >= aim.least,
         )
-        for aim in aims.get(metrics.dataset, ())
+        for aim in AIMS.get(name_of(metrics), AIMS.get(metrics.dataset, ()))
         if (measured := metrics.methods.get(aim.level, {}).get(ENGRAM, {}).get(aim.measure)) is not None
     ]
     if metrics.dataset == "BEAM":

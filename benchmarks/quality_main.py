@@ -30,6 +30,7 @@ SETTINGS = (
     "baselines",
     "context_tokens",
     "embedder",
+    "reranker",
     "llm_model",
 )
 """Options that change what is measured: a run is resumed with the same ones."""

@@ -18,7 +18,7 @@ CONTEXT_TOKENS_MAX = 1_000_000
 CONTEXT_TOKENS = (1_000, 2_000, 4_000, 8_000)
 """Budgets of the contexts that a retrieval run requests."""
 
-EMBEDDERS = ("builtin", "minilm")
+EMBEDDERS = ("builtin", "minilm", "multilingual")
 """Embedders that a node runs itself."""
 
 PUBLIC_LLM_URL = "https://api.openai.com/v1"
@@ -66,6 +66,7 @@ def add_servers(parser: argparse.ArgumentParser) -> None:
         choices=EMBEDDERS,
         help="of the node that is started; default: EMBEDDER, or what it does by itself",
     )
+    group.add_argument("--reranker", default="", help="RERANKER of the node that is started, such as minilm")
     group.add_argument("--lance-db-path", help="LANCE_DB_PATH of the node that is started")
     group.add_argument(
         "--start-local-embed-server", action="store_true", help="start tools/local_embed_server.py for the node"

@@ -2,6 +2,7 @@
 
 import importlib
 import importlib.util
+import math
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -9,14 +10,21 @@ from benchmarks.quality_metrics import Metrics
 
 MARKERS = {"engram": "o", "plain BM25": "s", "plain vectors": "^"}
 
+COLUMNS_MAX = 4
+
 
 def draw(runs: Mapping[str, Metrics], path: Path) -> bool:
     """Draw the runs that have something to show into `path`, each under its name; False if matplotlib is not installed or none has."""
     shown = [(name, run, level) for name, run in runs.items() if (level := _level(run))]
     if not shown or importlib.util.find_spec("matplotlib") is None:
         return False
-    figure = importlib.import_module("matplotlib.figure").Figure(figsize=(4.6 * len(shown), 4.2), layout="constrained")
-    for axes, (name_of_run, run, level) in zip(figure.subplots(1, len(shown), squeeze=False)[0], shown, strict=True):
+    columns = min(len(shown), COLUMNS_MAX)
+    rows = math.ceil(len(shown) / columns)
+    figure = importlib.import_module("matplotlib.figure").Figure(
+        figsize=(4.6 * columns, 4.2 * rows), layout="constrained"
+    )
+    for number, (name_of_run, run, level) in enumerate(shown, 1):
+        axes = figure.add_subplot(rows, columns, number)
         for name, marks in run.methods[level].items():
             spread = run.search_ms[name]
             for measure, fill in (("recall_any@5", "full"), ("ndcg@10", "none")):

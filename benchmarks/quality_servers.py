@@ -33,8 +33,9 @@ def memory(options: argparse.Namespace) -> Iterator[Memory]:
     Raises:
         RefusedError: The server cannot be reached or does not start, or its address is in use already.
     """
-    if options.embedder is not None and not options.start_engram:
-        raise RefusedError("--embedder is for a node that is started: add --start-engram")
+    for name in ("embedder", "reranker"):
+        if getattr(options, name) and not options.start_engram:
+            raise RefusedError(f"--{name} is for a node that is started: add --start-engram")
     with ExitStack() as stack:
         environ: dict[str, str] = {}
         if options.start_local_embed_server:
@@ -55,6 +56,7 @@ def _engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iterator
             "ENGRAM_BIND_ADDR": f"{address.hostname}:{address.port or 80}",
             "ENGRAM_DATA_DIR": str(Path(folder) / "data"),
             **({} if options.embedder is None else {"EMBEDDER": options.embedder}),
+            **({"RERANKER": options.reranker} if options.reranker else {}),
             **({} if options.lance_db_path is None else {"LANCE_DB_PATH": options.lance_db_path}),
             **(
                 {} if options.embedding_dimension is None else {"EMBEDDING_DIMENSION": str(options.embedding_dimension)}

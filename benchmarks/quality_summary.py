@@ -12,7 +12,7 @@ import msgspec
 from rich.console import Console
 
 from benchmarks import quality_plot
-from benchmarks.quality_aims import MINILM
+from benchmarks.quality_aims import name_of
 from benchmarks.quality_metrics import Metrics, Speed, read_metrics, read_speed
 from benchmarks.quality_report import show_aims, show_survival, show_times
 from benchmarks.quality_results import pretty
@@ -45,11 +45,6 @@ def main(arguments: Sequence[str]) -> int:
         drawn = options.plot and quality_plot.draw(runs, options.keep / "quality.png")
         console.print(f"written to {options.keep}: numbers{' and quality.png' if drawn else ''}", highlight=False)
     return 0
-
-
-def name_of(run: Metrics) -> str:
-    """Return what a run is called: the data set, and the embedder if it is the extra's."""
-    return f"{run.dataset}-MiniLM" if run.embedder.startswith(MINILM) else run.dataset
 
 
 def _found(folders: Sequence[Path], pattern: str) -> list[Path]:

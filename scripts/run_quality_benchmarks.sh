@@ -6,9 +6,11 @@
 #   LONGMEMEVAL_DATASET   LongMemEval's file                                 (DATA_DIR/longmemeval_s_dev.json.xz)
 #   LOCOMO_DATASET        LoCoMo's file; LOCOMO_AUDIT corrects its evidence  (DATA_DIR/locomo_dev.json.xz)
 #   BEAM_DATASET          BEAM's file or folder of chats; BEAM_TIER its tier (DATA_DIR/beam_100k_dev.json.xz)
+#   BEAM_500K_DATASET     BEAM's longer chats                                (DATA_DIR/beam_500k_dev.json.xz)
 #   RUN_LONGMEMEVAL, RUN_LOCOMO, RUN_BEAM    0 leaves one out                (1)
 #   RUN_SPEED             0: no times of searches and contexts while SPEED_MESSAGES (100000) are stored (1)
 #   RUN_MINILM            1: LoCoMo once more, with the MiniLM embedder      (1)
+#   RUN_RERANKER          1: LoCoMo and BEAM once more, with the reranker    (1)
 #   QUALITY_MODE          retrieval or qa                                    (retrieval)
 #   START_ENGRAM          0: use the server that is at ENGRAM_URL            (1)
 #   ENGRAM_URL            where a node is started, or is                     (http://127.0.0.1:3002)
@@ -34,11 +36,13 @@ longmemeval=${LONGMEMEVAL_DATASET:-$data/longmemeval_s_dev.json.xz}
 locomo=${LOCOMO_DATASET:-$data/locomo_dev.json.xz}
 audit=${LOCOMO_AUDIT-$data/locomo_audit_errors.json.xz}
 beam=${BEAM_DATASET:-$data/beam_100k_dev.json.xz}
+beam_500k=${BEAM_500K_DATASET:-$data/beam_500k_dev.json.xz}
 
 # One hundred hits, as the session level needs; no marker messages, and whole messages, as an agent writes them.
 start=()
 [[ ${START_ENGRAM:-1} == 0 ]] || start=(--start-engram ${ENGRAM_COMMAND:+--engram-command "$ENGRAM_COMMAND"})
 common=(--mode "$mode" --engram-url "$url" --top-k 100 --no-inject-session-markers "${start[@]}")
+whole=(--max-message-chars 262144)
 runs=()
 
 run() { # NAME FOLDER DATASET, and what is its own
@@ -61,6 +65,18 @@ run_minilm() {
     fi
 }
 
+run_reranker() {
+    if [[ ${START_ENGRAM:-1} == 0 ]]; then
+        echo "SKIP reranker: START_ENGRAM=0, and the reranker of a node that runs is its own" >&2
+        return
+    fi
+    # Without contexts: each would be read again, too.
+    set -- --reranker minilm --context-tokens none "$@"
+    [[ ${RUN_LOCOMO:-1} == 0 ]] || run locomo "$results/locomo-reranker" "$locomo" ${audit:+--audit "$audit"} "$@"
+    [[ ${RUN_BEAM:-1} == 0 ]] || run beam "$results/beam-reranker" "$beam" "${whole[@]}" ${BEAM_TIER:+--tier "$BEAM_TIER"} "$@"
+    [[ ${RUN_BEAM:-1} == 0 ]] || run beam "$results/beam-500k-reranker" "$beam_500k" "${whole[@]}" "$@"
+}
+
 run_speed() {
     local given=() dataset
     for dataset in "$longmemeval" "$locomo" "$beam"; do
@@ -76,11 +92,13 @@ run_speed() {
 [[ ${RUN_LONGMEMEVAL:-1} == 0 ]] || run longmemeval "${LONGMEMEVAL_OUTPUT_DIR:-$results/longmemeval}" "$longmemeval" "$@"
 [[ ${RUN_LOCOMO:-1} == 0 ]] || run locomo "$results/locomo" "$locomo" ${audit:+--audit "$audit"} "$@"
 [[ ${RUN_BEAM:-1} == 0 ]] ||
-    run beam "${BEAM_OUTPUT_DIR:-$results/beam}" "$beam" --max-message-chars 262144 \
+    run beam "${BEAM_OUTPUT_DIR:-$results/beam}" "$beam" "${whole[@]}" \
         --result-file-name "${BEAM_RESULT_FILE_NAME:-engram_answers.json}" ${BEAM_TIER:+--tier "$BEAM_TIER"} "$@"
 
 if [[ $mode == retrieval ]]; then
+    [[ ${RUN_BEAM:-1} == 0 ]] || run beam "$results/beam-500k" "$beam_500k" "${whole[@]}" --context-tokens none "$@"
     [[ ${RUN_MINILM:-1} == 0 ]] || run_minilm "$@"
+    [[ ${RUN_RERANKER:-1} == 0 ]] || run_reranker "$@"
     [[ ${RUN_SPEED:-1} == 0 ]] || run_speed
 fi
 

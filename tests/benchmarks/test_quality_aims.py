@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.quality_aims import CONTEXT, NARROW, WIDE, judge, judge_speed
+from benchmarks.quality_aims import CONTEXT, NARROW, WIDE, judge, judge_speed, name_of
 from benchmarks.quality_contexts import Survival
 from benchmarks.quality_metrics import Metrics, Spread, spread
 from benchmarks.quality_report import Server, summarize
@@ -75,10 +75,27 @@ def test_with_minilm_locomo_has_an_aim_of_its_own() -> None:
     builtin = verdicts(metrics("LoCoMo", *rows))
     minilm = verdicts(metrics("LoCoMo", *rows, embedder="all-MiniLM-L6-v2-int8"))
 
-    assert builtin["turn ndcg@10 >= 0.66"] is False
+    assert builtin["turn ndcg@10 >= 0.69"] is False
     assert minilm["turn ndcg@10 >= 0.68"] is False
-    assert "turn ndcg@10 >= 0.66" not in minilm
+    assert "turn ndcg@10 >= 0.69" not in minilm
     assert metrics("LoCoMo", retrieved(), embedder="all-MiniLM-L6-v2-int8").aims[0].is_met
+
+
+@pytest.mark.parametrize(
+    ("file", "settings", "name", "aim"),
+    [
+        ("beam_100k.json", {"reranker": ""}, "BEAM", "0.74"),
+        ("beam_500k.json", {}, "BEAM-500K", "0.66"),
+        ("chats", {"tier": "500K", "reranker": "minilm"}, "BEAM-500K-reranker", "0.69"),
+    ],
+)
+def test_longer_chats_and_the_reranker_have_aims_of_their_own(
+    file: str, settings: dict[str, str], name: str, aim: str
+) -> None:
+    run = summarize("BEAM", file, [retrieved()], settings, Server("wordllama", None))
+
+    assert name_of(run) == name
+    assert f"turn ndcg@10 >= {aim}" in verdicts(run)
 
 
 def test_what_nothing_was_found_of_and_what_was_not_asked_for_is_not_judged() -> None:
