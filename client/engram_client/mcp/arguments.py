@@ -16,6 +16,11 @@ NOTHING: Final = frozenset({"", "null", "none", "nil", "undefined", "n/a"})
 
 NO: Final = frozenset({"false", "no", "n", "f", "off", "0"})
 
+DAYS_AGO: Final = {"today": 0, "now": 0, "yesterday": 1}
+
+NO_END: Final = frozenset({"now", "present", "current", "ongoing", "forever", "never"})
+"""What models write for the end of something that is still true."""
+
 SHOWN_CHARACTERS: Final = 100
 """Length to which a rejected value is cut in an error."""
 
@@ -120,10 +125,13 @@ def period(since: str | None, until: str | None) -> Span:
     Raises:
         InvalidError: One is neither a date nor a time.
     """
-    first, last = (None if text is None else moment(name, text) for name, text in (("since", since), ("until", until)))
     present = now()
-    today = _here("today", datetime.combine(present.date(), NOON))
-    if first == today and (last is None or last >= today):
+    today = moment("today", "today")
+    first = None if since is None else moment("since", since)
+    last = None if until is None or until.lower() in NO_END else moment("until", until)
+    if first == last == today:  # both were filled in for what is true now
+        return EVER
+    if first == today and (last is None or last > today):
         first = None  # the node's clock knows best what it stated before
     return Span(first, present if last == today else last)
 
@@ -163,6 +171,9 @@ def is_day(text: str) -> bool:
 
 def _days(name: str, text: str) -> tuple[date, date]:
     """Return the first and the last day of a year, month or day. Of a time it is the date as written, whatever the offset."""
+    if text.lower() in DAYS_AGO:
+        told = now().date() - timedelta(days=DAYS_AGO[text.lower()])
+        return told, told
     found = _DAY.fullmatch(text)
     year, month, day = (int(part or 0) for part in (found.group(1, 3, 4) if found else ("", "", "")))
     last_month = month or 12

@@ -257,6 +257,13 @@ async def test_what_begins_or_ends_today_does_so_at_any_hour(host: Client) -> No
     assert "car" not in await call(host, "load_context")
 
 
+@pytest.mark.parametrize(("since", "until"), [("today", "today"), ("Now", "present"), ("yesterday", "")])
+async def test_days_that_are_filled_in_leave_it_true(host: Client, since: str, until: str) -> None:
+    await call(host, "know", what="car", value="Golf", replaces=False, about="you", since=since, until=until)
+
+    assert "- car: Golf (since " in await call(host, "load_context")
+
+
 async def test_what_is_not_true_now_is_said_to_be_so_and_can_be_recalled(host: Client) -> None:
     await call(host, "know", what="lives in", value="Oslo", replaces=True, since="2025-05-01")
 
@@ -494,7 +501,7 @@ def test_midnight_stands_for_a_day_in_every_zone(monkeypatch: pytest.MonkeyPatch
         ("remember", {"text": "x", "replaces": "nothing"}, "there is no memory [nothing]"),
         ("forget", {"id": "no/thing"}, "there is no memory [no/thing]"),
         ("recall", {"limit": "some"}, "limit"),
-        ("recall", {"since": "yesterday"}, "since is 'yesterday'; it takes a day written like 20"),
+        ("recall", {"since": "last week"}, "since is 'last week'; it takes a day written like 20"),
         ("recall", {"until": "2026-02-30"}, "until"),
         ("recall", {"since": "2026-05-02", "until": "2026-05-01"}, "nothing lies between"),
         ("recall", {"query": "x", "before": "y"}, "leave out query"),
