@@ -26,6 +26,9 @@ from engram_client.wire import (
 PART_STATEMENTS: Final = 100
 """Statements that a node accepts in one request."""
 
+PAGE_EDGES: Final = 10_000
+"""As many as a node gives at once: it works out all that is known for each page."""
+
 _done = reader(StatementsDone)
 
 
@@ -138,7 +141,13 @@ class Knowledge:
     ) -> list[EdgeView]:
         query = {"relation": relation, "subject": subject, "valid_at": at, "as_of": as_of, "history": history or None}
         call = Call(route=self._place.read, read=self._place.page, inside=[self._inside], query=query)
-        return Pages(self._exchange, call).all()
+        pages = Pages(self._exchange, call)
+        page = pages.page(limit=PAGE_EDGES)
+        edges = [*page.items]
+        while page.next_cursor is not None:
+            page = pages.page(page.next_cursor, limit=PAGE_EDGES)
+            edges += page.items
+        return edges
 
 
 def _with_id(place: int, statement: object) -> NewStatement:
