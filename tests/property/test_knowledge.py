@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 from aiohttp import ClientSession
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.api.app import build
@@ -29,11 +29,13 @@ READS = (
     "/knowledge/global/entities/Ana/sources",
 )
 
+Kind = Literal["say", "state", "state of user", "forget", "forget of user", "delete message", "delete session"]
+
 
 class Step(NamedTuple):
     """A write; each kind uses the fields that it needs."""
 
-    kind: Literal["say", "state", "state of user", "forget", "forget of user", "delete message", "delete session"]
+    kind: Kind
     session_id: str
     item: str
     message_id: str | None
@@ -57,6 +59,14 @@ STEPS = st.lists(
     ),
     min_size=6,
     max_size=20,
+)
+
+SAID_AND_DELETED: Sequence[tuple[Kind, str, str, int]] = (
+    ("say", "i1", "Porto", 1),
+    ("state of user", "i1", "Porto", 1),
+    ("state", "i1", "Oslo", 2),
+    ("state", "i2", "Rome", 3),
+    ("delete message", "i1", "", 1),
 )
 
 
@@ -126,6 +136,8 @@ async def check_sources(http: ClientSession, edges: Sequence[Any]) -> None:
         assert source["quote"] in (await message.json())["content"]
 
 
+@example([Step(kind, "s1", item, "i1", "", place, month) for kind, item, place, month in SAID_AND_DELETED])
+@example([Step(kind, "s1", item, None, "", place, month) for kind, item, place, month in SAID_AND_DELETED[1:4]])
 @given(STEPS)
 def test_knowledge_follows_from_what_is_left_of_the_log(steps: list[Step]) -> None:
     async def check(folder: Path) -> None:
