@@ -82,7 +82,7 @@ async def _active_sessions(call: QueryCall[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. One that gets a new one meanwhile is no more on the pages that follow."""
     query, limit = call.query, call.query.limit
     wanted = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
-    of = ("active sessions", call.memory.tenant, *wanted)
+    of = ("active sessions", call.memory.tenant, query.user_id, query.agent_id, query.prefix)
     before = None if query.cursor is None else read_cursor(query.cursor, of)
     found = await call.memory.latest.sessions(wanted, before=before, limit=limit + 1)
     more = write_cursor(found[limit - 1].said_index, of) if len(found) > limit else None
