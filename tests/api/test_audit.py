@@ -74,6 +74,17 @@ async def test_each_read_is_a_line_without_ids_and_texts(audit: Audit, http: aio
     assert not [word for word in ("of-ann", "secret", "unknown") if word in path.read_text()]
 
 
+async def test_a_batch_of_documents_is_recorded_since_it_may_read(
+    audit: Audit, http: aiohttp.ClientSession, node: Node
+) -> None:
+    await http.post("/documents/batch", json={"ops": [{"get": {"namespace": ["notes"], "key": "home"}}]})
+    await written(audit)
+
+    assert [(each["route"], each["status"]) for each in lines(node.folder / "audit")] == [
+        ("POST /documents/batch", 200)
+    ]
+
+
 async def test_files_are_kept_for_90_days(tmp_path: Path) -> None:
     for name in ("2026-01-30.jsonl", "2026-01-31.jsonl", "notes.txt"):
         (tmp_path / name).touch()

@@ -10,6 +10,7 @@ from engram.api.app import build
 from engram.api.http.errors import MediaTypeError, MethodError, UnreadyError
 from engram.api.http.responses import PROBLEMS
 from engram.api.parts import Dependency
+from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.errors import (
     CorruptionError,
@@ -237,3 +238,8 @@ async def test_a_node_that_lacks_what_it_needs_is_not_ready_and_says_what(http: 
         ("projections", False),
     ]
     assert (await http.get("/health")).status == 200
+
+
+def test_every_read_of_memory_waits_for_what_was_acknowledged_before_a_start() -> None:
+    """Events are numbered, so their readers see how far they are."""
+    assert [route.path for route in ROUTES if route.needs == "read" and not route.is_about_memory] == ["/events"]

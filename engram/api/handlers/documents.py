@@ -341,7 +341,7 @@ ROUTES: Sequence[Route] = (
     Route("GET", "/documents/namespaces", list_namespaces, needs="read", tag="documents", answer=NamespaceList, problems=READ_PROBLEMS),
     Route(
         "POST", "/documents/batch", change_documents, needs="write", tag="documents", request=[DocumentOps], answer=DocumentsDone,
-        problems=["nodes_too_old", *ADD_PROBLEMS],
+        reads_too=True, problems=["nodes_too_old", *ADD_PROBLEMS],
         example={"ops": [{"put": {"namespace": ["users", "ann"], "key": "home", "value": {"city": "Porto"}}}]},
     ),
 )  # fmt: skip
