@@ -23,7 +23,7 @@
 # make drill-forgetting delete, then look for the text in every file
 # make drill-projections lose, break and put back Redis, LanceDB and the read models under load: ROUNDS=30 SEED=7
 # make drill            hurt a cluster under load in every way that it has to stand, and plot how soon it writes again
-# make drill-upgrade    upgrade clusters of the released version under load: ROUNDS=10 SEED=7
+# make drill-upgrade    upgrade clusters of the released version under load: ROUNDS=10 SEED=7; UPGRADE_FROM=81004bc
 # make cluster          three nodes in containers: build, form the cluster, verify it, take it down (needs Docker)
 # make bench            measure, and write benchmarks/results/
 # make peers            keep and find notes beside LangGraph's SqliteStore and mem0, in an environment of their own
