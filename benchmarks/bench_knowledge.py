@@ -48,7 +48,7 @@ class Sizes(NamedTuple):
     rounds: int
 
 
-FULL = Sizes(messages=1_000, rounds=40)
+FULL = Sizes(messages=1_000, rounds=16)
 QUICK = Sizes(messages=100, rounds=2)
 
 
