@@ -184,6 +184,7 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.bench_revision --against HEAD --quick
 	$(BIN)/python -m benchmarks.bench_cost --quick
 	$(BIN)/python -m benchmarks.bench_keys --quick
+	$(BIN)/python -m benchmarks.bench_knowledge --quick
 
 coverage: $(VENV)/dev.stamp
 	THOROUGH=1 CONTAINERS=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) --cov $(ARGS)
@@ -252,6 +253,7 @@ peers: $(VENV)/peers.stamp
 recall: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.recall_quality $(ARGS)
 	$(BIN)/python -m benchmarks.context_quality $(ARGS)
+	$(BIN)/python -m benchmarks.knowledge_quality
 
 quality: $(VENV)/bench.stamp
 	scripts/run_quality_benchmarks.sh $(ARGS)

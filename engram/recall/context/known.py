@@ -6,11 +6,13 @@ Nothing is stored for them: they are worked out from the statements, and kept un
 import math
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from itertools import chain
 from operator import attrgetter
 from typing import Final, NamedTuple, Protocol, TypeVar
 
-from engram.knowledge.names import relation_key
+import numpy as np
+from numpy.typing import NDArray
+
+from engram.knowledge.names import name_key, relation_key
 from engram.knowledge.statements import COLLECTION, Held, Said, history, said_in
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.context.render import date_of
@@ -24,6 +26,9 @@ WORDS_MAX: Final = 64
 
 OTHERS_MAX: Final = 5
 """Rows beyond those that can fit: the answer names them as left out."""
+
+CHANGED_WORTH: Final = 2.0
+"""A value that has changed is worth so many times as much: memories may still tell the old one, and only its line corrects them."""
 
 JOINED_MAX: Final = 4
 """Sessions with statements of their own for which a user's are kept together with theirs."""
@@ -59,21 +64,18 @@ class Lines(NamedTuple):
     ahead_min: int
     rows: list[KnownRow]
     """The newest first."""
-    places: Mapping[int, Sequence[int]]
-    """In which of the rows each term occurs."""
-    weights: Sequence[float]
-    """What a term is worth in each row: the less else a row says, the more it is about that term."""
+    worths: Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]
+    """In which of the rows each term occurs, and what it is worth in each."""
 
     def by_worth(self, question: str, room_tokens: int, count: Callable[[str], int]) -> Sequence[KnownRow]:
         """Return the rows for a context that has so much room for them, and a few more: more would cost time and not be shown.
 
-        Those that share words with the question come first: the rarer these are and the shorter the row, the better. Then the newest.
+        Those that share words with the question come first: the rarer these are and the shorter the row, the better, and best if the
+        value has changed. Then the newest.
         """
         chosen: list[KnownRow] = []
         others = OTHERS_MAX
-        asked = self._asked_for(question)
-        told = set(asked)
-        for place in chain(asked, (place for place in range(len(self.rows)) if place not in told)):
+        for place in self._order(question)[: room_tokens + others].tolist():
             row = self._counted(place, count)
             if row.tokens <= room_tokens:
                 room_tokens -= row.tokens
@@ -88,15 +90,12 @@ class Lines(NamedTuple):
             row = self.rows[place] = row._replace(tokens=count(row.text))
         return row
 
-    def _asked_for(self, question: str) -> Sequence[int]:
-        worth: defaultdict[int, float] = defaultdict(float)
-        for term in sorted(set(query_terms(question, words_max=WORDS_MAX).values())):
-            found = self.places.get(term, ())
-            rarity = math.log(1 + len(self.rows) / len(found)) if found else 0.0
-            for place in found:
-                worth[place] -= rarity
-        weights = self.weights
-        return [place for _, place in sorted([(total * weights[place], place) for place, total in worth.items()])]
+    def _order(self, question: str) -> NDArray[np.intp]:
+        total = np.zeros(len(self.rows))
+        for term in sorted(self.worths.keys() & query_terms(question, words_max=WORDS_MAX).values()):
+            places, worths = self.worths[term]
+            total[places] -= worths
+        return total.argsort(kind="stable")
 
 
 class Known:
@@ -161,21 +160,34 @@ def _lines(held: Sequence[Held], now_ms: int, ahead_min: int) -> Lines:
     changes = [at_ms for each in held for at_ms in (each.from_ms, each.to_ms) if at_ms is not None]
     current = sorted((each for each in held if each.holds_at(now_ms)), key=attrgetter("from_ms", "slot"), reverse=True)
     rows = [_row(each, ahead_min) for each in current]
-    places: defaultdict[int, list[int]] = defaultdict(list)
-    weights = []
-    for place, row in enumerate(rows):
-        found = set(terms(words(row.text)[:WORDS_MAX]))
-        weights.append(1 / math.sqrt(len(found) or 1))
-        for term in found:
-            places[term].append(place)
+    changed = {_about(each) for each in held if each.to_ms is not None and each.to_ms <= now_ms}
+    factors = [CHANGED_WORTH if changed and _about(each) in changed else 1.0 for each in current]
     return Lines(
         max((at_ms for at_ms in changes if at_ms <= now_ms), default=-math.inf),
         min((at_ms for at_ms in changes if at_ms > now_ms), default=math.inf),
         ahead_min,
         rows,
-        places,
-        weights,
+        _worths(rows, factors),
     )
+
+
+def _about(held: Held) -> tuple[str, str]:
+    return name_key(held.subject), relation_key(held.relation)
+
+
+def _worths(
+    rows: Sequence[KnownRow], factors: Sequence[float]
+) -> Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]:
+    """Return `Lines.worths`: a term is worth more if it is rare, and if a row says little else."""
+    places: defaultdict[int, list[int]] = defaultdict(list)
+    weights = np.array(factors)
+    for place, row in enumerate(rows):
+        found = set(terms(words(row.text)[:WORDS_MAX]))
+        weights[place] /= math.sqrt(len(found) or 1)
+        for term in found:
+            places[term].append(place)
+    arrays = {term: np.array(found, np.intp) for term, found in places.items()}
+    return {term: (found, math.log(1 + len(rows) / len(found)) * weights[found]) for term, found in arrays.items()}
 
 
 def _row(held: Held, ahead_min: int) -> KnownRow:

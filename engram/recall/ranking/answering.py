@@ -116,7 +116,8 @@ def _wishes(
     places = np.flatnonzero(rows.flags & (WISHES | MAY_END_WISH))
     starts = list(accumulate(rows.sizes, initial=0))
     sessions = np.searchsorted(starts, places, "right") - 1
-    own = np.isin(sessions, [place for place, key in enumerate(session_keys) if key in of])
+    wanted = set(of)
+    own = np.array([key in wanted for key in session_keys])[sessions]
     places, sessions = places[own], sessions[own]
     latest = np.argsort(-rows.whens_ms[places], kind="stable")
     says = (rows.flags[places[latest]] & WISHES) != 0
@@ -125,7 +126,8 @@ def _wishes(
         return NOTHING
     first_ms = rows.whens_ms[places[wishes]].min()
     may_end = latest[~says & (rows.whens_ms[places[latest]] >= first_ms)][:WISHES_MAX]
-    found = [(int(places[each]), int(sessions[each])) for each in (*wishes, *may_end)]
+    chosen = np.concatenate((wishes, may_end))
+    found = zip(places[chosen].tolist(), sessions[chosen].tolist(), strict=True)
     return {
         (session_keys[session], int(indexes[session].rows.ordinals[place - starts[session]])): number < len(wishes)
         for number, (place, session) in enumerate(found)

@@ -145,3 +145,15 @@ def test_a_statement_about_the_question_comes_before_one_that_mentions_it() -> N
     first, _ = known_in(rows).lines(NOON_MS, 0).by_worth("What is my budget?", 60, TOKENS.count)
 
     assert first.statement_id == "st-1"
+
+
+async def test_a_value_that_has_changed_has_room_before_others_that_fit_the_question() -> None:
+    changed = [
+        stated(2, "where I live", "Porto", 60, replaces=True),
+        stated(3, "where I live", "the old town of Oslo", 30, replaces=True),
+    ]
+    others = [stated(slot, f"live {slot}", "music", 1) for slot in range(4, 20)]
+
+    text = await text_of(of_ann(*changed, *others), max_tokens=200)
+
+    assert "Oslo" in text
