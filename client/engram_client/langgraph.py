@@ -28,11 +28,12 @@ from langgraph.store.base import (
     validate_op_namespace,
 )
 
+from engram_client.asynchronous.client import AsyncEngram
 from engram_client.clock import unix_ms
 from engram_client.errors import DeniedError
 from engram_client.operations import READS, checked, field_path, pages
 from engram_client.synchronous.client import Engram
-from engram_client.twins import refuse_twin
+from engram_client.twins import synchronous
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
 
 THREADS_MAX: Final = 32
@@ -60,7 +61,7 @@ class EngramStore(BaseStore):
 
     def __init__(
         self,
-        client: Engram,
+        client: Engram | AsyncEngram,
         *,
         index: IndexConfig | None = None,
         ttl: TTLConfig | None = None,
@@ -71,7 +72,7 @@ class EngramStore(BaseStore):
         `user_of` returns the user that a namespace belongs to, such as `lambda namespace: namespace[1]`: its items are then
         forgotten with that user.
         """
-        refuse_twin(Engram, client)
+        client = synchronous(client, self)
         if index is not None and ("embed" in index or "dims" in index):
             warnings.warn("the node embeds the items: `embed` and `dims` of the index have no effect", stacklevel=2)
         self.ttl_config = ttl

@@ -1,5 +1,6 @@
-"""Checks whether an adapter is given the client that it needs, the asynchronous or the synchronous one. Pure."""
+"""Sees to it that an adapter has the client that it needs, the asynchronous or the synchronous one."""
 
+import weakref
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -34,3 +35,24 @@ def refuse_twin(wanted: type, given: object) -> None:
     twin = _TWINS[wanted]
     if isinstance(given, twin.kind):
         raise TypeError(f"this takes {twin.takes}")
+
+
+def synchronous(client: Engram | AsyncEngram, adapter: object) -> Engram:
+    """Return `client`, or a synchronous one for the same nodes, which is closed when `adapter` is no longer used.
+
+    Raises:
+        TypeError: The client is asynchronous, and has an HTTP client of the caller's.
+    """
+    if isinstance(client, Engram):
+        return client
+    if client._options is None:  # noqa: SLF001 - of this package
+        raise TypeError("this takes an Engram, or an AsyncEngram without `http`: it needs connections for threads")
+    twin = Engram(**client._options)  # noqa: SLF001
+    twin._exchange.local = client._exchange.local  # noqa: SLF001
+    weakref.finalize(adapter, _close, twin)
+    return twin
+
+
+def _close(twin: Engram) -> None:
+    twin._exchange.local = None  # noqa: SLF001 - that node is the other client's to end
+    twin.close()

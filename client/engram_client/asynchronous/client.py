@@ -98,6 +98,13 @@ class AsyncEngram:
             verify=verify,
             http=http,
         )
+        self._options: dict[str, Any] | None = None
+        """For a client of the other kind that does the same; None: there can be none, as the HTTP client is the caller's."""
+        if http is None:
+            self._options = {
+                "url": said, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
+                "sees_own_writes": sees_own_writes, "verify": verify,
+            }  # fmt: skip
         self.admin = AsyncAdmin(self._exchange)
         self.shared = AsyncSharedGraph(self._exchange)
 

@@ -349,9 +349,17 @@ class TestOurs:
         with pytest.warns(UserWarning, match="`embed` and `dims` of the index have no effect"):
             EngramStore(engram, index={"dims": 3, "embed": embed})
 
-    def test_it_takes_the_synchronous_client(self) -> None:
-        with pytest.raises(TypeError, match="an Engram, not an AsyncEngram"):
-            EngramStore(AsyncEngram())  # type: ignore[arg-type]
+    async def test_it_takes_an_asynchronous_client_too(self, node: ServerProcess) -> None:
+        namespace = (next(_roots),)
+        async with AsyncEngram(node.url) as client:
+            await EngramStore(client).aput(namespace, "boat", {"name": "Otter"})
+
+            assert (await client.documents(*namespace).get("boat")) is not None
+
+    async def test_an_asynchronous_client_with_its_own_connections_is_refused(self) -> None:
+        async with httpx2.AsyncClient() as http:
+            with pytest.raises(TypeError, match="an AsyncEngram without `http`"):
+                EngramStore(AsyncEngram(http=http))
 
 
 class State(TypedDict):
