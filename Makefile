@@ -253,6 +253,7 @@ peers: $(VENV)/peers.stamp
 recall: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.recall_quality $(ARGS)
 	$(BIN)/python -m benchmarks.context_quality $(ARGS)
+	$(BIN)/python -m benchmarks.recall_languages
 	$(BIN)/python -m benchmarks.knowledge_quality
 
 quality: $(VENV)/bench.stamp

@@ -14,7 +14,7 @@ from engram.clock import SystemClock
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.chunking import TextSpan, split
 from engram.inference.embedder import LocalEmbedder, Matrix
-from engram.inference.pretrained.sentences import MINILM, sentence_model
+from engram.inference.pretrained.sentences import MINILM, MULTILINGUAL, sentence_model
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.projections.primary.rows import VectorRow
 
@@ -43,13 +43,13 @@ AnyEmbedder = LocalEmbedder | QueryEmbedder
 class MiniLmReader:
     """MiniLM, as a node runs it."""
 
-    def __init__(self) -> None:
+    def __init__(self, place: str = MINILM) -> None:
         """Load the model.
 
         Raises:
             ConfigError: It cannot be downloaded from the hub.
         """
-        self._model = sentence_model(MINILM)
+        self._model = sentence_model(place)
         self.chunk_bytes_max = self._model.chunk_bytes_max
 
     def embed(self, texts: Sequence[str]) -> Matrix:
@@ -100,7 +100,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--embedder",
         default="builtin",
-        metavar="builtin|minilm|URL",
+        metavar="builtin|minilm|multilingual|URL",
         help="default: builtin; URL: of a server with /embeddings, its key in OPENAI_API_KEY",
     )
     parser.add_argument("--embedding-model", default="text-embedding-3-small", help="of the server at URL")
@@ -119,6 +119,8 @@ def chosen(options: argparse.Namespace) -> AnyEmbedder:
             return BuiltinEmbedder()
         case "minilm":
             return MiniLmReader()
+        case "multilingual":
+            return MiniLmReader(MULTILINGUAL)
         case str(url) if url.startswith(("http://", "https://")):
             if options.embedding_dimension is None or options.embedding_dimension < 1:
                 raise ValueError(
@@ -131,7 +133,9 @@ def chosen(options: argparse.Namespace) -> AnyEmbedder:
                 api_key=os.environ.get("OPENAI_API_KEY"),
             )
         case other:
-            raise ValueError(f"--embedder is {other!r}: it must be builtin, minilm or an address like http://HOST/v1")
+            raise ValueError(
+                f"--embedder is {other!r}: it must be builtin, minilm, multilingual or an address like http://HOST/v1"
+            )
 
 
 def name_of(options: argparse.Namespace) -> str:
@@ -141,7 +145,9 @@ def name_of(options: argparse.Namespace) -> str:
 
 def pool(embedder: AnyEmbedder, query: str) -> Pool:
     """Return what makes the vector of a query from its words' weights."""
-    return embedder.pool(query) if isinstance(embedder, QueryEmbedder) else embedder.embed_query
+    if isinstance(embedder, QueryEmbedder):
+        return embedder.pool(query)
+    return lambda weights: embedder.embed_query(weights, query)
 
 
 def vector_rows(embedder: AnyEmbedder, texts: Sequence[str]) -> list[VectorRow]:

@@ -4,6 +4,8 @@ A text's vector is the sum of the vectors of its tokens, normalized. The vectors
 (their source and licence: `wordllama_l2_supercat.NOTICE`). The package itself is not used: it has no wheel for some
 platforms, and its `embed` pads every batch to its longest text. The float16 matrix is kept as float32: 32 MB, which all processes
 of a node share.
+
+The vectors know English. A text in another language is embedded by what its words mean in English (`lexicon`).
 """
 
 import json
@@ -21,6 +23,7 @@ import numpy.typing as npt
 
 from engram.errors import ConfigError
 from engram.inference.chunking import split
+from engram.inference.lexicon import SHARES, own_lexicon
 from engram.inference.prose import prose_of
 from engram.inference.subwords import encoder
 from engram.processes.memory import new_memory
@@ -47,6 +50,13 @@ KNOWN_WORDS_MAX = 32_768
 
 WORD_CHARACTERS_MAX = 64
 """What is longer is hardly a word, and will hardly come again."""
+
+EXPLAINED_CHARACTERS_MAX = 1024
+"""So much of a text in another language is looked up in the lexicon: a vector of more says little more, and Chinese takes 4 ms for it."""
+
+OWN_SHARE_MIN = 0.3
+"""What the tokens of such a text count beside its meanings: they have the names and numbers. They count more in a text with few foreign
+words, which may be names in English."""
 
 APART = "</s>"
 """A special token, which separates words that are tokenized in one call."""
@@ -97,12 +107,13 @@ class BuiltinEmbedder:
         """Load the tokenizer, and the matrix unless another process has, in about 0.15 s.
 
         Raises:
-            ConfigError: The file of the matrix is missing, or holds something else.
+            ConfigError: A file is missing, or holds something else.
         """
         self._encode = encoder(TOKENIZER.read_text("utf-8"))
         [self._apart_id] = self._encode(APART)
         _, *self._blank_ids = self._encode("a ")
         self._matrix = (weights or own_weights()).matrix
+        self._lexicon = own_lexicon()
         self._known: dict[str, Sequence[int]] = {}
         self._word = lru_cache(QUERY_WORDS_MAX)(self._sum_of_word)
 
@@ -123,19 +134,39 @@ class BuiltinEmbedder:
         norms = np.sqrt(np.einsum("ij,ij->i", vectors, vectors))
         norms[norms == 0] = 1.0
         vectors /= norms[:, None]
+        for row, text in enumerate(texts):
+            if (leaning := self._lexicon.leaning(text)) > 0:
+                vectors[row] = self._explained(vectors[row], text, leaning, {})
         return vectors
 
-    def embed_query(self, weights: Mapping[str, float]) -> Vectors:
+    def embed_query(self, weights: Mapping[str, float], text: str = "") -> Vectors:
         """Return the L2-normalized sum of the words' token vectors, each word's times its weight.
 
-        Zeros when there are no words, or when they cancel out.
+        Zeros when there are no words, or when they cancel out. `text` is the whole query, if it is known.
         """
         if not weights:
             return np.zeros(self.dimension, np.float32)
         shares = np.array([[weight] for weight in weights.values()], np.float32)
-        total: Vectors = np.add.reduce(shares * np.array(list(map(self._word, weights))))
-        norm = math.sqrt(float(total @ total))
-        return total / np.float32(norm) if norm > 0 else total
+        own = _normalized(np.add.reduce(shares * np.array(list(map(self._word, weights)))))
+        text = text or " ".join(weights)
+        leaning = self._lexicon.leaning(text)
+        return self._explained(own, text, leaning, weights) if leaning > 0 else own
+
+    def _explained(self, own: Vectors, text: str, leaning: int, weights: Mapping[str, float]) -> Vectors:
+        """Return the vector of a text in another language, of which `own` is that of its tokens.
+
+        A word without a weight has the mean one.
+        """
+        usual = sum(weights.values()) / len(weights) if weights else 1.0
+        shares: dict[str, float] = {}
+        for word in self._lexicon.words(text[:EXPLAINED_CHARACTERS_MAX]):
+            weight = word.weight * weights.get(word.text, usual)
+            for meaning, share in zip(word.meanings, SHARES, strict=True):
+                shares[meaning] = shares.get(meaning, 0.0) + weight * share
+        token_ids = self._token_ids(list(shares))
+        of_tokens = np.repeat(np.array(list(shares.values()), np.float32), list(map(len, token_ids)))
+        meant = _normalized(of_tokens @ self._matrix.take(list(chain.from_iterable(token_ids)), axis=0))
+        return _normalized(meant + np.float32(max(OWN_SHARE_MIN, 1 / leaning)) * own)
 
     def _token_ids(self, texts: Sequence[str]) -> list[Sequence[int]]:
         """Return each text's tokens: those of its words, one after another, because no token has a space inside.
@@ -194,6 +225,11 @@ class BuiltinEmbedder:
             block = slice(start, start + TOKENS_PER_SUM)
             total += count[block].astype(np.float32) @ self._matrix.take(token_id[block], axis=0)
         return total
+
+
+def _normalized(vector: Vectors) -> Vectors:
+    norm = math.sqrt(float(vector @ vector))
+    return vector / np.float32(norm) if norm > 0 else vector
 
 
 def _words(text: str) -> Sequence[str]:

@@ -34,8 +34,8 @@ class LocalEmbedder(Protocol):
     def embed(self, texts: Sequence[str]) -> Matrix:
         """Return one row a text; none for no text."""
 
-    def embed_query(self, weights: Mapping[str, float]) -> NDArray[np.float32]:
-        """Return the vector of a query of weighted words, L2-normalized."""
+    def embed_query(self, weights: Mapping[str, float], text: str = "", /) -> NDArray[np.float32]:
+        """Return the vector of a query of weighted words, L2-normalized. `text` is the whole query, if it is known."""
 
 
 class RemoteEmbedder(Protocol):

@@ -81,13 +81,13 @@ async def test_a_servers_vectors_are_the_models_and_those_of_a_query_do_not_depe
 
 def test_only_what_reads_whole_queries_is_asked_for_them(builtin: BuiltinEmbedder) -> None:
     assert not isinstance(builtin, QueryEmbedder)
-    assert recall_embedders.pool(builtin, "any") == builtin.embed_query
+    assert (recall_embedders.pool(builtin, "any")({"tea": 1.0}) == builtin.embed_query({"tea": 1.0})).all()
 
 
 @pytest.mark.parametrize(
     ("arguments", "told"),
     [
-        (["--embedder", "mine"], "it must be builtin, minilm or an address"),
+        (["--embedder", "mine"], "it must be builtin, minilm, multilingual or an address"),
         (["--embedder", "http://127.0.0.1:9/v1"], "needs --embedding-dimension"),
     ],
     ids=["name", "width"],

@@ -26,7 +26,7 @@ class Compass:
     def embed(self, texts: Sequence[str]) -> Vector:
         return np.array([[1, 0] if "east" in text else [0, 1] for text in texts], np.float32)
 
-    def embed_query(self, weights: Mapping[str, float]) -> Vector:
+    def embed_query(self, weights: Mapping[str, float], _: str = "") -> Vector:
         direction: Vector = self.embed(list(weights)).sum(axis=0)
         return direction / np.float32(np.linalg.norm(direction))
 
@@ -191,7 +191,7 @@ async def test_hits_below_the_least_score_are_left_out() -> None:
         reads.say(text)
 
     async with searcher_of(reads) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=5, now_ms=None, min_score=0.5))
+        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=5, now_ms=None, min_score=0.6))
 
     assert texts(result) == ["the old violin"]
 

@@ -132,7 +132,9 @@ class DocumentSearcher:
             return DocumentsFound([DocumentHit(by_key[row.session_key], row) for row in found])
         if self._embedder is None:
             self._embedder = await self._thread.run([], BuiltinEmbedder)
-        ranks = partial(ranked, text=asked.query, now_ms=asked.now_ms, vectors_of=partial(_vectors, self._embedder))
+        ranks = partial(
+            ranked, text=asked.query, now_ms=asked.now_ms, vectors_of=partial(_vectors, self._embedder, asked.query)
+        )
         if past is not None:
             return DocumentsFound(await self._hits_then(past, by_key, asked, ranks))
         chosen = _chosen(scope)
@@ -229,8 +231,8 @@ def _is_small(scope: Sequence[SessionRow], asked: DocumentsAsked) -> bool:
     return is_short and len(scope) <= SMALL_NAMESPACES and sum(each.record_count for each in scope) <= SMALL_DOCUMENTS
 
 
-def _vectors(embedder: LocalEmbedder, weights: Mapping[str, float]) -> Towards:
-    return {space_of(embedder): embedder.embed_query(weights)} if weights else {}
+def _vectors(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) -> Towards:
+    return {space_of(embedder): embedder.embed_query(weights, query)} if weights else {}
 
 
 async def _then(past: PastReads, session_keys: Sequence[int]) -> AsyncIterator[RecordRow]:

@@ -209,7 +209,7 @@ def space_of(embedder: Embedder) -> Space:
 
 def _vector(local: LocalEmbedder, query: str, weights: Mapping[str, float]) -> Floats:
     # A query without terms ("who are you", an emoji) has no weights; its plain vector still says something.
-    vector: Floats = local.embed_query(weights) if weights else local.embed([query])[0]
+    vector: Floats = local.embed_query(weights, query) if weights else local.embed([query])[0]
     return vector
 
 

@@ -15,22 +15,26 @@ SMALL_WORDS: Mapping[str, frozenset[str]] = {
         "german": "der das den dem des ein eine einen einem einer und oder aber nicht ist sind bin hat habe haben hatte wir "
         "ihr ich sie er es mir mich dir dich uns mein meine meinen meiner dein deine sein seine wie wo wann warum welche "
         "welcher welches wer wem wen mit von vom zu zum zur im auf aus bei nach vor seit auch noch schon sehr dass wenn "
-        "weil wird wurde werden kann für über durch gegen ohne heute gestern",
+        "weil wird wurde werden kann für über durch gegen ohne heute gestern die in an was als so am sich man nur um ins ab bis unter ob "
+        "welchen welchem wofür womit wovor wohin woher muss",
         "french": "le la les des du une et ou mais ne pas est sont suis sommes êtes ont avons avez nous vous ils elles je tu "
         "il elle mon ma mes ton ta tes ses notre nos votre vos leur leurs que qui quoi quand où comment pourquoi quel "
-        "quelle quels quelles avec dans pour par sur sous chez très aussi cette ces ce cet être avoir était été fait au aux j'ai c'est n'est s'est d'un d'une qu'il qu'elle n'ai m'a t'a n'a",
+        "quelle quels quelles avec dans pour par sur sous chez très aussi cette ces ce cet être avoir était été fait au aux j'ai c'est n'est s'est d'un d'une qu'il qu'elle n'ai m'a t'a n'a "
+        "de à a un en y se me te ai combien",
         "spanish": "el los las una unos unas del al y pero es son soy está están estoy ha han hemos nosotros ustedes ellos "
         "ellas yo tú mi mis tu sus su que qué quién cuándo dónde cómo cuál cuáles por para con sin sobre en muy también "
-        "este esta estos estas ese esa eso ser tener tengo tiene fue era hay lo le les se nos",
+        "este esta estos estas ese esa eso ser tener tengo tiene fue era hay lo le les se nos la de a me o no si te un ya más "
+        "cuánto cuánta cuántos cuántas adónde",
         "portuguese": "os um uma uns umas da das dos ao aos e mas não é são sou está estou foi era tem tenho têm nós vocês "
         "eles elas eu tu meu minha meus minhas seu sua seus suas nosso que quem quando onde como qual quais por para com "
-        "sem sobre em na nos nas muito também este esta isso isto ser ter pelo pela lhe se você",
+        "sem sobre em na nos nas muito também este esta isso isto ser ter pelo pela lhe se você a o de do no me quanto quantos",
         "italian": "il lo gli la le uno una del della dei delle degli al alla ai alle nel nella e ma non è sono sei siamo ha "
         "hanno abbiamo ho noi voi loro io tu mio mia miei mie tuo tua suo sua nostro che chi cosa quando dove come quale "
-        "quali perché per con senza su sul sulla molto anche questo questa questi queste essere avere era di da",
+        "quali perché per con senza su sul sulla molto anche questo questa questi queste essere avere era di da a i in un mi si ci "
+        "qual quanto quanti",
         "dutch": "het een en of maar niet zijn bent ben heb heeft hebben had wij jullie zij ik jij je hij mijn jouw zijn haar "
         "onze ons wat wie wanneer waar hoe waarom welke met van voor naar uit bij ook nog al zeer dat dit deze die om te "
-        "wordt werd worden kan over door zonder op aan er geen vandaag gisteren",
+        "wordt werd worden kan over door zonder op aan er geen vandaag gisteren de in is was me we welk hoeveel",
         "swedish": "det den ett och eller inte är var har hade vi ni jag du han hon min mitt mina din ditt dina sin sitt vår "
         "vårt som vem vad när hur varför vilken vilket vilka med av för från till på om vid också mycket att detta dessa "
         "kan blir blev ska skulle utan efter idag igår",
@@ -71,7 +75,7 @@ RARER_MARKS_MIN = 2
 _ALSO_ENGLISH = (
     "a am an at bin do den die door had has hat he her him in is it men me no of on or over past pour she sin so son su "
     "van var vet war was we wet will al el la le las dit en er es et i im lo om op tu un use ex tax net ben dem mine ai ho "
-    "sei come are hem hi be do he me we us no and her for over by at to so if pat care see"
+    "sei come are hem hi be do he me we us no and her for over by at to so if pat care see de man y o si mi ci te se ya ab ob um as muss qual ins"
 )
 _ENGLISH_TOO = frozenset(_ALSO_ENGLISH.split())
 

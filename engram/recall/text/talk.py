@@ -17,7 +17,7 @@ import numpy.typing as npt
 TURNS_REACH = 2
 """How many turns before and after a turn are around it."""
 
-TURNS_SHARE = 0.5
+TURNS_SHARE = 0.4
 """Weight of the turns around a turn in its lexical and its dense score."""
 
 Floats = npt.NDArray[np.floating]

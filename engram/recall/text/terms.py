@@ -247,10 +247,10 @@ def query_terms(text: str, *, words_max: int) -> dict[str, int]:
     return terms_among(words(text), words_max=words_max)
 
 
-def terms_among(found: Sequence[str], *, words_max: int) -> dict[str, int]:
-    """Like `query_terms`, for a query that is split into words already."""
+def terms_among(found: Sequence[str], *, words_max: int, is_foreign: bool = False) -> dict[str, int]:
+    """Like `query_terms`, for a query that is split into words already. `is_foreign`: it is known not to be English."""
     chosen: dict[str, int] = {}
-    table = _tables[language_of(found, QUERY_MARKS_MIN)]
+    table = _tables[language_of(found, ROW_MARKS_MIN if is_foreign else QUERY_MARKS_MIN)]
     for word in found:
         term = table[word]
         if term >= 0:

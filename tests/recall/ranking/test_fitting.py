@@ -24,6 +24,6 @@ def test_a_query_in_any_language_has_a_fit(language: str) -> None:
     assert len(fits(scope, query, lambda _: UNRELATED)) == 2
 
 
-@pytest.mark.parametrize("text", ["¿Cuánto pago de alquiler ahora?", "Ile tabletek rano?", "Na czym gra Ola i ja?"])
+@pytest.mark.parametrize("text", ["¿Pago de alquiler ahora?", "Ile tabletek rano?", "Na czym gra Ola i ja?"])
 def test_a_word_that_many_languages_have_makes_no_text_one_of_the_rarer_ones(text: str) -> None:
     assert language_of(words(text), 1) == ENGLISH

@@ -12,16 +12,17 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.inference import builtin
+from engram.inference.pretrained.sentences import MINILM_NAME
 from engram.projections.primary.rows import MessageRow, RecallDelta
 from engram.recall.index.session import EPISODE_GAP_MS, SessionIndex
 from engram.recall.ranking import rank as recipe
 from engram.recall.ranking.evidence import QueryPostings, joined
 from engram.recall.ranking.rank import (
-    BUILTIN_ABROAD,
-    DENSE_ABROAD,
+    ABROAD,
+    ABROAD_BY_LEXICON,
     DENSE_WEIGHT,
-    LEXICAL_ABROAD,
     LEXICAL_WEIGHT,
+    OTHER_LETTERS,
     Ranked,
     rank,
     understand,
@@ -84,11 +85,11 @@ def slow_scores(scope: Sequence[Sequence[MessageRow]], query: str) -> list[float
     row = [score * (0.5 if message.role == "assistant" else 1) for score, message in zip(row, rows, strict=True)]
     answers = slow_answers(rows, starts)
     lends = [not start and not answer for start, answer in zip(starts, answers, strict=True)][1:]
-    lent = [score + (0.3 * row[number + 1] if [*lends, False][number] else 0) for number, score in enumerate(row)]
+    lent = [score + (0.5 * row[number + 1] if [*lends, False][number] else 0) for number, score in enumerate(row)]
     around = slow_turns(answers, found)
     documents = list(around.values())
     for number, turns in zip(around, slow_bm25(query_terms, documents, 0.6, found), strict=True):
-        lent[number] += 0.5 * (turns - row[number])
+        lent[number] += 0.4 * (turns - row[number])
     episodes: list[Counter[int]] = []
     episode_of = []
     for begins, counter in zip(starts, found, strict=True):
@@ -128,7 +129,7 @@ def slow_turns(answers: Sequence[bool], found: Sequence[Counter[int]]) -> dict[i
 
 
 def slow_lifts(rows: Sequence[MessageRow], starts: Sequence[bool], fused: Sequence[float], query: str) -> list[float]:
-    scores = [score - (0.2 if row.role == "assistant" else 0) for score, row in zip(fused, rows, strict=True)]
+    scores = [score - (0.3 if row.role == "assistant" else 0) for score, row in zip(fused, rows, strict=True)]
     for number in range(1, len(rows)):
         asked = "?" in rows[number - 1].text and not starts[number] and rows[number].role != "assistant"
         scores[number] += 0.4 * max(fused[number - 1], 0) if asked else 0
@@ -227,7 +228,7 @@ def test_a_turn_of_talk_is_understood_by_the_turns_around_it() -> None:
     assert not evidence["reply"].any()
 
 
-def test_a_turn_of_talk_means_half_of_what_the_turns_around_it_mean() -> None:
+def test_a_turn_of_talk_means_some_of_what_the_turns_around_it_mean() -> None:
     messages = [said(n, "tea", name=name) for n, name in enumerate(["Ann", "Bob", "Ann", "Bob"])]
     messages.append(said(9, "tea", "assistant"))
     directions = [[1.0, 0.0], [0.0, 1.0], [0.0, 1.0], [0.0, 1.0], [0.0, 1.0]]
@@ -238,7 +239,9 @@ def test_a_turn_of_talk_means_half_of_what_the_turns_around_it_mean() -> None:
     assert isinstance(lifts, np.ndarray)
     alone = np.array([2.0, -0.5, -0.5, -0.5, -0.5]) / 2
     means = [alone[:3].mean(), alone[:4].mean(), alone[:4].mean(), alone[1:4].mean(), alone[4]]
-    assert lifts.tolist() == pytest.approx([(own + mean) / 2 for own, mean in zip(alone, means, strict=True)], abs=1e-3)
+    assert lifts.tolist() == pytest.approx(
+        [0.6 * own + 0.4 * mean for own, mean in zip(alone, means, strict=True)], abs=1e-3
+    )
 
 
 def test_what_is_seen_between_two_folds_is_what_is_there_then() -> None:
@@ -426,11 +429,14 @@ def test_times_at_the_ends_of_64_bits_give_scores() -> None:
     ("text", "models", "weights"),
     [
         ("Where do I live now?", ["other"], (LEXICAL_WEIGHT, DENSE_WEIGHT)),
-        ("Wo wohne ich jetzt und seit wann?", ["other"], (LEXICAL_ABROAD, DENSE_ABROAD)),
-        ("私はどこに住んでいますか", ["other"], (LEXICAL_ABROAD, DENSE_ABROAD)),
-        ("Wo wohne ich jetzt und seit wann?", [builtin.MODEL], (LEXICAL_WEIGHT, DENSE_WEIGHT)),
-        ("私はどこに住んでいますか", [builtin.MODEL], (LEXICAL_WEIGHT, BUILTIN_ABROAD)),
-        ("私はどこに住んでいますか", [builtin.MODEL, "other"], (LEXICAL_ABROAD, DENSE_ABROAD)),
+        ("Wo wohne ich jetzt und seit wann?", ["other"], ABROAD),
+        ("私はどこに住んでいますか", ["other"], ABROAD),
+        ("Wo wohne ich jetzt und seit wann?", [builtin.MODEL], ABROAD_BY_LEXICON),
+        ("Gdzie teraz mieszkam?", [builtin.MODEL], ABROAD_BY_LEXICON),
+        ("Wo wohne ich jetzt und seit wann?", [MINILM_NAME], (LEXICAL_WEIGHT, DENSE_WEIGHT)),
+        ("私はどこに住んでいますか", [MINILM_NAME], OTHER_LETTERS),
+        ("私はどこに住んでいますか", [builtin.MODEL], ABROAD_BY_LEXICON),
+        ("私はどこに住んでいますか", [builtin.MODEL, "other"], ABROAD),
     ],
 )
 def test_vectors_count_by_what_their_model_knows_of_the_querys_language(

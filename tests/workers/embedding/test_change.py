@@ -37,7 +37,7 @@ class Near(BuiltinEmbedder):
     def embed(self, texts: Sequence[str]) -> Matrix:
         return np.full((len(texts), self.dimension), 1 / np.sqrt(self.dimension), np.float32)
 
-    def embed_query(self, weights: Mapping[str, float]) -> NDArray[np.float32]:
+    def embed_query(self, weights: Mapping[str, float], _: str = "") -> NDArray[np.float32]:
         vector: NDArray[np.float32] = self.embed([""])[0]
         return vector
 

@@ -25,7 +25,7 @@ class Letters:
     def embed(self, texts: Sequence[str]) -> Matrix:
         return np.array([[text.count(letter) for letter in "etao"] for text in texts], np.float32)
 
-    def embed_query(self, weights: Mapping[str, float]) -> NDArray[np.float32]:
+    def embed_query(self, weights: Mapping[str, float], _: str = "") -> NDArray[np.float32]:
         counts: NDArray[np.float32] = self.embed([" ".join(weights)])[0]
         return counts
 

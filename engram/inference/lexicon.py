@@ -1,0 +1,170 @@
+"""A lexicon of the common words of 41 languages, each with the English words that mean most nearly the same.
+
+The built-in vectors know English alone. With this they get the meaning of a text in another language, word by word, and texts of different
+languages can be compared. `tools/lexicon.py` writes the files; `lexicon.NOTICE` has their sources and licence.
+
+Words are kept as hashes of 32 bits, in their order. One word in 10 000 that is not there is taken for one that is, which costs nothing that
+can be measured.
+"""
+
+import re
+import unicodedata
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+from zlib import crc32
+
+import numpy as np
+from numpy.typing import NDArray
+
+from engram.errors import ConfigError
+
+FILE: Final = Path(__file__).with_name("lexicon.npy")
+ENGLISH_FILE: Final = Path(__file__).with_name("lexicon_english.txt")
+
+SHARES: Final = (1.0, 0.7, 0.6, 0.5, 0.45)
+"""What the meanings of a word count, the nearest first. Several find more than one does: the nearest is often not quite right."""
+MEANINGS: Final = len(SHARES)
+
+ENTRY: Final = np.dtype([("key", "<u4"), ("meanings", "<u2", MEANINGS), ("weight", "u1"), ("leaning", "i1")])
+"""A row of the file; `meanings` are lines of the English one."""
+
+TELLING_CHARACTERS: Final = 256
+"""The beginning of a text that tells whether it is English."""
+
+STEM_LETTERS_MIN: Final = 4
+ENDING_LETTERS_MAX: Final = 3
+WORD_LETTERS_MAX: Final = 32
+"""What is longer is no word."""
+
+KANA_LETTERS_MAX: Final = 7
+UNSPACED_LETTERS_MAX: Final = 4
+"""The longest word that is looked for in a script without spaces: Kana needs more letters than Han or Hangul."""
+
+KANA_END: Final = "\u3100"
+
+CACHED_WORDS_MAX: Final = 8_192
+
+_UNSPACED: Final = "\u3005\u3041-\u30fa\u30fc\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3"
+"""Kana, Han, and Hangul, in which particles are written with their words."""
+
+_unspaced = re.compile(f"[{_UNSPACED}]")
+# To Python the vowel signs of India's scripts are no letters.
+_run = re.compile(rf"[{_UNSPACED}]+|(?:[^\W\d_{_UNSPACED}]|[\u0900-\u0963\u0971-\u0dff])+")
+_ascii_run = re.compile("[a-z]+")
+_optional = re.compile("[\u0307\u0591-\u05bd\u05bf-\u05c7\u0640\u064b-\u0652\u200c]")
+"""Signs that are mostly left out: the vowels of Hebrew and Arabic, and the dot that is left of a Turkish capital I."""
+
+
+class Word(NamedTuple):
+    """A word of the lexicon."""
+
+    text: str
+    meanings: Sequence[str]
+    weight: float
+    """Up to 1; low for the commonest words."""
+    leaning: int
+    """1: it is much commoner in another language than in English; -1: it is commoner in English; else 0."""
+
+
+def plain(text: str) -> str:
+    """Return a text as the lexicon writes words."""
+    return _optional.sub("", unicodedata.normalize("NFKC", text).casefold())
+
+
+def runs(text: str) -> list[str]:
+    """Return the runs of letters in a text, as the lexicon writes them: words, or several in a script without spaces."""
+    return _ascii_run.findall(text.lower()) if text.isascii() else _run.findall(plain(text))
+
+
+class Lexicon:
+    """Looks words up. Any thread may call it."""
+
+    def __init__(self) -> None:
+        """Map the file, which all processes share.
+
+        Raises:
+            ConfigError: A file is missing, or holds something else.
+        """
+        try:
+            self._entries = np.asarray(np.load(FILE, mmap_mode="r").view(ENTRY))
+            self._english = ENGLISH_FILE.read_text("ascii").split()
+        except (OSError, ValueError, EOFError) as error:
+            raise ConfigError(f"cannot read the built-in embedder's lexicon in {FILE.name}: {error}") from error
+        self._keys = self._entries["key"].astype(np.uint32).data
+        self._of_word = lru_cache(CACHED_WORDS_MAX)(self._parts)
+        self._leaning_of = lru_cache(CACHED_WORDS_MAX)(self._leaning)
+
+    def words(self, text: str) -> list[Word]:
+        """Return the words of a text that the lexicon has, in their order."""
+        found: list[Word] = []
+        for run in runs(text):
+            if _unspaced.match(run):
+                found += self._longest(run)
+            elif len(run) <= WORD_LETTERS_MAX:
+                found += self._of_word(run)
+        return found
+
+    def leaning(self, text: str) -> int:
+        """Return how many more words at the beginning of a text speak for another language than for English."""
+        return sum(map(self._leaning_of, runs(text[:TELLING_CHARACTERS])))
+
+    def _leaning(self, run: str) -> int:
+        """Words are not taken apart for this: a rare English one is often made of two foreign ones."""
+        if _unspaced.match(run):
+            return (len(run) + 1) // 2
+        word = self._stem(run, ENDING_LETTERS_MAX - 1)
+        return 0 if word is None else word.leaning
+
+    def _parts(self, word: str) -> Sequence[Word]:
+        """Return a word without its ending, or the two that it is made of, as in German and Dutch; else the one that it ends with."""
+        if (whole := self._stem(word, ENDING_LETTERS_MAX)) is not None:
+            return (whole,)
+        for start in range(STEM_LETTERS_MIN - 1, len(word) - STEM_LETTERS_MIN + 1):
+            last = self._stem(word[start:], ENDING_LETTERS_MAX - 1)
+            if last is not None and (first := self._stem(word[:start], 1)) is not None:
+                return first, last
+        lasts = (self._find(word[start:]) for start in range(STEM_LETTERS_MIN, len(word) - STEM_LETTERS_MIN))
+        return [last for last in lasts if last is not None][:1]
+
+    def _stem(self, word: str, ending_max: int) -> Word | None:
+        shortest = min(len(word), max(STEM_LETTERS_MIN, len(word) - ending_max))
+        return next(filter(None, (self._find(word[:end]) for end in range(len(word), shortest - 1, -1))), None)
+
+    def _longest(self, run: str) -> Iterator[Word]:
+        """Yield the words of a text without spaces: at each place the longest one."""
+        start = 0
+        while start < len(run):
+            end = min(len(run), start + (KANA_LETTERS_MAX if run[start] < KANA_END else UNSPACED_LETTERS_MAX))
+            while (word := self._find(run[start:end])) is None and end > start + 1:
+                end -= 1
+            if word is not None:
+                yield word
+            start = end
+
+    def _find(self, text: str) -> Word | None:
+        key = _key(text)
+        place = bisect_left(self._keys, key)
+        if place == len(self._keys) or self._keys[place] != key:
+            return None
+        _, meanings, weight, leaning = self._entries[place].item()
+        return Word(text, [self._english[line] for line in meanings.tolist()], weight / 255, leaning)
+
+
+@cache
+def own_lexicon() -> Lexicon:
+    """Return that of this process, loaded when it is first needed."""
+    return Lexicon()
+
+
+def write(words: Sequence[str], entries: NDArray[Any], english: Sequence[str]) -> None:
+    """Write the files: `entries` are those of `words`, without their keys. Of words with one hash the first is kept."""
+    entries["key"] = list(map(_key, words))
+    np.save(FILE, entries[np.unique(entries["key"], return_index=True)[1]])
+    ENGLISH_FILE.write_text("".join(f"{word}\n" for word in english), "ascii")
+
+
+def _key(word: str) -> int:
+    return crc32(word.encode())
