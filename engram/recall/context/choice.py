@@ -16,6 +16,7 @@ from engram.recall.context.render import (
     memory_prefix,
     turn_prefix,
 )
+from engram.recall.text.replies import only_agrees
 
 
 class Allotted(NamedTuple):
@@ -51,6 +52,10 @@ class Choice:
     def shows(self, message: MessageRow) -> bool:
         known = identity(message)
         return known in self.turns or known in self.memories or message.text.strip() in self.texts
+
+    def lacks_question(self, message: MessageRow) -> bool:
+        """Return whether a message is a mere yes or no, and the one that it answers is not among the memories."""
+        return only_agrees(message.text) and (message.session_key, message.ordinal - 1) not in self.memories
 
     def cost_of_memory(self, message: MessageRow) -> int:
         """Return the additional cost of this memory: it is less if the memory continues another one, or is continued."""

@@ -306,7 +306,7 @@ def _choose_memories(
             room -= _add_found(choice, message, part, room)
             continue
         cost = choice.cost_of_memory(message)
-        if cost <= room:
+        if cost <= room and not choice.lacks_question(message):
             room -= cost
             choice.add_memory(message, cost)
 

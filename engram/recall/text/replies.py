@@ -18,6 +18,8 @@ LONGER_TELLS: Final = 4.5
 CHARACTERS_MAX: Final = 200
 """A longer text says enough by itself."""
 
+AGREEING_CHARACTERS_MAX: Final = 24
+
 _GREETINGS = (
     "hello hi hey hiya thanks thank thx ty cheers bye goodbye welcome",
     "hallo danke dankeschön tschüss tschüs servus moin",
@@ -76,6 +78,7 @@ _AGREEING = (
     "no certo va bene nee graag nej gärna да нет tak nie"
 )
 _YES_AND_NO = frozenset(_AGREEING.split())
+_only_polite = _YES_AND_NO | _greetings | {"you", "bitte", "por", "favor", "do", "go", "ahead"}
 
 
 def is_small_talk(text: str) -> bool:
@@ -89,6 +92,12 @@ def is_small_talk(text: str) -> bool:
     return (
         bool(found) and _pleasantries.issuperset(found) and (not _greetings.isdisjoint(found) or found[0] in _openers)
     )
+
+
+def only_agrees(text: str) -> bool:
+    """Return whether a message is a yes or a no and nothing else: "Yes, please.", "No, thanks"."""
+    found = words(text) if len(text) <= AGREEING_CHARACTERS_MAX else []
+    return bool(found) and found[0] in _YES_AND_NO and _only_polite.issuperset(found)
 
 
 def leans_on_turns(text: str) -> bool:
