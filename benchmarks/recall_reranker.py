@@ -16,7 +16,7 @@ from time import process_time
 
 import numpy as np
 
-from benchmarks.recall_data import FILES, MORE_FILES, Conversation, Question, load
+from benchmarks.recall_data import FILES, MORE_FILES, Conversation, Question, load, row_of
 from benchmarks.recall_quality import DATA, HITS, MEASURES, Recipe, score
 from engram.errors import ConfigError
 from engram.inference.builtin import BuiltinEmbedder
@@ -38,9 +38,13 @@ def orders(
     rows = hits([recipe.index], scope, HITS)
     weights = dict(zip(scope.slot_of, scope.term_idf.tolist(), strict=True))
     first = rows[: rereading.HITS]
-    passages = [rereading.passage(conversation.messages[row.ordinal].text, weights) for row in first]
+    passages = [rereading.as_read(row_of(row.ordinal, conversation.messages[row.ordinal]), weights) for row in first]
     marks = model.logits(question.text, passages)
-    totals = {row.ordinal: scope.scores[row.row] + rereading.lift(mark) for row, mark in zip(first, marks, strict=True)}
+    totals = {
+        row.ordinal: scope.scores[row.row]
+        + rereading.lift(mark, question.text, conversation.messages[row.ordinal].role)
+        for row, mark in zip(first, marks, strict=True)
+    }
     before = [row.ordinal for row in rows]
     return before, [*sorted(totals, key=totals.__getitem__, reverse=True), *before[rereading.HITS :]]
 

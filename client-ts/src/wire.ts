@@ -579,6 +579,8 @@ export interface OwnersQuery {
   explain?: boolean | null;
   /** True: also what says the same as a later message, maybe with other numbers. */
   repeats?: boolean | null;
+  /** False: without the node's reranker, which takes time. */
+  rerank?: boolean | null;
   user_id?: string | null;
   agent_id?: string | null;
   /** All sessions that the key may read. */
@@ -654,6 +656,8 @@ export interface SearchQuery {
   explain?: boolean | null;
   /** True: also what says the same as a later message, maybe with other numbers. */
   repeats?: boolean | null;
+  /** False: without the node's reranker, which takes time. */
+  rerank?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
 }
 

@@ -628,6 +628,8 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     explain: bool | None = False
     repeats: bool | None = False
     """True: also what says the same as a later message, maybe with other numbers."""
+    rerank: bool | None = True
+    """False: without the node's reranker, which takes time."""
     user_id: str | None = None
     agent_id: str | None = None
     everybody: bool | None = None
@@ -708,6 +710,8 @@ class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     explain: bool | None = False
     repeats: bool | None = False
     """True: also what says the same as a later message, maybe with other numbers."""
+    rerank: bool | None = True
+    """False: without the node's reranker, which takes time."""
     scope: Scope | None = "session"
 
 

@@ -10,6 +10,7 @@ from engram.recall.ranking import rereading
 from engram.recall.ranking.rereading import HITS, PASSAGE_BYTES, lift, passage
 from engram.recall.search import SearchAsked, SearchResult
 from engram.recall.text.terms import query_terms
+from tests.recall import conversation
 from tests.recall.conversation import MemoryReads
 from tests.recall.test_search import Stages, searcher_of, texts
 
@@ -72,7 +73,7 @@ async def test_explain_has_the_stage_and_what_it_added() -> None:
     assert result.explained.beyond_top_k == 2
     explained = [hit.explained for hit in result.hits if hit.explained is not None]
     assert [each.rank for each in explained] == [1, 2, 3]
-    assert [each.lifts["reranker"] for each in explained] == [lift(8.0), 0.0, 0.0]
+    assert [each.lifts["reranker"] for each in explained] == [lift(8.0, ASKED.query, "user"), 0.0, 0.0]
     assert [each.total for each in explained] == pytest.approx(
         [sum(each.lifts.values()) for each in explained], abs=1e-5
     )
@@ -89,12 +90,41 @@ async def test_only_the_first_hits_are_read_and_stay_before_the_others() -> None
     assert texts(reread)[HITS:] == texts(plain)[HITS:]
 
 
+async def test_a_search_can_do_without_it() -> None:
+    marking = Marking("rows")
+
+    plain, without = await found(None, ASKED, BOATS), await found(marking, ASKED._replace(rerank=False), BOATS)
+
+    assert (without.hits, marking.read) == (plain.hits, [])
+
+
+def test_an_assistants_message_is_lifted_less_unless_the_query_asks_what_it_said() -> None:
+    whole = lift(2.0, "Which boat?", "user")
+
+    assert lift(2.0, "Which boat?", "assistant") == pytest.approx(whole / 2)
+    assert lift(2.0, "Which boat did you recommend?", "assistant") == whole
+
+
 async def test_the_reranker_reads_who_speaks() -> None:
     marking = Marking("boat")
 
     await found(marking, ASKED, ["the boat is blue"], name="Ann")
 
-    assert marking.read == ["Ann: the boat is blue"]
+    assert [text.partition(", ")[2] for text in marking.read] == ["Ann: the boat is blue"]
+
+
+@pytest.mark.parametrize(
+    ("text", "when_ms", "read"),
+    [
+        ("Ann: I'm sure I left my boat here", 0, "1 January 1970, Ann: Ann is sure Ann left Ann's boat here"),
+        ("Ann: It is myth", 2**63 - 1, "Ann: It is myth"),
+        ("I left my boat here", 0, "I left my boat here"),
+    ],
+)
+def test_what_is_said_under_a_name_is_read_with_its_day_and_in_the_third_person(
+    text: str, when_ms: int, read: str
+) -> None:
+    assert rereading.as_read(conversation.said(0, text, when_ms=when_ms), {}) == read
 
 
 @pytest.mark.parametrize("marking", [Marking("rows", answers=False), Marking("rows", is_busy=True)])
@@ -127,5 +157,5 @@ def test_of_a_long_text_the_part_with_the_querys_words_is_read(query: str) -> No
 
 
 def test_marks_below_the_least_say_the_same() -> None:
-    assert lift(-4.0) == lift(-11.3) == 0.0
-    assert lift(1.04) == lift(1.0) == pytest.approx(1.0)
+    assert lift(-4.0, "", "user") == lift(-11.3, "", "user") == 0.0
+    assert lift(1.04, "", "user") == lift(1.0, "", "user") == pytest.approx(1.5)

@@ -51,6 +51,7 @@ class ContextQuery(PastQuery, frozen=True, kw_only=True):
     )
     explain: Annotated[bool, Meta(description="Says why a memory is there: its score and similarity.")] = False
     format: Annotated[ContextFormat, Meta(description="Adds `messages` for a model's API.")] = "text"
+    rerank: Annotated[bool, Meta(description="False: without the node's reranker, which takes time.")] = True
 
 
 class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
@@ -94,6 +95,7 @@ async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope)
             scope=scope,
             format=query.format,
             explain=query.explain,
+            rerank=query.rerank,
         )
     )
     took_s = clock.monotonic_s() - started_s
@@ -152,6 +154,7 @@ async def _search(
             where=where,
             explain=bool(wanted.explain),
             repeats=bool(wanted.repeats),
+            rerank=wanted.rerank is not False,
         ),
     )
     results = [_view(hit) for hit in found.hits]

@@ -1,23 +1,33 @@
 """A reranker reads the first hits once more, together with the query, and lifts those that answer it.
 
 It is a model that looks at both at once, and so sees what neither words nor vectors show; but it takes a hundred milliseconds for ten texts.
-Of a long text it reads the part with most of the query's rare words. Its mark is added to our own score, since it knows neither who
-speaks nor when: alone it ranks no better than we do.
+Of a long text it reads the part with most of the query's rare words. Its mark is added to our own score, since alone it ranks no
+better than we do.
 """
 
 import asyncio
 import logging
+import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Final, Protocol
 
 from engram.errors import UnavailableError
+from engram.events import Role
 from engram.inference.chunking import split
-from engram.recall.text.terms import counted, words
+from engram.projections.primary.rows import MessageRow
+from engram.recall.text.cues import NAME_CHARS_MAX, asks_assistant, name_before
+from engram.recall.text.terms import MONTHS, counted, words
+from engram.recall.text.times import local_ms
 
 HITS: Final = 10
 """So many of the first hits are read."""
 
-WEIGHT: Final = 0.2
+WEIGHT: Final = 0.3
+ASSISTANT_SHARE: Final = 0.5
+"""Of the lift of an assistant's message, unless the query asks what the assistant said: whatever it says reads like an answer."""
+
 LOGIT_MIN: Final = -4.0
 """Lower marks all say that this is no answer; how low says nothing."""
 
@@ -29,6 +39,10 @@ TEXT_CHARACTERS_MAX: Final = 32 * 1024
 
 TIMEOUT_S: Final = 2.0
 
+_THIRD_PERSON: Final = {"I": "", "me": "", "my": "'s", "My": "'s", "I'm": " is", "I've": " has"}
+"""What follows the speaker's name in place of each word."""
+
+_first_person = re.compile(r"\b(?:I'm|I've|I|me|[Mm]y)\b")
 _log = logging.getLogger(__name__)
 
 
@@ -47,7 +61,7 @@ class Reranker(Protocol):
 
 
 async def lifts(
-    reranker: Reranker, query: str, texts: Sequence[str], weights: Mapping[int, float]
+    reranker: Reranker, query: str, messages: Sequence[MessageRow], weights: Mapping[int, float]
 ) -> Sequence[float] | None:
     """Return what the reranker adds to the score of each hit, 0 or more; None if it does not answer in time.
 
@@ -55,20 +69,38 @@ async def lifts(
     """
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            passages = await asyncio.to_thread(lambda: [passage(text, weights) for text in texts])
+            passages = await asyncio.to_thread(lambda: [as_read(message, weights) for message in messages])
             marks = await reranker.logits(query, passages)
     except (UnavailableError, TimeoutError):
         _log.warning("the reranker has too much to do: hits stay in their order", extra={"limit_s": TIMEOUT_S})
         return None
-    return list(map(lift, marks))
+    return [lift(mark, query, message.role) for mark, message in zip(marks, messages, strict=True)]
 
 
-def lift(mark: float) -> float:
-    """Return what a mark of the reranker adds to a score.
+def lift(mark: float, query: str, role: Role) -> float:
+    """Return what a mark of the reranker adds to the score of a message.
 
     Marks are rounded, as processors differ in the last digits, and all nodes should give one order.
     """
-    return round(WEIGHT * (max(round(mark, 1), LOGIT_MIN) - LOGIT_MIN), 6)
+    share = ASSISTANT_SHARE if role == "assistant" and not asks_assistant(query) else 1.0
+    return round(share * WEIGHT * (max(round(mark, 1), LOGIT_MIN) - LOGIT_MIN), 6)
+
+
+def as_read(message: MessageRow, weights: Mapping[int, float]) -> str:
+    """Return what the reranker reads of a message.
+
+    A question about somebody names that person, and often asks when. So what is said under a name gets its day, and the name in place of
+    "I": the model has learned from encyclopedias, not from talk.
+    """
+    name = message.name or name_before(message.text)
+    if not name:
+        return passage(message.text, weights)
+    said = passage(message.text if message.name else message.text.removeprefix(name).lstrip(": "), weights)
+    name, day = name[:NAME_CHARS_MAX], ""
+    with suppress(OverflowError, ValueError, OSError):  # a time that no calendar holds
+        when = datetime.fromtimestamp(local_ms(message) / 1000, UTC)
+        day = f"{when.day} {MONTHS[when.month - 1].capitalize()} {when.year}, "
+    return f"{day}{name}: {_first_person.sub(lambda word: name + _THIRD_PERSON[word[0]], said)}"
 
 
 def passage(text: str, weights: Mapping[int, float]) -> str:

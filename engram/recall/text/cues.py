@@ -80,9 +80,14 @@ def speaker(name: str | None, text: str, role: Role) -> str:
     "" for systems and tools: in a query these words mostly mean other things.
     """
     if name is None:
-        match = _SPEAKER.match(text[:NAME_CHARS_MAX])
-        name = match.group() if match is not None else role if role in _SPEAKING_ROLES else ""
+        name = name_before(text) or (role if role in _SPEAKING_ROLES else "")
     return " ".join(words(name[:NAME_CHARS_MAX]))
+
+
+def name_before(text: str) -> str:
+    """Return the name of the speaker at the beginning of a text, as it is written; "" if there is none."""
+    match = _SPEAKER.match(text[:NAME_CHARS_MAX])
+    return "" if match is None else match.group()
 
 
 def named(query: str, speakers: Collection[str]) -> set[str]:

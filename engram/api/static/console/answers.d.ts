@@ -743,6 +743,7 @@ export interface OwnersQuery {
   min_score?: number | null;
   explain?: boolean | null;
   repeats?: boolean | null;
+  rerank?: boolean | null;
   user_id?: string | null;
   agent_id?: string | null;
   everybody?: boolean | null;
@@ -865,6 +866,7 @@ export interface SearchQuery {
   min_score?: number | null;
   explain?: boolean | null;
   repeats?: boolean | null;
+  rerank?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
 }
 
