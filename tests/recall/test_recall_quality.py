@@ -33,7 +33,7 @@ def test_nothing_right_is_zero_everywhere() -> None:
 
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name == "LoCoMo" else pytest.mark.thorough) for name in AIMS]
+    "name", [pytest.param(name, marks=() if name == "LoCoMo" else pytest.mark.thorough) for name in FILES]
 )
 def test_the_recipe_reaches_its_aims(name: str) -> None:
     talks = conversations(name)
