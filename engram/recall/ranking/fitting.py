@@ -5,7 +5,7 @@ deviations the cosine is above the mean cosine of this query and unrelated texts
 message share. So it means the same for every embedder and in a memory of any size.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Final
 
 import numpy as np
@@ -14,14 +14,18 @@ from engram.projections.primary.rows import Space
 from engram.recall.index.vectors import Floats as Vectors
 from engram.recall.ranking.rank import Floats, ParsedQuery, Scored
 from engram.recall.ranking.unrelated import OTHERS, PLACES, Usual, usual
-from engram.recall.text.languages import LATIN_END, language_of
+from engram.recall.text.languages import ENGLISH, LATIN_END, language_of
 from engram.recall.text.rarity import told_by
+from engram.recall.text.terms import SINGLE_SCRIPT_START
 
 COMMON_IDF: Final = 1.5
 """A word with a lower idf in the scope counts less, however rare it is in general: each line of a talk may name Ana."""
 
 NEIGHBOUR_LENDS: Final = 0.5
 """Share of a message's fit that its neighbours in the episode get at least: an answer has few of its question's words."""
+
+CHARACTER_TELLS: Final = 0.2
+"""Share of its rarity that a single Chinese or Japanese character tells: unrelated texts share many, and related ones share pairs."""
 
 LANGUAGE_WORDS: Final = 80
 OTHER_LETTERS: Final = chr(LATIN_END)
@@ -45,7 +49,8 @@ def _by_words(scope: Scored, query: ParsedQuery) -> Floats:
     tells = np.zeros(len(scope.term_idf))
     for word, term in query.terms.items():
         slot = scope.slot_of[term]
-        tells[slot] = told_by(word) * min(1.0, float(scope.term_idf[slot]) / COMMON_IDF)
+        share = CHARACTER_TELLS if len(word) == 1 and word >= SINGLE_SCRIPT_START else 1.0
+        tells[slot] = share * told_by(word) * min(1.0, float(scope.term_idf[slot]) / COMMON_IDF)
     found: Floats = np.bincount(scope.found.rows, tells[scope.found.slots], minlength=len(scope.scores)).astype(
         np.float64, copy=False
     )
@@ -54,7 +59,7 @@ def _by_words(scope: Scored, query: ParsedQuery) -> Floats:
 
 def _by_meaning(scope: Scored, query: ParsedQuery, unrelated: Unrelated) -> Floats:
     cosines, known, spaces = scope.similarities
-    usuals = _usual(scope, unrelated, _language_of(query.words[:LANGUAGE_WORDS]))
+    usuals = _usual(scope, unrelated, _language_of(query))
     if len(usuals) == 1 and usuals[0].deviation > 0:
         far: Floats = (cosines - usuals[0].mean) / usuals[0].deviation
         return far if np.count_nonzero(known) == len(known) else far * known
@@ -66,10 +71,11 @@ def _by_meaning(scope: Scored, query: ParsedQuery, unrelated: Unrelated) -> Floa
     return far
 
 
-def _language_of(found: Sequence[str]) -> str:
+def _language_of(query: ParsedQuery) -> str:
     """Return the language of a query, by its words, if there are texts in it; those in other letters have none of their own."""
+    found = query.words[:LANGUAGE_WORDS]
     language = language_of(found, 1) if all(word[0] < OTHER_LETTERS for word in found) else OTHERS
-    return language if language in PLACES else OTHERS
+    return language if language in PLACES and not (language == ENGLISH and query.is_foreign) else OTHERS
 
 
 def _usual(scope: Scored, unrelated: Unrelated, language: str) -> list[Usual]:

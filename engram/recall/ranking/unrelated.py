@@ -12,7 +12,7 @@ from engram.recall.index.vectors import Floats
 from engram.recall.text.languages import ENGLISH
 
 OTHERS: Final = ""
-"""Key of languages without a list of their own: queries in them are compared with all sentences."""
+"""Key of languages without a list of their own: queries in them are compared with all sentences that are not English."""
 
 _BY_LANGUAGE: Final[Mapping[str, Sequence[str]]] = {
     ENGLISH: (
@@ -152,8 +152,18 @@ class Usual(NamedTuple):
 
 
 def usual(vector: Floats, unrelated: Floats, language: str = OTHERS) -> Usual:
-    """Return mean and deviation of the cosines between a query's vector and those of `TEXTS` in its language, by the same embedder."""
-    cosines = (unrelated[PLACES[language]] if language else unrelated) @ vector
+    """Return mean and deviation of the cosines between a query's vector and those of `TEXTS` in its language, by the same embedder.
+
+    Other languages than English have so few texts that their deviation may be small by chance: it is at least that of all texts.
+    """
+    if language == ENGLISH:
+        return _of(unrelated[PLACES[ENGLISH]] @ vector)
+    cosines = unrelated @ vector
+    own = _of(cosines[PLACES[language] if language else slice(PLACES[ENGLISH].stop, None)])
+    return Usual(own.mean, max(own.deviation, _of(cosines).deviation))
+
+
+def _of(cosines: Floats) -> Usual:
     mean = float(cosines.sum()) / len(cosines)
     centred = cosines - mean
     return Usual(mean, math.sqrt(float(centred @ centred) / len(cosines)))
