@@ -1,5 +1,6 @@
 """The memory of one tenant at two moments."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from engram.projections.primary.rows import SessionRow
@@ -16,6 +17,8 @@ class MomentsCompared(NamedTuple):
     tenant: str
     before: Past
     after: Past
+    sees: Callable[[SessionRow], bool] | None = None
+    """Which sessions contexts may be made of; None: all."""
 
     @classmethod
     def of(cls, lookback: Lookback, tenant: str, from_index: int, to_index: int) -> "MomentsCompared":
@@ -50,4 +53,4 @@ class MomentsCompared(NamedTuple):
         Raises:
             NotFoundError: The session was not there.
         """
-        return await past.contexts.read(wanted._replace(now_ms=await past.at_ms()), self.tenant)
+        return await past.contexts.read(wanted._replace(now_ms=await past.at_ms()), self.tenant, sees=self.sees)

@@ -71,7 +71,7 @@ class Memory(Writes):
         """Return this memory at two log indexes, both applied, on a node that can look back, to compare a session."""
         await self._check_seen(session_id)
         assert self._services.lookback is not None, "the indexes were found by it"
-        return MomentsCompared.of(self._services.lookback, self.tenant, from_index, to_index)
+        return MomentsCompared.of(self._services.lookback, self.tenant, from_index, to_index)._replace(sees=self._sees)
 
     async def create_session(
         self, session_id: str, *, agent_id: str | None, user_id: str | None, metadata: dict[str, Label] | None
