@@ -35,8 +35,8 @@ DOT: Final = "text/vnd.graphviz"
 ValidAt = Annotated[Time, Meta(description="What was true then; else what is true now.")]
 Format = Literal["json", "dot"]
 Way = Literal["out", "any"]
-From = Annotated[Words, Meta(description="Where the way begins; needed.")]
-To = Annotated[Words, Meta(description="Where it ends; needed.")]
+From = Annotated[Words, Meta(description="Where the way begins.", extra={"required": True})]
+To = Annotated[Words, Meta(description="Where it ends.", extra={"required": True})]
 ByWay = Annotated[Way, Meta(description="`out`: only from subjects to objects.")]
 InFormat = Annotated[Format, Meta(description="`dot`: for Graphviz.")]
 

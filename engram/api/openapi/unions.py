@@ -33,15 +33,17 @@ def tell_apart(schemas: dict[str, Any]) -> None:
 
 
 def with_types(schema: Any) -> Any:
-    """Return a schema, or a part of a document, with `type: string` added to enums, and a `format` to numbers."""
+    """Return a schema, or a part of a document, with a type added to enums and to items, and a `format` to numbers."""
     if isinstance(schema, list):
         return [with_types(part) for part in schema]
     if not isinstance(schema, dict):
         return schema
     kind = schema.get("type")
-    more = {}
+    more: dict[str, Any] = {}
     if isinstance(schema.get("enum"), list) and kind is None:
-        more = {"type": "string"}
+        more = {"type": "boolean" if schema["enum"] == [False] else "string"}
+    elif kind == "array" and not schema.keys() & {"items", "prefixItems"}:
+        more = {"items": {}}
     elif isinstance(kind, str) and kind in WIDTHS:
         more = {"format": WIDTHS[kind]}
     return {key: with_types(part) for key, part in schema.items()} | more
