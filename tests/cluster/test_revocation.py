@@ -101,7 +101,7 @@ async def revoke_beside_one_that_is_away(client: Client, cluster: Cluster, opera
     async with client.ask(leader_id, "DELETE", f"/keys/{key['id']}", operator) as answer:
         problem = await answer.json()
     assert problem["code"] == "revocation_pending"
-    assert f"node {away} did not say" in problem["detail"]
+    assert f"node {away} has not confirmed" in problem["detail"]
 
     cluster.network.heal(reset=True)
     status = 0

@@ -78,7 +78,11 @@ def rows_in(folder: Path) -> list[dict[str, Any]] | None:
     connection = lancedb.connect(str(folder / "lancedb"))
     if "documents" not in connection.list_tables().tables:
         return None
-    rows: list[dict[str, Any]] = connection.open_table("documents").to_arrow().to_pylist()
+    try:
+        table = connection.open_table("documents")
+    except ValueError:  # it is being made: its folder is there before its first version
+        return None
+    rows: list[dict[str, Any]] = table.to_arrow().to_pylist()
     return sorted(rows, key=lambda row: int(row["version"]))
 
 
