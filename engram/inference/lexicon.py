@@ -29,10 +29,23 @@ SHARES: Final = (1.0, 0.7, 0.6, 0.5, 0.45)
 MEANINGS: Final = len(SHARES)
 
 ENTRY: Final = np.dtype([("key", "<u4"), ("meanings", "<u2", MEANINGS), ("weight", "u1"), ("leaning", "i1")])
-"""A row of the file; `meanings` are lines of the English one."""
+"""A row of the file. `meanings` are lines of the English one. `leaning` is 1 for a word that is much commoner in another language than in
+English, -1 for one that is commoner in English, else 0."""
 
 TELLING_CHARACTERS: Final = 256
 """The beginning of a text that tells whether it is English."""
+
+_ONLY_ENGLISH: Final = (
+    "the The and of with that this you your it It its be been have has would could should can if or not from about they their there "
+    "what What when When where Where which Which who Who how How why did does our but"
+)
+ONLY_ENGLISH: Final = frozenset(_ONLY_ENGLISH.split())
+"""Common English words, of which no other language has two."""
+ENGLISH_WORDS_SURE: Final = 2
+"""With so many of them nothing is looked up: every message is asked for its language, and most are English."""
+
+WORDS_PER_FOREIGN_MAX: Final = 6
+"""Fewer foreign words than one in so many are names or abbreviations."""
 
 STEM_LETTERS_MIN: Final = 4
 ENDING_LETTERS_MAX: Final = 3
@@ -65,8 +78,6 @@ class Word(NamedTuple):
     meanings: Sequence[str]
     weight: float
     """Up to 1; low for the commonest words."""
-    leaning: int
-    """1: it is much commoner in another language than in English; -1: it is commoner in English; else 0."""
 
 
 def plain(text: str) -> str:
@@ -94,6 +105,7 @@ class Lexicon:
         except (OSError, ValueError, EOFError) as error:
             raise ConfigError(f"cannot read the built-in embedder's lexicon in {FILE.name}: {error}") from error
         self._keys = self._entries["key"].astype(np.uint32).data
+        self._leanings = self._entries["leaning"].copy().data
         self._of_word = lru_cache(CACHED_WORDS_MAX)(self._parts)
         self._leaning_of = lru_cache(CACHED_WORDS_MAX)(self._leaning)
 
@@ -109,14 +121,22 @@ class Lexicon:
 
     def leaning(self, text: str) -> int:
         """Return how many more words at the beginning of a text speak for another language than for English."""
-        return sum(map(self._leaning_of, runs(text[:TELLING_CHARACTERS])))
+        beginning = text[:TELLING_CHARACTERS]
+        pieces = beginning.split()
+        if beginning.isascii() and len(ONLY_ENGLISH.intersection(pieces)) >= ENGLISH_WORDS_SURE:
+            return -ENGLISH_WORDS_SURE
+        leaning = sum(map(self._leaning_of, pieces))
+        return leaning if leaning * WORDS_PER_FOREIGN_MAX >= len(pieces) else min(leaning, 0)
 
-    def _leaning(self, run: str) -> int:
+    def _leaning(self, piece: str) -> int:
         """Words are not taken apart for this: a rare English one is often made of two foreign ones."""
-        if _unspaced.match(run):
-            return (len(run) + 1) // 2
-        word = self._stem(run, ENDING_LETTERS_MAX - 1)
-        return 0 if word is None else word.leaning
+        total = 0
+        for run in runs(piece):
+            if _unspaced.match(run):
+                total += (len(run) + 1) // 2
+            elif (found := self._stem_at(run, ENDING_LETTERS_MAX - 1)) is not None:
+                total += self._leanings[found[1]]
+        return total
 
     def _parts(self, word: str) -> Sequence[Word]:
         """Return a word without its ending, or the two that it is made of, as in German and Dutch; else the one that it ends with."""
@@ -126,31 +146,37 @@ class Lexicon:
             last = self._stem(word[start:], ENDING_LETTERS_MAX - 1)
             if last is not None and (first := self._stem(word[:start], 1)) is not None:
                 return first, last
-        lasts = (self._find(word[start:]) for start in range(STEM_LETTERS_MIN, len(word) - STEM_LETTERS_MIN))
+        lasts = (self._stem(word[start:], 0) for start in range(STEM_LETTERS_MIN, len(word) - STEM_LETTERS_MIN))
         return [last for last in lasts if last is not None][:1]
 
     def _stem(self, word: str, ending_max: int) -> Word | None:
+        found = self._stem_at(word, ending_max)
+        return None if found is None else self._word(*found)
+
+    def _stem_at(self, word: str, ending_max: int) -> tuple[str, int] | None:
+        """Return the longest beginning of a word that is there, with its place."""
         shortest = min(len(word), max(STEM_LETTERS_MIN, len(word) - ending_max))
-        return next(filter(None, (self._find(word[:end]) for end in range(len(word), shortest - 1, -1))), None)
+        for end in range(len(word), shortest - 1, -1):
+            key = _key(word[:end])
+            place = bisect_left(self._keys, key)
+            if place < len(self._keys) and self._keys[place] == key:
+                return word[:end], place
+        return None
 
     def _longest(self, run: str) -> Iterator[Word]:
         """Yield the words of a text without spaces: at each place the longest one."""
         start = 0
         while start < len(run):
             end = min(len(run), start + (KANA_LETTERS_MAX if run[start] < KANA_END else UNSPACED_LETTERS_MAX))
-            while (word := self._find(run[start:end])) is None and end > start + 1:
+            while (word := self._stem(run[start:end], 0)) is None and end > start + 1:
                 end -= 1
             if word is not None:
                 yield word
             start = end
 
-    def _find(self, text: str) -> Word | None:
-        key = _key(text)
-        place = bisect_left(self._keys, key)
-        if place == len(self._keys) or self._keys[place] != key:
-            return None
-        _, meanings, weight, leaning = self._entries[place].item()
-        return Word(text, [self._english[line] for line in meanings.tolist()], weight / 255, leaning)
+    def _word(self, text: str, place: int) -> Word:
+        _, meanings, weight, _ = self._entries[place].item()
+        return Word(text, [self._english[line] for line in meanings.tolist()], weight / 255)
 
 
 @cache
