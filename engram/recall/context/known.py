@@ -12,8 +12,8 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.knowledge.names import name_key, relation_key
-from engram.knowledge.statements import COLLECTION, Held, Said, history, said_in
+from engram.knowledge.names import relation_key
+from engram.knowledge.statements import COLLECTION, Held, Said, history, said_in, topic_of
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.context.render import date_of
 from engram.recall.text.terms import query_terms, terms, words
@@ -172,7 +172,7 @@ def _lines(held: Sequence[Held], now_ms: int, ahead_min: int) -> Lines:
 
 
 def _about(held: Held) -> tuple[str, str]:
-    return name_key(held.subject), relation_key(held.relation)
+    return topic_of(held.sources[0].statement)
 
 
 def _worths(
