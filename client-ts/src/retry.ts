@@ -69,6 +69,11 @@ export class Trial {
     return performance.now() - this.#startedMs;
   }
 
+  /** No time is left for another attempt. Timers may fire a millisecond early, and a backoff is longer than `WAIT_MS / 2`. */
+  get #isLast(): boolean {
+    return this.elapsedMs + WAIT_MS / 2 >= this.#timeoutMs;
+  }
+
   /** How long the node may be silent in the next attempt. */
   get silenceMs(): number {
     return Math.max(1, Math.min(this.#timeoutMs - this.elapsedMs, this.#patienceMs));
@@ -85,8 +90,15 @@ export class Trial {
       throw new StrangerError(`${this.node} shows a certificate that is not trusted: ${reason}`);
     }
     this.isUnstarted &&= isRefused;
-    this.#words.set(this.node, this.isUnstarted ? `nothing listens there; ${START}` : reason);
-    this.#latest = undefined;
+    const word = this.isUnstarted ? `nothing listens there; ${START}` : reason;
+    const earlier = this.#words.get(this.node) ?? word;
+    if (this.#isLast && earlier !== word) {
+      // The last attempt has only the time that is left, maybe a millisecond: the one before it tells the cause.
+      this.#words.set(this.node, `${earlier}, and then ${word}`);
+    } else {
+      this.#words.set(this.node, word);
+      this.#latest = undefined;
+    }
     this.#patienceMs *= 2;
     const waitMs = this.#goOn(wasSent);
     if (this.isUnstarted && this.elapsedMs + waitMs >= START_MS_MAX) {

@@ -55,6 +55,14 @@ test("a write that never reached a node is known not to be done, also as Bun wor
   await assert.rejects(() => session.add("Hi"), { name: "UnavailableError" });
 });
 
+test("an attempt that the timeout cuts short does not hide what the node said before", async () => {
+  const answers = [Response.json({ code: "no_leader", detail: "none leads", status: 503 }, { status: 503 })];
+  const silent = ({ signal }) => new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+  const fetch = (_, init) => answers.length ? Promise.resolve(answers.pop()) : silent(init);
+  const session = new Engram({ url: "http://a:1", fetch, timeoutMs: 500, log: () => {} }).session("s");
+  await assert.rejects(() => session.facts(), { name: "UnavailableError", code: "no_leader", message: /503 none leads/ });
+});
+
 test("a time says in whose day it is", async () => {
   let sent;
   const fetch = (url) => {

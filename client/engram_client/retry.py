@@ -102,8 +102,12 @@ class Trial:
             OutcomeUnknownError: The same, or the call must not be repeated; it may have been written.
         """
         self.is_unstarted &= not was_sent
-        self._words[self.node] = reason
-        self._latest = None
+        earlier = self._words.get(self.node, reason)
+        if now_s >= self._deadline_s and earlier != reason:
+            # The last attempt has only the time that is left, maybe a millisecond: the one before it tells the cause.
+            self._words[self.node] = f"{earlier}, and then {reason}"
+        else:
+            self._words[self.node], self._latest = reason, None
         self._patience_s *= 2
         return self._go_on(now_s, is_unsettled=was_sent)
 

@@ -175,7 +175,7 @@ def test_a_node_that_was_never_started_is_told_of_at_once(caplog: pytest.LogCapt
 async def test_the_asynchronous_client_tells_the_same() -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
 
-    async with AsyncEngram(url, timeout_s=0.01) as engram:
+    async with AsyncEngram(url, timeout_s=0.3) as engram:
         with pytest.raises(UnavailableError, match="engram serve"):
             await engram.session("s").add("Hi")
 

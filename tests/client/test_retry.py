@@ -163,6 +163,14 @@ class TestWhenTheTimeIsOver:
         assert caught.value.detail == f"no node took it within 30 s: {A}: refused; {B}: 503 so it is"
         assert caught.value.code == "no_leader"
 
+    def test_an_attempt_that_it_cuts_short_does_not_hide_what_the_node_said_before(self) -> None:
+        trial = trial_of(A, route=READ)
+        trial.refuse(answer(503, "no_leader"), now_s=29.9)
+
+        with pytest.raises(UnavailableError, match="503 so it is, and then timed out") as raised:
+            trial.lose("timed out", was_sent=True, now_s=30)
+        assert raised.value.code == "no_leader"
+
     def test_a_write_whose_answer_was_lost_once_may_be_done(self) -> None:
         trial = trial_of(A)
         trial.lose("broken", was_sent=True, now_s=0)

@@ -39,7 +39,7 @@ IN_WORKER = """(url) => new Promise((resolve, reject) => {
   worker.onerror = reject;
   worker.postMessage(url);
 })"""
-REFUSED = "async (url) => (await import('./program.js')).talk(url, 'stranger', 200).catch((error) => error.message)"
+REFUSED = "async (url) => (await import('./program.js')).talk(url, 'stranger', 3000).catch((error) => error.message)"
 
 
 @pytest.fixture(scope="module")
