@@ -50,6 +50,7 @@ class MiniLmReader:
             ConfigError: It cannot be downloaded from the hub.
         """
         self._model = sentence_model(place)
+        self.model = self._model.name
         self.chunk_bytes_max = self._model.chunk_bytes_max
 
     def embed(self, texts: Sequence[str]) -> Matrix:
@@ -66,6 +67,7 @@ class ServedEmbedder:
 
     def __init__(self, url: str, *, model: str, dimension: int, api_key: str | None) -> None:
         """Open no connection yet."""
+        self.model = model
         self._runner = asyncio.Runner()
         self._client = OpenAIEmbedder(
             model=model,

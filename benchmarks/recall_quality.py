@@ -31,9 +31,10 @@ from benchmarks.recall_data import FILES, Conversation, Question, Said, load, ro
 from benchmarks.recall_embedders import AnyEmbedder
 from engram.errors import ConfigError
 from engram.inference.embedder import EmbedderError
-from engram.projections.primary.rows import RecallDelta
+from engram.projections.primary.rows import RecallDelta, Space
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking.rank import rank, understand
+from engram.recall.index.spaces import UNNAMED
+from engram.recall.ranking.rank import Embed, rank, understand
 from engram.recall.text.terms import terms, words
 
 PROJECT = Path(__file__).parents[1]
@@ -87,11 +88,15 @@ class Recipe:
 
     def __init__(self, messages: Sequence[Said], embedder: AnyEmbedder) -> None:
         self._embedder = embedder
+        self._model: str = getattr(
+            embedder, "model", UNNAMED
+        )  # which languages it knows decides what its vectors weigh
+        vectors = recall_embedders.vector_rows(embedder, [message.text for message in messages])
         self.index = SessionIndex.empty()
         self.index.fold(
             RecallDelta(
                 [row_of(place, message) for place, message in enumerate(messages)],
-                recall_embedders.vector_rows(embedder, [message.text for message in messages]),
+                [row._replace(model=self._model) for row in vectors],
             )
         )
 
@@ -99,9 +104,10 @@ class Recipe:
         query = understand(question.text, question.now_ms)
         return [row.ordinal for row in rank([self.index], query, self.pool(question.text), HITS)]
 
-    def pool(self, query: str) -> recall_embedders.Pool:
+    def pool(self, query: str) -> Embed:
         """Return what makes the vector of `query` from its words' weights."""
-        return recall_embedders.pool(self._embedder, query)
+        pool = recall_embedders.pool(self._embedder, query)
+        return lambda weights: {Space(self._model, len(vector)): vector for vector in [pool(weights)]}
 
 
 METHODS: dict[str, Callable[[Sequence[Said], AnyEmbedder], Method]] = {

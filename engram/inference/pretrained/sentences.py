@@ -44,6 +44,7 @@ RUN_TOKENS_MAX: Final = 1024
 _log = logging.getLogger(__name__)
 
 _before_spaces = re.compile("(?= )")
+_question_marks = re.compile("[?\u00bf\uff1f\u061f]")
 _word = re.compile(r"[^\W_]+(?:'[^\W_]+)*")
 
 
@@ -118,6 +119,8 @@ class SentenceModel:
         """Return the tokens of the beginning of a query."""
         tokens_max = min(QUERY_TOKENS_MAX, self._reading.tokens_max)
         plain = query.replace("’", "'")  # noqa: RUF001 - the typographic apostrophe
+        if self.name == MULTILINGUAL_NAME:  # trained on paraphrases, and a question is none of its answer
+            plain = _question_marks.sub("", plain)
         ids = self._ids(self._reading.before_queries)
         words = [""] * (len(ids) + 1)
         for part in _before_spaces.split(plain):  # where the tokenizer parts a text, too

@@ -11,7 +11,8 @@ from numpy.typing import NDArray
 
 from engram.errors import ConfigError
 
-TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16}
+TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.float16, "BF16": np.uint16}
+"""NumPy has no bfloat16, which is the upper half of a float32: its bits are read as integers."""
 
 Tensor = NDArray[np.float32]
 
@@ -32,6 +33,9 @@ class Stored(NamedTuple):
         return self._plain(self.numbers[places])
 
     def _plain(self, numbers: NDArray[Any]) -> Tensor:
+        if self.scale is None and numbers.dtype == TYPES["BF16"]:
+            wide: Tensor = np.left_shift(numbers, 16, dtype=np.uint32).view(np.float32)
+            return wide
         plain: Tensor = numbers.astype(np.float32, copy=False)
         if self.scale is None:
             return plain

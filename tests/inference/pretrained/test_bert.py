@@ -99,7 +99,7 @@ def test_a_tensor_that_does_not_fit_is_named(tmp_path: Path) -> None:
 
     with pytest.raises(ConfigError, match=rf"model\.safetensors has no tensor {name}"):
         loaded(tmp_path, {each: tensor for each, tensor in tensors.items() if each != name})
-    with pytest.raises(ConfigError, match=rf"{name} in .* is F32 \[20, 12\]; it must be F32 or F16 \[12, 20\]"):
+    with pytest.raises(ConfigError, match=rf"{name} in .* is F32 \[20, 12\]; it must be F32 or F16 or BF16 \[12, 20\]"):
         loaded(tmp_path, tensors | {name: tensors[name].T.copy()})
     with pytest.raises(ConfigError, match=rf"{name} in .* is I64"):
         loaded(tmp_path, tensors | {name: np.zeros((12, 20), np.int64)})

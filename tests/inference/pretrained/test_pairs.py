@@ -60,7 +60,7 @@ def test_a_model_that_does_not_compare_is_refused(tmp_path: Path) -> None:
     ):
         PairModel.loaded(write_model(tmp_path))
     with pytest.raises(
-        ConfigError, match=r"classifier\.weight in .* is F32 \[3, 12\]; it must be F32 or F16 \[1, 12\]"
+        ConfigError, match=r"classifier\.weight in .* is F32 \[3, 12\]; it must be F32 or F16 or BF16 \[1, 12\]"
     ):
         PairModel.loaded(write_model(tmp_path, with_head(labels=3)))
 

@@ -12,7 +12,7 @@ from engram.errors import ConfigError
 from engram.inference.embedder import Matrix
 from engram.inference.pretrained.bert import Bert
 from engram.inference.pretrained.family import Shape
-from engram.inference.pretrained.sentences import NAME, SentenceModel
+from engram.inference.pretrained.sentences import MULTILINGUAL_NAME, NAME, SentenceModel
 from engram.inference.pretrained.tensors import Tensors
 from tests.inference.pretrained.tiny import CONFIG, PIECES, WIDTH, weights, write_model
 
@@ -44,6 +44,25 @@ def test_a_text_is_described_by_the_mean_of_its_tokens(make: Make, tmp_path: Pat
     (vector,) = make().embed(["A boat"])
 
     np.testing.assert_allclose(vector, normalized(outputs(tmp_path, ["a", "boat"]).mean(axis=0)), atol=1e-5)
+
+
+def test_weights_in_bfloat16_give_the_vectors_of_the_same_numbers_in_float32(tmp_path: Path) -> None:
+    bits = {name: tensor.view(np.uint32) & np.uint32(0xFFFF_0000) for name, tensor in weights().items()}
+    halves: dict[str, Any] = {name: (each >> 16).astype(np.uint16) for name, each in bits.items()}
+    narrow = SentenceModel.loaded(write_model(tmp_path / "narrow", halves))
+    wide = SentenceModel.loaded(
+        write_model(tmp_path / "wide", {name: each.view(np.float32) for name, each in bits.items()})
+    )
+
+    np.testing.assert_allclose(narrow.embed(["A boat"]), wide.embed(["A boat"]), atol=1e-6)
+
+
+def test_only_the_multilingual_model_reads_a_question_without_its_marks(make: Make) -> None:
+    model = make()
+    assert len(model.read("A boat?").words) == len(model.read("A boat").words) + 1
+
+    model.name = MULTILINGUAL_NAME
+    np.testing.assert_array_equal(model.read("\u00bfA boat?").outputs, model.read("A boat").outputs)
 
 
 def test_or_by_its_first_token_and_so_is_a_query_whatever_its_words_weigh(make: Make, tmp_path: Path) -> None:

@@ -97,7 +97,7 @@ def write_tensors(path: Path, tensors: Mapping[str, NDArray[Any]]) -> None:
     """Write a safetensors file."""
     entries, start = {}, 0
     for name, tensor in tensors.items():
-        kind = {"float32": "F32", "float16": "F16", "int64": "I64"}[str(tensor.dtype)]
+        kind = {"float32": "F32", "float16": "F16", "uint16": "BF16", "int64": "I64"}[str(tensor.dtype)]
         entries[name] = {"dtype": kind, "shape": tensor.shape, "data_offsets": [start, start + tensor.nbytes]}
         start += tensor.nbytes
     header = json.dumps({"__metadata__": {"format": "pt"}, **entries}).encode()
