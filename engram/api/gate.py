@@ -1,6 +1,6 @@
 """Middleware: the steps before the handler of a request, in order. Each passes the request on, or ends it by an answer or an error."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
 from aiohttp import hdrs, web
@@ -9,62 +9,93 @@ from engram.api.access.entrance import NOBODY
 from engram.api.as_of import index_of
 from engram.api.calls import QueryCall
 from engram.api.http.errors import ReadOnlyError
+from engram.api.http.parameters import QueryReader
 from engram.api.http.responses import Answer, Relayed
 from engram.api.leading import forward_to_leader
 from engram.api.queries import PastQuery, ReadQuery
-from engram.api.route import Route, Served
+from engram.api.route import Route
 from engram.errors import NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
 
-Step = Callable[[QueryCall[Any], Served], Awaitable[Answer | None] | None]
+
+class Gate:
+    """The way to the handler of a route: the steps that it needs, and the values that they would else compute for each request."""
+
+    __slots__ = ("is_about_memory", "placeholders", "queries", "route", "steps", "weight", "writes")
+
+    def __init__(self, route: Route) -> None:
+        self.route = route
+        self.queries: QueryReader[Any] = QueryReader(route.query)
+        self.placeholders = [segment[1:-1] for segment in route.path.split("/") if segment.startswith("{")]
+        self.writes = route.writes
+        self.weight = route.weight
+        self.is_about_memory = route.is_about_memory
+        self.steps = [step for step, is_needed in STEPS.items() if is_needed(route)]
+
+    async def pass_through(self, call: QueryCall[Any]) -> Answer:
+        """Return the answer of the handler, or of the step that ended the request."""
+        try:
+            for step in self.steps:
+                waiting = step(call, self)
+                if waiting is not None and (answer := await waiting) is not None:
+                    return answer
+            return await self.route.handler(call)
+        except NotFoundError as error:
+            if call.moment_index is None:
+                raise
+            raise NotFoundError(error.kind, error.identifier, as_of=call.moment_index) from None
+        finally:
+            call.end()
+
+
+Step = Callable[[QueryCall[Any], Gate], Awaitable[Answer | None] | None]
 """What it returns is awaited; most requests have nothing to wait for."""
 
 
-def admit(call: QueryCall[Any], served: Served) -> None:
-    """Check that the visitor may use the route."""
-    needs = served.route.needs
-    if served.writes and call.is_led_elsewhere and call.visitor.has_key:
+def admit(call: QueryCall[Any], gate: Gate) -> None:
+    """Check that the visitor may use the route, and give the call the memory of the tenant. Without this step it has none."""
+    if gate.writes and call.visitor.has_key and call.is_led_elsewhere:
         return  # the leader may know a key that is new, and decides
-    call.enter(needs)
-    if call.visitor is NOBODY and call.node.entrance.mode == "optional" and needs != "nothing":
-        call.node.metrics.http_keyless_total.labels(served.route.path).inc()
+    call.enter(gate.route.needs)
+    if call.visitor is NOBODY and call.node.entrance.is_key_optional:
+        call.node.metrics.http_keyless_total.labels(gate.route.path).inc()
 
 
-def lead_or_forward(call: QueryCall[Any], served: Served) -> Awaitable[Relayed] | None:
+def lead_or_forward(call: QueryCall[Any], gate: Gate) -> Awaitable[Relayed] | None:
     """Let a write pass if this node leads; else the leader gets it.
 
     This happens before the body is read, which can be megabytes.
     """
     node = call.node
-    if served.writes and node.read_only is not None:
+    if node.read_only is not None:
         raise ReadOnlyError(node.read_only)
-    if not served.writes or node.cluster is None or node.cluster.is_leader:
+    if node.cluster is None or node.cluster.is_leader:
         return None
-    return forward_to_leader(call, served, node.cluster)
+    return forward_to_leader(call, gate.route, node.cluster)
 
 
-def read_parameters(call: QueryCall[Any], served: Served) -> None:
+def read_parameters(call: QueryCall[Any], gate: Gate) -> None:
     """Read the ids in the path, and the query."""
-    for name, segment in zip(served.placeholders, call.segments, strict=True):
+    for name, segment in zip(gate.placeholders, call.segments, strict=True):
         if not (segment.isprintable() and 0 < len(segment) <= ID_CHARACTERS_MAX):  # a fast check first
             check_id(name, segment)
-    call.query = served.queries.read(call.raw_query, call.request.headers)
+    call.query = gate.queries.read(call.raw_query, call.request.headers)
 
 
-def wait_fresh(call: QueryCall[Any], served: Served) -> Awaitable[None] | None:
+def wait_fresh(call: QueryCall[Any], gate: Gate) -> Awaitable[None] | None:
     """Wait until reads here see what the request asks for.
 
     After a start, acknowledged entries may not be applied yet: an early answer would lack them. On a standalone node a write is
     applied before it is acknowledged, so a local read is linearizable.
     """
-    node, is_about_memory = call.node, served.is_about_memory
+    node, is_about_memory = call.node, gate.is_about_memory
     is_asked = isinstance(call.query, ReadQuery) and (call.query.min_index or call.query.consistency == "linearizable")
     needed = max(node.floor_index, node.applied.due_index) if is_about_memory else 0
-    return _wait_fresh(call, served) if is_asked or needed > call.read_index else None
+    return _wait_fresh(call, gate) if is_asked or needed > call.read_index else None
 
 
-async def _wait_fresh(call: QueryCall[Any], served: Served) -> None:
-    node, is_about_memory = call.node, served.is_about_memory
+async def _wait_fresh(call: QueryCall[Any], gate: Gate) -> None:
+    node, is_about_memory = call.node, gate.is_about_memory
     wanted = node.floor_index if is_about_memory else 0
     if isinstance(call.query, ReadQuery):
         wanted = max(wanted, call.query.min_index)
@@ -79,20 +110,18 @@ async def _wait_fresh(call: QueryCall[Any], served: Served) -> None:
     call.read_index = call.applied_index
 
 
-def take_turn(call: QueryCall[Any], served: Served) -> Awaitable[None] | None:
-    """Wait for the tenant's turn, where requests wait for one."""
-    if not served.weight:
+def take_turn(call: QueryCall[Any], gate: Gate) -> Awaitable[None] | None:
+    """Wait for the tenant's turn."""
+    if gate.route.request:
+        call.weight = gate.weight  # it queues once its body is complete, so that a slow client occupies no place
         return None
-    if served.route.request:
-        call.weight = served.weight  # it queues once its body is complete, so that a slow client occupies no place
-        return None
-    size = served.weight * len(call.raw_query)
-    return None if _asks_for_stream(served.route, call.request) or call.begins(size) else call.wait_turn(size)
+    size = gate.weight * len(call.raw_query)
+    return None if _asks_for_stream(gate.route, call.request) or call.begins(size) else call.wait_turn(size)
 
 
-def look_back(call: QueryCall[Any], _: Served) -> Awaitable[None] | None:
+def look_back(call: QueryCall[Any], _: Gate) -> Awaitable[None] | None:
     """Replace the call's memory by its state at the moment `as_of`, if the query has one; raises what `index_of` does."""
-    moment = call.query.as_of if isinstance(call.query, PastQuery) else None
+    moment = call.query.as_of
     return None if moment is None else _look_back(call, moment)
 
 
@@ -101,23 +130,15 @@ async def _look_back(call: QueryCall[Any], moment: str) -> None:
     call.memory = await call.memory.as_of(call.moment_index)
 
 
-STEPS: Final[Sequence[Step]] = (admit, lead_or_forward, read_parameters, wait_fresh, take_turn, look_back)
-
-
-async def pass_through(call: QueryCall[Any], served: Served) -> Answer:
-    """Return the answer of the handler, or of the step that ended the request."""
-    try:
-        for step in STEPS:
-            waiting = step(call, served)
-            if waiting is not None and (answer := await waiting) is not None:
-                return answer
-        return await served.route.handler(call)
-    except NotFoundError as error:
-        if call.moment_index is None:
-            raise
-        raise NotFoundError(error.kind, error.identifier, as_of=call.moment_index) from None
-    finally:
-        call.end()
+STEPS: Final[Mapping[Step, Callable[[Route], bool]]] = {
+    admit: lambda route: route.needs != "nothing",
+    lead_or_forward: lambda route: route.writes,
+    read_parameters: lambda _: True,
+    wait_fresh: lambda route: route.is_about_memory or issubclass(route.query, ReadQuery),
+    take_turn: lambda route: route.weight > 0,
+    look_back: lambda route: issubclass(route.query, PastQuery),
+}
+"""In their order, each with the routes that need it."""
 
 
 def _asks_for_stream(route: Route, request: web.BaseRequest) -> bool:

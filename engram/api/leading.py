@@ -9,7 +9,7 @@ from engram.api.http.errors import CircleError, RedirectError
 from engram.api.http.paths import split_target
 from engram.api.http.responses import Relayed
 from engram.api.import_forwarding import forward_import
-from engram.api.route import Served
+from engram.api.route import Route
 from engram.errors import NoLeaderError, NotClusteredError, UnavailableError
 from engram.log.cluster import Cluster
 
@@ -49,7 +49,7 @@ def origin_form(raw_target: str) -> str:
     return quote(target.encode("utf-8", "surrogateescape"), safe=_PRINTABLE)
 
 
-async def forward_to_leader(call: QueryCall[Any], served: Served, cluster: Cluster) -> Relayed:
+async def forward_to_leader(call: QueryCall[Any], route: Route, cluster: Cluster) -> Relayed:
     """Redirect the client to the leader, or forward its request if a redirect cannot work.
 
     Raises:
@@ -66,7 +66,7 @@ async def forward_to_leader(call: QueryCall[Any], served: Served, cluster: Clust
         raise error
     target = origin_form(request.raw_path)
     try:
-        if served.route.request_type is not None:
+        if route.request_type is not None:
             return await forward_import(cluster, request, target, call.request_id, node.clock.now_ms())
         return await forward(cluster, request, target, call.request_id, node.body_deadline_s)
     except NoLeaderError:  # the leader may run an older version

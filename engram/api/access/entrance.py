@@ -133,9 +133,14 @@ class Entrance:
         """Whether keys are asked for."""
         if self._asks == "off":
             return "off"
-        if not self.keyring.keys and self._operator_key() is None and self._issuer is None:
+        if not self._read_keyring().keys and self._operator_key() is None and self._issuer is None:
             return "open"
         return "optional" if self._asks == "optional" else "keyed"
+
+    @property
+    def is_key_optional(self) -> bool:
+        """Whether there are keys, but requests without one are accepted, too."""
+        return self._asks == "optional" and self.mode == "optional"
 
     @property
     def is_open_to_all(self) -> bool:
@@ -253,9 +258,8 @@ class Entrance:
             NotReadyError: The log, which has the keys, is still being read.
             RateLimitedError: Its tenant exceeds the rate limit.
         """
-        if needs == "nothing":
-            return OPEN
-        if self.keyring.keys_index == NOT_KNOWN and not self._is_folded():
+        keyring = self._read_keyring()
+        if keyring.keys_index == NOT_KNOWN and not self._is_folded():
             raise NotReadyError(
                 "the log is still being read, and with it the keys: until then only /health and /ready are answered"
             )
@@ -266,8 +270,12 @@ class Entrance:
                 raise UnauthenticatedError(
                     "this node requires a key: send it as `Authorization: Bearer egk_...`; `engram key make` makes one"
                 )
-            return self._counted(self._of_tenant(OPEN, headers), needs)
-        return self._counted(self._known(visitor.access, headers, needs), needs)
+            access = self._of_tenant(OPEN, headers) if TENANT_HEADER in headers else OPEN
+        else:
+            access = self._known(visitor.access, headers, needs)
+        if needs not in OF_NODE and (tenant := keyring.tenants.get(access.tenant)) is not None:
+            self._rates.count(tenant)
+        return access
 
     def take_used(self) -> Collection[Key]:
         """Return the keys whose use today is not in the log yet, and forget them."""
@@ -291,7 +299,7 @@ class Entrance:
 
     def shown(self, tenant: str) -> str:
         """Return a tenant's label in the metrics: its name, if it was among the largest when keys or tenants last changed."""
-        keyring = self.keyring
+        keyring = self._read_keyring()
         if self._largest_as_of != keyring.keys_index:
             self._largest_as_of, self._largest = keyring.keys_index, keyring.largest(SHOWN_MAX)
         return tenant if tenant in self._largest else OTHERS
@@ -303,12 +311,6 @@ class Entrance:
             messages, text_bytes = sizes.get(self.shown(tenant), (0, 0))
             sizes[self.shown(tenant)] = messages + held.messages, text_bytes + held.bytes
         return sizes
-
-    def _counted(self, access: Access, needs: Needs) -> Access:
-        tenant = None if needs in OF_NODE else self.keyring.tenants.get(access.tenant)
-        if tenant is not None:
-            self._rates.count(tenant)
-        return access
 
     def _known(self, access: Access, headers: Mapping[str, str], needs: Needs) -> Access:
         rights = access.rights
