@@ -7,12 +7,12 @@ from typing import Final, NamedTuple
 from engram import __version__
 from engram.errors import RequestError
 from engram.events import Event, FactPinned, Items, Label, MessageAppended, Scalar, SessionCreated
-from engram.limits import check_event
 from engram.moving.export_format import FOREIGN, ExportHead, ExportWriter
 from engram.moving.foreign.conversation import Fact, ForeignConversation, ForeignMessage, named
 from engram.moving.foreign.formats import FORMATS
 from engram.moving.foreign.json_text import Record
 from engram.moving.foreign.times import UNREADABLE
+from engram.moving.import_sorting import check_event
 
 TITLE_CHARACTERS_MAX: Final = 500
 

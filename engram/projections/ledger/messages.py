@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, TypeVar
 
 from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned
+from engram.limits import check_chunks, check_id, check_message
 from engram.originals.sameness import does_the_same, is_same_json
 from engram.projections.ledger import records, summaries
 from engram.projections.ledger.erasures import Erasure, ErasureKind, message_subject
@@ -65,6 +66,12 @@ OnMessage = TypeVar("OnMessage", MessageAppended, MessageEmbedded, WorkAbandoned
 class OfMessage(Rules[OnMessage]):
     """Rules common to all events about one message."""
 
+    def id_of(self, event: OnMessage) -> str:
+        return event.message_id
+
+    def check_limits(self, event: OnMessage) -> None:
+        check_id("message_id", event.message_id)
+
     def need(self, event: OnMessage, needs: Needs) -> None:
         needs.message_ids.add(event.message_id)
 
@@ -80,6 +87,12 @@ class OfMessage(Rules[OnMessage]):
 
 class _Appended(OfMessage[MessageAppended]):
     """A message was added."""
+
+    has_tokens = True
+    called = "message"
+
+    def check_limits(self, event: MessageAppended) -> None:
+        check_message(event)
 
     def counts(self, life: Life, event: MessageAppended, log_index: int) -> bool | None:
         message = life.messages.get(event.message_id)
@@ -144,6 +157,10 @@ class _Appended(OfMessage[MessageAppended]):
 
 class _Embedded(OfMessage[MessageEmbedded]):
     """A message got its vectors."""
+
+    def check_limits(self, event: MessageEmbedded) -> None:
+        super().check_limits(event)
+        check_chunks(event)
 
     def counts(self, life: Life, event: MessageEmbedded, log_index: int) -> bool | None:
         message = life.messages.get(event.message_id)
@@ -213,6 +230,12 @@ class _Deleted(Deletes[MessageDeleted]):
     """A message was deleted."""
 
     forgets = ErasureKind.MESSAGE
+
+    def id_of(self, event: MessageDeleted) -> str:
+        return event.message_id
+
+    def check_limits(self, event: MessageDeleted) -> None:
+        check_id("message_id", event.message_id)
 
     def need(self, event: MessageDeleted, needs: Needs) -> None:
         needs.message_ids.add(event.message_id)

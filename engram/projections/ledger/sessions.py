@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged
+from engram.limits import check_session
 from engram.projections.ledger.erasures import ErasureKind
 from engram.projections.ledger.rules import CONFLICT, UNTOUCHED, EntrySoFar, Rules
 from engram.projections.ledger.state import Life, Outcome, Verdict, View
@@ -16,6 +17,11 @@ def is_same_session(life: Life, event: SessionCreated) -> bool:
 
 class _Created(Rules[SessionCreated]):
     """A session was made."""
+
+    called = "session"
+
+    def check_limits(self, event: SessionCreated) -> None:
+        check_session(event)
 
     def check(self, life: Life, event: SessionCreated) -> Verdict:
         return Verdict(Outcome.DUPLICATE, life.key) if is_same_session(life, event) else CONFLICT

@@ -1,17 +1,23 @@
 """Sessions that nobody has written to for some time."""
 
+# ruff: noqa: S608 - the query is put together from constants; values are always bound
+
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
+from engram.projections.primary.tables import THING_TABLES
 from engram.session_ids import is_of_client
 
-_USED: Final = """
+_LATEST_THINGS: Final = ", ".join(
+    f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0), 0)"
+    for kept in THING_TABLES.values()
+)
+_USED: Final = f"""
 SELECT session_key, tenant, session_id, updated_index, max(
   created_at_ms,
   coalesce((SELECT at_ms FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), 0),
-  coalesce((SELECT max(at_ms) FROM facts f WHERE f.session_key = s.session_key AND f.session_key > 0), 0),
-  coalesce((SELECT max(at_ms) FROM records r WHERE r.session_key = s.session_key AND r.session_key > 0), 0)
+  {_LATEST_THINGS}
 ) FROM sessions s WHERE session_key > ? ORDER BY session_key LIMIT ?
 """
 """Not `updated_at_ms`: another embedder, or a summary, changes a session, too."""

@@ -21,6 +21,7 @@ from engram.projections.primary.read_models import (
     read_slice,
 )
 from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.tables import TEXT_TABLES
 from engram.session_ids import is_of_client, title_of
 
 SLICE_ROWS: Final = 2_000
@@ -43,9 +44,7 @@ WITHOUT_SESSION: Final = frozenset({"totals", "tenants"})
 KEYS: Final[Mapping[str, tuple[str, str]]] = {
     "messages": ("message", "message_id"),
     "tombstones": ("message", "message_id"),
-    "facts": ("fact", "fact_id"),
-    "summaries": ("summary", "summary_id"),
-    "records": ("document", "key"),
+    **{table.name: table.called for table in TEXT_TABLES},
     "tenants": ("tenant", "tenant"),
 }
 """What a row is about, and the column with its name, by read model."""
@@ -193,7 +192,7 @@ def _entry(model: ReadModel, pair: RowPair) -> int:
             return int(model.value(row, "session_key" if is_born else "updated_index"))
         case "messages" if changed and changed <= EMBEDDING:
             return int(model.value(row, "vectors_index")) or int(row[0])
-        case "messages" | "vectors" | "facts" | "summaries" | "records":
+        case _ if model.is_slotted:
             return int(row[0])
         case "timeline" | "setbacks":
             return int(model.value(row, "log_index"))
