@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from engram.events import TENANT_DEFAULT, Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
+from engram.recall.context.facts import core
 from engram.recall.context.items import Piece
-from engram.recall.context.listed import Listed, SectionName, core, summaries
+from engram.recall.context.listed import Listed, SectionName, summaries
 from engram.recall.context.material import Material
 from engram.recall.context.packing import Packed
-from engram.recall.search import Hit
+from engram.recall.search_types import Hit
 
 TOKENS = TokenCounter()
 

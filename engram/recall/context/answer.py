@@ -1,6 +1,7 @@
 """The answer to a request for a context: its text, the source of each piece, and what was left out. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from operator import attrgetter
 from typing import Annotated, Final, Literal, assert_never
 
 import msgspec
@@ -9,14 +10,14 @@ from msgspec import Meta, Struct
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
 from engram.recall.context.costs import Costs
-from engram.recall.context.items import Item, Piece, id_of, message_item
+from engram.recall.context.items import Item, Piece, message_item
 from engram.recall.context.listed import SectionName
 from engram.recall.context.material import Material, near_enough
-from engram.recall.context.packing import Omitted, Packed, Reason
+from engram.recall.context.packing import Packed, Reason
 from engram.recall.context.render import memories_section, memory_prefix, timestamp
 from engram.recall.context.turns import Turn, anthropic_messages, openai_messages
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
-from engram.recall.search import Hit
+from engram.recall.search_types import Hit
 
 ContextFormat = Literal["text", "openai", "anthropic"]
 
@@ -183,7 +184,7 @@ def answer(
         tokens=packed.tokens,
         max_tokens=max_tokens,
         sections=_parts(packed, session_id, said_in),
-        omitted=[_left_out(omitted) for omitted in packed.omitted],
+        omitted=_left_out(packed),
         index=index,
         system=system,
         messages=messages,
@@ -253,11 +254,12 @@ def _memory_item(hit: Hit) -> Item:
     return message_item(hit.message, hit.session.session_id, None, hit.score, hit.similarity)
 
 
-def _left_out(omitted: Omitted) -> LeftOut:
-    piece = omitted.piece
-    return LeftOut(
-        id=id_of(piece),
-        section=omitted.section,
-        tokens=piece.tokens,
-        reason=omitted.reason,
-    )
+def _left_out(packed: Packed) -> list[LeftOut]:
+    id_of = {listed.name: listed.id_of for listed in packed.listed}
+    return [
+        LeftOut(id=id_of.get(section, _message_id)(piece), section=section, tokens=piece.tokens, reason=reason)
+        for section, piece, reason in packed.omitted
+    ]
+
+
+_message_id: Final = attrgetter("message_id")

@@ -1,11 +1,16 @@
-"""Pinned facts of the user and of the user's other sessions, and which facts fit the question if there are too many to show all."""
+"""Pinned facts in a context: those of other sessions, those that fit the question if there are too many to show all, and their section."""
 
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple, Protocol
 
 from engram.projections.primary.rows import FactRow, SessionRow
+from engram.recall.context.choosing import FACTS_SHARE
+from engram.recall.context.items import Item
+from engram.recall.context.listed import Listed
+from engram.recall.context.render import CORE_HEADING, timestamp
 from engram.recall.text.terms import query_terms
 from engram.session_ids import home_id, is_of_client
 
@@ -74,3 +79,32 @@ def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
     worth = [math.fsum(math.log(1 + len(facts) / holders[term]) for term in sorted(terms)) for terms in found]
     places = sorted((place for place, terms in enumerate(found) if terms), key=lambda place: (-worth[place], -place))
     return [facts[place] for place in places]
+
+
+def core(
+    facts: Sequence[FactRow], elsewhere: Sequence[FactRow] = (), question: str = "", max_tokens: int = 0
+) -> Listed:
+    """Return the section of facts, given in order of pinning: the session's own get room before those from `elsewhere`.
+
+    Those that fit the question come first, best first, where there may be too many for a budget of `max_tokens`.
+    """
+    every = [*elsewhere, *facts]
+    has_many = sum(fact.tokens for fact in every) > max_tokens * FACTS_SHARE / 2
+    return Listed(
+        name="core",
+        heading=CORE_HEADING,
+        rows=sorted(every, key=attrgetter("log_index")) if elsewhere else facts,
+        by_worth=[*(asked_for(every, question) if has_many else ()), *reversed(every)],
+        id_of=attrgetter("fact_id"),
+        item=_item,
+    )
+
+
+def _item(fact: FactRow, session_id: str) -> Item:
+    return Item(
+        id=fact.fact_id,
+        tokens=fact.tokens,
+        session_id=session_id,
+        index=fact.log_index,
+        timestamp=timestamp(fact.at_ms),
+    )

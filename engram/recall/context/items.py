@@ -1,16 +1,29 @@
 """The answer's items: the id and the origin of each piece of a context. Pure."""
 
-from typing import Annotated
+from typing import Annotated, Protocol
 
 import msgspec
 from msgspec import Meta
 
 from engram.events import Role
-from engram.projections.primary.rows import FactRow, MessageRow, SummaryRow
-from engram.recall.context.known import KnownRow
+from engram.projections.primary.rows import MessageRow
 from engram.recall.context.render import timestamp
 
-Piece = FactRow | SummaryRow | MessageRow | KnownRow
+
+class Piece(Protocol):
+    """Something of any kind that a context can show."""
+
+    @property
+    def text(self) -> str:
+        """What is shown of it."""
+
+    @property
+    def tokens(self) -> int:
+        """Of that text."""
+
+    @property
+    def log_index(self) -> int:
+        """The entry that it comes from."""
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -30,40 +43,6 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     left_out_tokens: int | None = None
     """Of a message that is shown shortened, which has `tokens` there; None: it is whole."""
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
-
-
-def fact_item(fact: FactRow, session_id: str) -> Item:
-    """Return the item of a fact that is pinned in a session."""
-    return Item(
-        id=fact.fact_id,
-        tokens=fact.tokens,
-        session_id=session_id,
-        index=fact.log_index,
-        timestamp=timestamp(fact.at_ms),
-    )
-
-
-def known_item(known: KnownRow, session_id: str) -> Item:
-    """Return the item of a statement."""
-    return Item(
-        id=known.statement_id,
-        tokens=known.tokens,
-        session_id=session_id,
-        index=known.log_index,
-        timestamp=timestamp(known.from_ms),
-    )
-
-
-def summary_item(summary: SummaryRow, session_id: str) -> Item:
-    """Return the item of a summary of a session."""
-    return Item(
-        id=summary.summary_id,
-        tokens=summary.tokens,
-        session_id=session_id,
-        index=summary.log_index,
-        since=timestamp(summary.first_when_ms),
-        timestamp=timestamp(summary.last_when_ms),
-    )
 
 
 def message_item(
@@ -86,12 +65,3 @@ def message_item(
         score=score,
         similarity=similarity,
     )
-
-
-def id_of(piece: Piece) -> str:
-    """Return the id that clients know a piece by."""
-    if isinstance(piece, FactRow):
-        return piece.fact_id
-    if isinstance(piece, KnownRow):
-        return piece.statement_id
-    return piece.message_id if isinstance(piece, MessageRow) else piece.summary_id

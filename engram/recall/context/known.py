@@ -15,7 +15,9 @@ from numpy.typing import NDArray
 from engram.knowledge.names import relation_key
 from engram.knowledge.statements import COLLECTION, Held, Said, history, said_in, topic_of
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.context.render import date_of
+from engram.recall.context.items import Item
+from engram.recall.context.listed import Listed
+from engram.recall.context.render import KNOWN_HEADING, date_of, timestamp
 from engram.recall.text.terms import query_terms, terms, words
 from engram.session_ids import is_home
 
@@ -207,3 +209,25 @@ def _text(held: Held, ahead_min: int) -> str:
 def _day(at_ms: int, ahead_min: int) -> str:
     # Midnight in UTC is how programs write a day: by the user's clock it could be the day before.
     return date_of(at_ms, 0 if at_ms % DAY_MS == 0 else ahead_min)
+
+
+def true_now(by_worth: Sequence[KnownRow]) -> Listed:
+    """Return the section of what is true now, the newest first."""
+    return Listed(
+        name="knowledge",
+        heading=KNOWN_HEADING,
+        rows=sorted(by_worth, key=attrgetter("from_ms", "log_index"), reverse=True),
+        by_worth=by_worth,
+        id_of=attrgetter("statement_id"),
+        item=_item,
+    )
+
+
+def _item(known: KnownRow, session_id: str) -> Item:
+    return Item(
+        id=known.statement_id,
+        tokens=known.tokens,
+        session_id=session_id,
+        index=known.log_index,
+        timestamp=timestamp(known.from_ms),
+    )

@@ -42,7 +42,7 @@ from engram.recall.context.render import (
     turn_prefix,
 )
 from engram.recall.context.shortening import shorten
-from engram.recall.search import Hit
+from engram.recall.search_types import Hit
 
 Reason = Literal["budget", "threshold", "duplicate", "unpaired"]
 

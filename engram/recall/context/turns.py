@@ -11,13 +11,9 @@ import msgspec
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.chat import THOUGHTS, api_messages
 from engram.recall.context.render import (
-    CONVERSATION_HEADING,
-    CORE_HEADING,
     GAP,
-    MEMORIES_HEADING,
+    HEADINGS,
     SECTION_JOINER,
-    SUMMARY_HEADING,
-    WISHES_HEADING,
     inside,
     turn_prefix,
 )
@@ -32,7 +28,7 @@ _not_of_ids = re.compile(r"[^a-zA-Z0-9_-]")
 
 _like_ours = re.compile(
     rf"^\s*(?:(?:tool|system|assistant|user): |{re.escape(GAP)}|\[\d{{4}}-\d\d-\d\d|"
-    rf"(?:{CORE_HEADING}|{WISHES_HEADING}|{SUMMARY_HEADING}|{MEMORIES_HEADING}|{CONVERSATION_HEADING})\s*$)",
+    rf"(?:{'|'.join(HEADINGS)})\s*$)",
     re.MULTILINE,
 )
 """Lines as engram writes them."""

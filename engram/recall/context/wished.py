@@ -1,9 +1,14 @@
 """The user's standing wishes, taken from what a search found. Pure."""
 
 from collections.abc import Sequence
+from functools import partial
+from operator import attrgetter
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.search import Hit, SearchResult, Wished
+from engram.recall.context.items import message_item
+from engram.recall.context.listed import Listed
+from engram.recall.context.render import WISHES_HEADING, memory_prefix
+from engram.recall.search_types import Hit, SearchResult, Wished
 from engram.recall.text.wishes import SaidText, standing
 
 
@@ -25,3 +30,17 @@ def wishes_of(wished: Sequence[Wished]) -> Sequence[MessageRow]:
     for wish in standing(said):
         held.setdefault(wish.place, []).append(wish.text)
     return [wished[place].message._replace(text=" ".join(texts)) for place, texts in held.items()]
+
+
+def standing_wishes(wishes: Sequence[MessageRow], ahead_min: int = 0) -> Listed:
+    """Return the section of standing wishes, oldest first: each is the message that has it, with the text of the wish alone."""
+    return Listed(
+        name="wishes",
+        heading=WISHES_HEADING,
+        rows=wishes,
+        by_worth=wishes[::-1],
+        prefix=partial(memory_prefix, ahead_min=ahead_min),
+        id_of=attrgetter("message_id"),
+        item=message_item,
+        is_whole=False,
+    )
