@@ -35,7 +35,8 @@ from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.index.sealing import Sealer
-from engram.recall.search import SearchAsked, Searcher, SearchResult
+from engram.recall.search import Searcher
+from engram.recall.search_types import SearchAsked, SearchResult
 from engram.recall.wide import SCOPE_ROWS_MAX
 
 RESULTS = Path(__file__).parent / "results"

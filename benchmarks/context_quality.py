@@ -45,7 +45,8 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.answer import Context
 from engram.recall.context.reader import ContextAsked, ContextReader
 from engram.recall.context.render import inside
-from engram.recall.search import SearchAsked, Searcher
+from engram.recall.search import Searcher
+from engram.recall.search_types import SearchAsked
 
 PROJECT = Path(__file__).parents[1]
 DATA = PROJECT / ".." / "shared" / "data"

@@ -12,7 +12,7 @@ import json
 import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from functools import cache, lru_cache
+from functools import cache
 from itertools import chain
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
@@ -38,9 +38,6 @@ DIMENSION = 256
 
 TOKENS_PER_SUM = 255
 """Tokens whose vectors are gathered at once: 255 KiB fit into the CPU cache. Sixteen times as many take up to a fifth longer."""
-
-QUERY_WORDS_MAX = 2048
-"""Words of queries whose sums are cached, a kilobyte each: questions share most of their words."""
 
 PART_BYTES = 32 * 1024
 """Of a longer text so much is embedded at a time: the tokenizer takes more than twice as long for twice as much."""
@@ -115,7 +112,6 @@ class BuiltinEmbedder:
         self._matrix = (weights or own_weights()).matrix
         self._lexicon = own_lexicon()
         self._known: dict[str, Sequence[int]] = {}
-        self._word = lru_cache(QUERY_WORDS_MAX)(self._sum_of_word)
 
     def embed(self, texts: Sequence[str]) -> Vectors:
         """Return one L2-normalized row a text; a text without tokens gets a row of zeros.
@@ -146,8 +142,9 @@ class BuiltinEmbedder:
         """
         if not weights:
             return np.zeros(self.dimension, np.float32)
-        shares = np.array([[weight] for weight in weights.values()], np.float32)
-        own = _normalized(np.add.reduce(shares * np.array(list(map(self._word, weights)))))
+        sums = np.array(list(map(self._sum, self._token_ids(list(weights)))))
+        sums *= np.array(list(weights.values()), np.float32)[:, None]
+        own = _normalized(np.add.reduce(sums))
         text = text or " ".join(weights)
         leaning = self._lexicon.leaning(text)
         return self._explained(own, text, leaning, weights) if leaning > 0 else own
@@ -212,12 +209,11 @@ class BuiltinEmbedder:
         except KeyError:
             return self._encode(text)
 
-    def _sum_of_word(self, word: str) -> Vectors:
-        return self._sum(self._token_ids([word])[0])
-
     def _sum(self, token_ids: Sequence[int]) -> Vectors:
+        total: Vectors
         if len(token_ids) <= TOKENS_PER_SUM:
-            total: Vectors = self._matrix.take(token_ids, axis=0).sum(axis=0)
+            is_one = len(token_ids) == 1  # as of most words of a query
+            total = self._matrix[token_ids[0]] if is_one else np.add.reduce(self._matrix.take(token_ids, axis=0))
             return total
         token_id, count = np.unique(np.asarray(token_ids), return_counts=True)
         total = np.zeros(self.dimension, np.float32)

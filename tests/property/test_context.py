@@ -20,7 +20,7 @@ from engram.recall.context.render import (
     memory_prefix,
     turn_prefix,
 )
-from engram.recall.search import Hit
+from engram.recall.search_types import Hit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, listed, message, pieces, session, summary
 
 NASTY = [

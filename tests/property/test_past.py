@@ -20,7 +20,8 @@ from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, Sum
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextAsked, ContextReader
 from engram.recall.lookback import Lookback
-from engram.recall.search import SearchAsked, Searcher
+from engram.recall.search import Searcher
+from engram.recall.search_types import SearchAsked
 from tests.api.node import Letters, Words
 from tests.projections.histories import (
     MemoryLog,

@@ -8,7 +8,7 @@ import pytest
 from engram.errors import UnavailableError
 from engram.recall.ranking import rereading
 from engram.recall.ranking.rereading import HITS, PASSAGE_BYTES, lift, passage
-from engram.recall.search import SearchAsked, SearchResult
+from engram.recall.search_types import SearchAsked, SearchResult
 from engram.recall.text.terms import query_terms
 from tests.recall import conversation
 from tests.recall.conversation import MemoryReads

@@ -11,7 +11,8 @@ import pytest
 from engram.inference.embedder import EmbedderError, LocalEmbedder, RemoteEmbedder
 from engram.metrics import Metrics
 from engram.recall.ranking import query_vectors as searching
-from engram.recall.search import SMALL_QUERY_CHARACTERS, SearchAsked, Searcher, SearchResult
+from engram.recall.search import SMALL_QUERY_CHARACTERS, Searcher
+from engram.recall.search_types import SearchAsked, SearchResult
 from tests.recall.conversation import DAY_MS, START_MS, MemoryReads
 
 Vector = npt.NDArray[np.float32]

@@ -24,7 +24,8 @@ from engram.projections.past.reads import Cut
 from engram.projections.primary.rows import SessionRow, Space
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.ranking.filters import Comparison
-from engram.recall.search import NO_CUTS, SearchAsked, Searcher, SearchResult
+from engram.recall.search import NO_CUTS, Searcher
+from engram.recall.search_types import SearchAsked, SearchResult
 from engram.recall.wide import NEAREST_ROWS, Chooser
 from tests.recall import rows
 from tests.recall.stored import AT_MS, AtOnce

@@ -25,7 +25,7 @@ from engram.recall.context.answer import Context, ContextFormat
 from engram.recall.context.reader import ContextAsked, Owner, Scope
 from engram.recall.ranking.filters import METADATA_PREFIX, All, Comparison, Condition, Not, Operator, Some
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
-from engram.recall.search import Hit, SearchAsked
+from engram.recall.search_types import Hit, SearchAsked
 from engram.recall.text.times import minutes_ahead, names_time
 
 RECENT_MESSAGES = 20

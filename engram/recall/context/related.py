@@ -12,7 +12,7 @@ from typing import Final
 from engram.projections.primary.speaking import user_speaks
 from engram.recall.context.material import identity
 from engram.recall.context.question import Question
-from engram.recall.search import Candidates, Hit, Sifted
+from engram.recall.search_types import Candidates, Hit, Sifted
 from engram.recall.text.portraits import lasts
 from engram.recall.text.replies import leans_on_turns
 

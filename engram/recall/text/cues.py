@@ -95,6 +95,11 @@ def named(query: str, speakers: Collection[str]) -> set[str]:
 
     A whole name wins: "John Smith" is not also "John Doe".
     """
-    spoken = f" {' '.join(bare(word) for word in words(query[:QUERY_CHARS_MAX]))} "
+    query = query[:QUERY_CHARS_MAX]
+    if query.isascii():  # most name nobody, which shows without their words
+        letters = query.lower().replace("'", "")
+        if not any(name and name.partition(" ")[0] in letters for name in speakers):
+            return set()
+    spoken = f" {' '.join(map(bare, words(query)))} "
     whole = {name for name in speakers if name and f" {name} " in spoken}
     return whole or {name for name in speakers if name and f" {name.partition(' ')[0]} " in spoken}

@@ -8,7 +8,7 @@ from engram.inference.tokens import LineCounts, TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SummaryRow
 from engram.recall.context.material import Material, exchanges
 from engram.recall.context.packing import Omitted, Packed, pack
-from engram.recall.search import Hit
+from engram.recall.search_types import Hit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, hit, listed, message, pieces, summary
 
 WORDS = " ".join(["a sentence of seven plain words more"] * 10)

@@ -14,7 +14,7 @@ from engram.recall.context.latest import conversation_of
 from engram.recall.context.question import EDGE_CHARACTERS
 from engram.recall.context.reader import ContextAsked, ContextReader, Scope
 from engram.recall.ranking.explanation import ScopeExplained
-from engram.recall.search import Candidates, Hit, SearchAsked, SearchResult
+from engram.recall.search_types import Candidates, Hit, SearchAsked, SearchResult
 from tests.recall.rows import TOKENS, fact, hit, message, session, summary
 
 Answer = TypeVar("Answer")

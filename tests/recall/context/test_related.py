@@ -2,7 +2,7 @@
 
 from engram.recall.context.question import Question
 from engram.recall.context.related import related, told_of_self, understood
-from engram.recall.search import Candidates
+from engram.recall.search_types import Candidates
 from tests.recall.rows import hit, message
 
 

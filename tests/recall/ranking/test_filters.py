@@ -10,7 +10,7 @@ from engram.events import Label, Scalar
 from engram.projections.primary.rows import LabelRow, MessageRow, SessionRow
 from engram.recall.ranking.filters import All, Comparison, Condition, Labels, Not, Operator, Some, mask, may_hold
 from engram.recall.ranking.labels import LabelCache
-from engram.recall.search import SearchAsked
+from engram.recall.search_types import SearchAsked
 from tests.recall.conversation import START_MS, MemoryReads, index_of, said
 from tests.recall.test_search import searcher_of
 

@@ -15,7 +15,8 @@ from engram.inference.remote.fitting import Vector
 from engram.projections.primary.rows import Space
 from engram.recall.ranking import query_vectors
 from engram.recall.ranking.query_vectors import QueryVectors, space_of
-from engram.recall.search import SearchAsked, Searcher
+from engram.recall.search import Searcher
+from engram.recall.search_types import SearchAsked
 from tests.fake_openai import FakeOpenAI, Fault, hangs, refuses, resets
 from tests.inference.pretrained.hub import minilm
 from tests.recall.conversation import MemoryReads
