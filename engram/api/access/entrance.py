@@ -18,14 +18,13 @@ from engram.api.access.claims import PLACES
 from engram.api.access.credentials import KEY_BEGINNING, OPERATOR, operators_signer, signer_of
 from engram.api.access.issuer import Issuer
 from engram.api.access.login import LIFE_S, Tries, tokens_in
-from engram.api.access.rates import Rates
 from engram.api.access.rights import OF_NODE, OPEN, TENANT, Access, Needs, right_of, suffices
 from engram.api.access.tokens import TokenClaims, Tokens, narrowed, sign, signer_in
 from engram.clock import Clock, SystemClock
-from engram.errors import ForbiddenError, NotFoundError, NotReadyError, UnauthenticatedError
+from engram.errors import ForbiddenError, NotFoundError, NotReadyError, RateLimitedError, UnauthenticatedError
 from engram.events import TENANT_DEFAULT
 from engram.lru import LRU
-from engram.projections.ledger.key import Key
+from engram.projections.ledger.key import Key, Tenant
 from engram.projections.primary.keyring import NOT_KNOWN, Keyring
 
 Asks = Literal["auto", "optional", "off"]
@@ -47,6 +46,8 @@ SHOWN_MAX: Final = 100
 
 OTHERS: Final = "other"
 """The label of all others together."""
+
+BURST_S: Final = 10.0
 
 
 class Visitor(NamedTuple):
@@ -364,3 +365,29 @@ def _strangeness(said: str) -> int:
 
 def _digest(text: str) -> bytes:
     return sha256(text.encode("utf-8", "surrogateescape")).digest()
+
+
+class Rates:
+    """Rate limits of tenants on this node, by a token bucket: so many requests a second, and bursts of BURST_S seconds of them."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._spent_until_s: dict[str, float] = {}
+        """When the bucket of a tenant will be full again: each request delays that by 1 / rate seconds."""
+
+    def count(self, tenant: Tenant) -> None:
+        """Count a request.
+
+        Raises:
+            RateLimitedError: It exceeds the limit, and is not counted.
+        """
+        rate = tenant.limits.requests_per_s
+        if rate is None:
+            return
+        now_s = self._clock.monotonic_s()
+        until_s = max(now_s, self._spent_until_s.get(tenant.tenant, now_s)) + 1 / rate
+        if until_s > now_s + BURST_S + 0.5 / rate:  # half a request of tolerance for rounding errors
+            raise RateLimitedError(
+                f"the tenant {tenant.tenant!r} may send this node {rate} requests a second, and {rate * BURST_S:.0f} at once"
+            )
+        self._spent_until_s[tenant.tenant] = until_s

@@ -1,7 +1,10 @@
-"""How many fronts a machine, or a container, has room for."""
+"""How many fronts a machine, or a container, has room for, and when a node needs them: a single process is faster for a few clients."""
 
+import asyncio
 import math
 import os
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +19,13 @@ CPU_LIMIT: Final = Path("/sys/fs/cgroup/cpu.max")
 
 MEMORY_LIMIT: Final = Path("/sys/fs/cgroup/memory.max")
 """Memory limit of a container: bytes, or `max`."""
+
+LOOK_S: Final = 0.5
+BUSY: Final = 0.7
+"""Share of a CPU core that the event loop uses when clients wait for one another; a single client that never pauses causes less."""
+
+LOOKS: Final = 3
+"""Busy measurements in a row before fronts are started, so that a short burst does not start them: they are never stopped again."""
 
 
 def room_for_fronts() -> int:
@@ -49,3 +59,14 @@ def memory_bytes() -> int:
         return min(whole, int(MEMORY_LIMIT.read_text()))
     except (OSError, ValueError):
         return whole
+
+
+async def wait_needed(connections: Callable[[], int]) -> None:
+    """Return once several clients have kept the event loop busy for a while."""
+    busy, spent_s, looked_s = 0, time.thread_time(), time.perf_counter()
+    while busy < LOOKS:
+        await asyncio.sleep(LOOK_S)
+        before_s, since_s = spent_s, looked_s
+        spent_s, looked_s = time.thread_time(), time.perf_counter()
+        is_busy = connections() > 1 and spent_s - before_s >= BUSY * (looked_s - since_s)
+        busy = busy + 1 if is_busy else 0

@@ -18,8 +18,8 @@ from engram.clock import Clock
 from engram.errors import EngramError
 from engram.inference.builtin import own_weights
 from engram.node.fronts import front_topics
+from engram.node.fronts.capacity import wait_needed
 from engram.node.fronts.core_handlers import Answering
-from engram.node.fronts.demand import wait_needed
 from engram.node.fronts.descriptors import handed_over, send
 from engram.node.fronts.front_topics import Embedding, FrontPlan
 from engram.node.fronts.shared_state import Board

@@ -13,15 +13,19 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 from weakref import WeakValueDictionary
 
+import numpy as np
+import numpy.typing as npt
+
+from engram.disk.database import Connection
 from engram.lru import LRU
+from engram.projections.primary.queries import snapshot
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
 from engram.recall.index.blob import BlobError
 from engram.recall.index.owner import IndexThread
-from engram.recall.index.present import present
 from engram.recall.index.removal import only
 from engram.recall.index.session import SessionIndex
 
@@ -60,6 +64,11 @@ Rest: TypeAlias = Callable[[float], float]
 """Returns how many seconds to pause after work that took so many seconds."""
 
 _log = logging.getLogger(__name__)
+
+_DELETIONS: Final = "SELECT deletions FROM sessions WHERE session_key = ?"
+
+_ORDINALS: Final = "SELECT group_concat(ordinal, ' ') FROM messages WHERE session_key = ?"
+"""One text: a row for each number would take three times as long."""
 
 
 class Cursors(NamedTuple):
@@ -315,3 +324,22 @@ def _is_small(delta: RecallDelta) -> bool:
 
 def _size_bytes(index: SessionIndex) -> int:
     return index.size_bytes
+
+
+class Present(NamedTuple):
+    """The messages of a session after some deletions."""
+
+    ordinals: npt.NDArray[np.uint32]
+    """In no order."""
+    deletions: int
+    """As in `SessionRow`."""
+
+
+def present(connection: Connection, session_key: int, deletions: int) -> Present | None:
+    """Return the messages of a session, none if it is gone; None if there were only `deletions` so far."""
+    with snapshot(connection):
+        row = connection.execute(_DELETIONS, (session_key,)).fetchone()
+        if row is not None and row[0] <= deletions:
+            return None
+        (ordinals,) = connection.execute(_ORDINALS, (session_key,)).fetchone()
+    return Present(np.fromstring(ordinals or "", np.uint32, sep=" "), deletions if row is None else row[0])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.api.access.rates import Rates
+from engram.api.access.entrance import Rates
 from engram.errors import RateLimitedError
 from engram.events import TenantLimits
 from engram.projections.ledger.key import Tenant

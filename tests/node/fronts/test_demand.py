@@ -6,15 +6,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from engram.node.fronts import demand
+from engram.node.fronts import capacity
 
 
 async def looks(monkeypatch: pytest.MonkeyPatch, shares: Iterable[float], connections: int) -> int:
     """Return after how many looks fronts are started, when the loop took these shares of a core, and none from then on."""
     taken = itertools.chain([0.0], shares, itertools.repeat(0.0))
-    spent = itertools.accumulate(share * demand.LOOK_S for share in taken)
-    passed = (number * demand.LOOK_S for number in itertools.count())
-    monkeypatch.setattr(demand, "time", SimpleNamespace(thread_time=spent.__next__, perf_counter=passed.__next__))
+    spent = itertools.accumulate(share * capacity.LOOK_S for share in taken)
+    passed = (number * capacity.LOOK_S for number in itertools.count())
+    monkeypatch.setattr(capacity, "time", SimpleNamespace(thread_time=spent.__next__, perf_counter=passed.__next__))
     count = 0
 
     async def sleep(_: float) -> None:
@@ -23,9 +23,9 @@ async def looks(monkeypatch: pytest.MonkeyPatch, shares: Iterable[float], connec
         if count > 100:
             raise TimeoutError
 
-    monkeypatch.setattr(demand, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(capacity, "asyncio", SimpleNamespace(sleep=sleep))
     try:
-        await demand.wait_needed(lambda: connections)
+        await capacity.wait_needed(lambda: connections)
     except TimeoutError:
         return 0
     return count
