@@ -74,7 +74,7 @@ class PrettyHandler(logging.Handler):
 
     def _line(self, record: logging.LogRecord) -> Text:
         line = Text(f"{_time(record)} ", style="dim", end="")
-        line.append(f"{record.levelname:<8}", style=_STYLES.get(record.levelname, ""))
+        line.append(f"{record.levelname:<7} ", style=_STYLES.get(record.levelname, ""))
         line.append(record.getMessage(), style="not dim")
         for name, value in fields(record).items():
             line.append(f" {name}=", style="cyan").append(_quoted(str(value)), style="not dim")

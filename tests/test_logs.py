@@ -45,6 +45,15 @@ def test_a_field_cannot_pass_for_the_lines_own() -> None:
     assert msgspec.json.decode(stream.getvalue())["level"] == "info"
 
 
+def test_the_longest_level_has_a_space_behind_it_too() -> None:
+    stream = io.StringIO()
+    logs.configure(level="info", form="pretty", stream=stream)
+
+    logging.getLogger("engram.test").critical("ended")
+
+    assert "CRITICAL ended" in stream.getvalue()
+
+
 def test_a_pretty_line_stays_one_line_however_long() -> None:
     stream = io.StringIO()
     logs.configure(level="info", form="pretty", stream=stream)

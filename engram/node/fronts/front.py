@@ -59,9 +59,11 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
     """Serve connections that arrive over the second socket; the first carries messages of the core. Return when that one is closed."""
     bound_memory()
     talking, handing = sockets
-    board = Board.received(handing)
-    [number], _ = receive(handing)
-    weights = Weights(number)
+    match receive(handing)[0] + receive(handing)[0]:
+        case [of_board, of_weights]:
+            board, weights = Board(of_board), Weights(of_weights)
+        case _:  # the node stopped while this process started
+            return
     handing.settimeout(0)
 
     async def begin(plan: FrontPlan) -> bool:

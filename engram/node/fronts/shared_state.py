@@ -8,7 +8,7 @@ import socket
 from mmap import mmap
 from typing import Final, Self
 
-from engram.node.fronts.descriptors import receive, send
+from engram.node.fronts.descriptors import send
 from engram.processes.memory import new_memory
 
 FRONTS_MAX: Final = 64
@@ -34,12 +34,6 @@ class Board:
     def make(cls) -> Self:
         """Return a new board, filled with zeros."""
         return cls(new_memory(_VALUES * _VALUE_BYTES))
-
-    @classmethod
-    def received(cls, end: socket.socket) -> Self:
-        """Return the board that the process at the other end sent with `show`."""
-        [number], _ = receive(end)
-        return cls(number)
 
     def show(self, end: socket.socket) -> None:
         """Share this board with the process at the other end."""
