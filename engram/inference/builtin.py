@@ -11,9 +11,11 @@ The vectors know English. A text in another language is embedded by what its wor
 import json
 import math
 import re
+import sys
+from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
-from itertools import chain
+from itertools import filterfalse
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from typing import Self
@@ -42,8 +44,8 @@ TOKENS_PER_SUM = 255
 PART_BYTES = 32 * 1024
 """Of a longer text so much is embedded at a time: the tokenizer takes more than twice as long for twice as much."""
 
-KNOWN_WORDS_MAX = 32_768
-"""Words of texts whose tokens are cached, some 300 bytes each."""
+KNOWN_WORDS_MAX = 65_536
+"""Words of texts whose tokens are cached, some 150 bytes each."""
 
 WORD_CHARACTERS_MAX = 64
 """What is longer is hardly a word, and will hardly come again."""
@@ -64,6 +66,11 @@ _MARK = re.compile("</?s>|<unk>|\u2581")
 """Special tokens, at which the tokenizer splits a text, and the character that it writes for a space."""
 
 Vectors = npt.NDArray[np.float32]
+
+Tokens = bytes
+"""Token ids, 16 bits each. A list of integers lies in several places of memory, and collecting those takes longer than the sums."""
+
+TOKEN_BYTES = 2
 
 
 class Weights:
@@ -108,10 +115,10 @@ class BuiltinEmbedder:
         """
         self._encode = encoder(TOKENIZER.read_text("utf-8"))
         [self._apart_id] = self._encode(APART)
-        _, *self._blank_ids = self._encode("a ")
+        self._blank_ids = _packed(self._encode("a ")[1:])
         self._matrix = (weights or own_weights()).matrix
         self._lexicon = own_lexicon()
-        self._known: dict[str, Sequence[int]] = {}
+        self._known: dict[str, Tokens] = {}
 
     def embed(self, texts: Sequence[str]) -> Vectors:
         """Return one L2-normalized row a text; a text without tokens gets a row of zeros.
@@ -142,7 +149,11 @@ class BuiltinEmbedder:
         """
         if not weights:
             return np.zeros(self.dimension, np.float32)
-        sums = np.array(list(map(self._sum, self._token_ids(list(weights)))))
+        try:
+            tokens = list(map(self._known.__getitem__, weights))
+        except KeyError:
+            tokens = self._token_ids(list(weights))
+        sums = np.array(list(map(self._sum, tokens)))
         sums *= np.array(list(weights.values()), np.float32)[:, None]
         own = _normalized(np.add.reduce(sums))
         text = text or " ".join(weights)
@@ -161,11 +172,11 @@ class BuiltinEmbedder:
             for meaning, share in zip(word.meanings, SHARES, strict=True):
                 shares[meaning] = shares.get(meaning, 0.0) + weight * share
         token_ids = self._token_ids(list(shares))
-        of_tokens = np.repeat(np.array(list(shares.values()), np.float32), list(map(len, token_ids)))
-        meant = _normalized(of_tokens @ self._matrix.take(list(chain.from_iterable(token_ids)), axis=0))
+        of_tokens = np.array(list(shares.values()), np.float32).repeat([len(ids) // TOKEN_BYTES for ids in token_ids])
+        meant = _normalized(of_tokens @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0))
         return _normalized(meant + np.float32(max(OWN_SHARE_MIN, 1 / leaning)) * own)
 
-    def _token_ids(self, texts: Sequence[str]) -> list[Sequence[int]]:
+    def _token_ids(self, texts: Sequence[str]) -> list[Tokens]:
         """Return each text's tokens: those of its words, one after another, because no token has a space inside.
 
         Tokens of words are cached: most words have been seen before, and the tokenizer is slow on long texts. A word that cannot be
@@ -175,7 +186,7 @@ class BuiltinEmbedder:
         parted = [_words(text) for text in texts]
         new: set[str] = set()
         for words in parted:  # one by one: no other thread runs while a set is made of all words of a long batch
-            new.update(set(words).difference(known))
+            new.update(filterfalse(known.__contains__, words))
         if new:
             self._learn(known, new)
         token_ids = [self._tokens_of(known, text, words) for text, words in zip(texts, parted, strict=True)]
@@ -183,7 +194,7 @@ class BuiltinEmbedder:
             self._known = {}  # a new one: another thread may be looking words up in the old one
         return token_ids
 
-    def _learn(self, known: dict[str, Sequence[int]], words: Iterable[str]) -> None:
+    def _learn(self, known: dict[str, Tokens], words: Iterable[str]) -> None:
         """Cache the tokens of those `words` that have the same ones inside a text.
 
         All are tokenized in one call, separated by a special token, at which the tokenizer splits a text first: one call for each word
@@ -197,30 +208,37 @@ class BuiltinEmbedder:
         start = 0
         for word in fit[:-1]:
             end = token_ids.index(self._apart_id, start)
-            known[word] = token_ids[start:end]
+            known[word] = _packed(token_ids[start:end])
             start = end + 1
-        known[fit[-1]] = token_ids[start:]
+        known[fit[-1]] = _packed(token_ids[start:])
 
-    def _tokens_of(self, known: Mapping[str, Sequence[int]], text: str, words: Sequence[str]) -> Sequence[int]:
+    def _tokens_of(self, known: Mapping[str, Tokens], text: str, words: Sequence[str]) -> Tokens:
         if not text:
-            return ()
+            return b""
         try:
-            return list(chain.from_iterable(map(known.__getitem__, words)))
+            return b"".join(map(known.__getitem__, words))
         except KeyError:
-            return self._encode(text)
+            return _packed(self._encode(text))
 
-    def _sum(self, token_ids: Sequence[int]) -> Vectors:
+    def _sum(self, tokens: Tokens) -> Vectors:
         total: Vectors
-        if len(token_ids) <= TOKENS_PER_SUM:
-            is_one = len(token_ids) == 1  # as of most words of a query
-            total = self._matrix[token_ids[0]] if is_one else np.add.reduce(self._matrix.take(token_ids, axis=0))
+        if len(tokens) == TOKEN_BYTES:  # as most words of a query
+            total = self._matrix[int.from_bytes(tokens, sys.byteorder)]
             return total
-        token_id, count = np.unique(np.asarray(token_ids), return_counts=True)
+        token_ids = np.frombuffer(tokens, np.uint16)
+        if len(token_ids) <= TOKENS_PER_SUM:
+            total = np.add.reduce(self._matrix.take(token_ids, axis=0))
+            return total
+        token_id, count = np.unique(token_ids, return_counts=True)
         total = np.zeros(self.dimension, np.float32)
         for start in range(0, len(token_id), TOKENS_PER_SUM):
             block = slice(start, start + TOKENS_PER_SUM)
             total += count[block].astype(np.float32) @ self._matrix.take(token_id[block], axis=0)
         return total
+
+
+def _packed(token_ids: Iterable[int]) -> Tokens:
+    return array("H", token_ids).tobytes()
 
 
 def _normalized(vector: Vectors) -> Vectors:

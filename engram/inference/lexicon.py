@@ -10,7 +10,7 @@ can be measured.
 import re
 import unicodedata
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -59,6 +59,8 @@ UNSPACED_LETTERS_MAX: Final = 4
 KANA_END: Final = "\u3100"
 
 CACHED_WORDS_MAX: Final = 8_192
+CACHED_LEANINGS_MAX: Final = 32_768
+"""Words of which the meanings are cached, and words of which the leaning is, some 100 bytes each."""
 
 _UNSPACED: Final = "\u3005\u3041-\u30fa\u30fc\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3"
 """Kana, Han, and Hangul, in which particles are written with their words."""
@@ -90,6 +92,22 @@ def runs(text: str) -> list[str]:
     return _ascii_run.findall(text.lower()) if text.isascii() else _run.findall(plain(text))
 
 
+class _Leanings(dict[str, int]):
+    """Cache of the leanings of words. A full one is cleared: cheaper than an LRU."""
+
+    def __init__(self, look_up: Callable[[str], int]) -> None:
+        super().__init__()
+        self._look_up = look_up
+
+    def __missing__(self, piece: str) -> int:
+        leaning = self._look_up(piece)
+        if len(self) >= CACHED_LEANINGS_MAX:
+            self.clear()
+        if len(piece) <= WORD_LETTERS_MAX:  # else it may be a whole text without spaces
+            self[piece] = leaning
+        return leaning
+
+
 class Lexicon:
     """Looks words up. Any thread may call it."""
 
@@ -107,7 +125,7 @@ class Lexicon:
         self._keys = self._entries["key"].astype(np.uint32).data
         self._leanings = self._entries["leaning"].copy().data
         self._of_word = lru_cache(CACHED_WORDS_MAX)(self._parts)
-        self._leaning_of = lru_cache(CACHED_WORDS_MAX)(self._leaning)
+        self._leaning_of = _Leanings(self._leaning).__getitem__
 
     def words(self, text: str) -> list[Word]:
         """Return the words of a text that the lexicon has, in their order."""
@@ -132,7 +150,7 @@ class Lexicon:
         """Words are not taken apart for this: a rare English one is often made of two foreign ones."""
         total = 0
         for run in runs(piece):
-            if _unspaced.match(run):
+            if not run.isascii() and _unspaced.match(run):
                 total += (len(run) + 1) // 2
             elif (found := self._stem_at(run, ENDING_LETTERS_MAX - 1)) is not None:
                 total += self._leanings[found[1]]
