@@ -79,8 +79,11 @@ class Ingest:
         """Make vectors by `embedder` from now on; None: they come later, from a worker."""
         self._embedder = embedder
 
-    async def prepare(self, texts: Sequence[str]) -> Prepared:
-        """Return tokens and vectors of `texts`; long ones are processed in a thread, or in the separate process."""
+    async def prepare(self, texts: Sequence[str], *, is_alone: bool = False) -> Prepared:
+        """Return tokens and vectors of `texts`; long ones are processed in a thread, or in the separate process.
+
+        `is_alone`: no other request is at work, so waiting for a group would only cost two turns of the event loop.
+        """
         characters = sum(map(len, texts))
         if characters >= ASIDE_CHARACTERS_MIN and (prepared := await self._prepare_aside(texts)) is not None:
             return prepared
@@ -89,6 +92,8 @@ class Ingest:
                 return await asyncio.to_thread(self._prepare, texts)
         if characters > INLINE_CHARACTERS_MAX:
             return await asyncio.to_thread(self._prepare, texts)
+        if is_alone:
+            return self._prepare(texts)
         if self._waiting_characters + characters > INLINE_CHARACTERS_MAX:
             self._prepare_waiting()
         loop = asyncio.get_running_loop()

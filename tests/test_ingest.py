@@ -49,6 +49,15 @@ async def test_one_request_waits_for_nobody() -> None:
     assert prepared.tokens == [1]
 
 
+async def test_a_request_that_is_alone_is_done_in_the_same_turn_of_the_loop() -> None:
+    turned: list[bool] = []
+    asyncio.get_running_loop().call_soon(turned.append, True)  # noqa: FBT003 - it takes no name
+
+    prepared = await ingest(Watched()).prepare(["a b"], is_alone=True)
+
+    assert (prepared.tokens, turned) == ([2], [])
+
+
 async def test_a_group_is_bounded() -> None:
     embedder = Watched()
     shared = ingest(embedder)
