@@ -3,6 +3,8 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from msgspec import Struct
+
 from engram.projections.primary.rows import MessageRow, SessionRow
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.ranking.filters import Condition
@@ -10,8 +12,8 @@ from engram.recall.ranking.filters import Condition
 NOTHING_AT_HAND: Final[Mapping[tuple[int, int], MessageRow]] = {}
 
 
-class Hit(NamedTuple):
-    """A message that was found."""
+class Hit(Struct, frozen=True):
+    """A message that was found. A context has some fifty, and a struct is made faster than a named tuple."""
 
     session: SessionRow
     message: MessageRow

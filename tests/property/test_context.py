@@ -3,6 +3,7 @@
 from itertools import pairwise
 from typing import get_args
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -119,7 +120,7 @@ def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> Non
             [summary(number, row.text)._replace(tokens=0) for number, row in enumerate(pieces(material, "summaries"))],
         ),
         recent=[row._replace(tokens=data.draw(st.integers(0, 50))) for row in material.recent],
-        hits=[found._replace(message=found.message._replace(tokens=0)) for found in material.hits],
+        hits=[msgspec.structs.replace(found, message=found.message._replace(tokens=0)) for found in material.hits],
         asked=material.asked,
         memories_max=12,
         similarity_threshold=None,

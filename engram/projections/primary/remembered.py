@@ -54,8 +54,7 @@ class Remembered:
 
     def messages(self, places: Iterable[Place]) -> dict[Place, MessageRow]:
         """Return those of the messages that are cached."""
-        found = ((place, self._messages.get(place)) for place in places)
-        return {place: message for place, message in found if message is not None}
+        return {place: message for place in places if (message := self._messages.get(place)) is not None}
 
     def keep(self, messages: Iterable[MessageRow]) -> None:
         """Cache messages."""

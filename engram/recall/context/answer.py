@@ -80,8 +80,8 @@ def explain_candidates(
     costs = Costs(tokens)
     messages = [hit.message for hit in packed.memories]
     prefixes = {
-        (message.session_key, message.ordinal): line.prefix
-        for message, line in zip(messages, memories_section(messages, material.ahead_min).lines, strict=True)
+        (message.session_key, message.ordinal): prefix
+        for message, (prefix, _) in zip(messages, memories_section(messages, material.ahead_min).lines, strict=True)
     }
     return [
         CandidateExplained(

@@ -5,10 +5,10 @@ An API accepts a tool call only with all its results right after it. A text desc
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from engram.originals.beside import beside_text
 from engram.originals.blocks import Block, blocks_of, is_anthropic

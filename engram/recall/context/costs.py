@@ -54,4 +54,4 @@ class Costs:
 
     def _section(self, section: Section, ending: str) -> int:
         lines = sum([self.line(prefix, text) for prefix, text in section.lines])
-        return self.heading(section.heading) + lines + self._tokens.count_ending(inside(section.lines[-1].text), ending)
+        return self.heading(section.heading) + lines + self._tokens.count_ending(inside(section.lines[-1][1]), ending)

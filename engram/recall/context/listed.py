@@ -5,20 +5,20 @@ another kind, make one more in `reader`, and give it its share of the budget in 
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
 from typing import Any, Literal
 
+import msgspec
+
 from engram.projections.primary.rows import SummaryRow
 from engram.recall.context.items import Item, Piece
-from engram.recall.context.render import SUMMARY_HEADING, Line, Section, summary_prefix, timestamp
+from engram.recall.context.render import SUMMARY_HEADING, Section, summary_prefix, timestamp
 
 SectionName = Literal["core", "knowledge", "wishes", "summaries", "memories", "conversation"]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Listed:
+class Listed(msgspec.Struct, frozen=True, kw_only=True):
     """Pieces of one kind."""
 
     name: SectionName
@@ -39,7 +39,7 @@ class Listed:
     @property
     def section(self) -> Section:
         """The text of all of them."""
-        return Section(self.heading, [Line(self.prefix(row), row.text) for row in self.rows])
+        return Section(self.heading, [(self.prefix(row), row.text) for row in self.rows])
 
 
 def summaries(rows: Sequence[SummaryRow], ahead_min: int = 0) -> Listed:

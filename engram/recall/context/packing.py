@@ -18,8 +18,10 @@ the budget, the pieces are chosen again for a smaller one.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
@@ -58,8 +60,7 @@ class Omitted(NamedTuple):
     reason: Reason
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Packed:
+class Packed(msgspec.Struct, frozen=True, kw_only=True):
     """A context that fits."""
 
     text: str

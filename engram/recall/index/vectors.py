@@ -241,12 +241,15 @@ def _cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Float
     """
     dimension = values.shape[1]
     rows = max(1, BLOCK_BYTES // (FLOAT_BYTES * dimension))
-    block = np.empty((min(rows, len(values)), dimension), np.float32) if values.dtype == np.int8 else None
-    for start in range(0, len(values), rows):
-        some = values[start : start + rows]
-        if block is not None:
-            np.copyto(block[: len(some)], some)
-            some = block[: len(some)]
-        np.dot(some, query, out=into[start : start + rows])
+    if values.dtype == np.int8:
+        block = np.empty((min(rows, len(values)), dimension), np.float32)
+        for start in range(0, len(values), rows):
+            some = block[: len(values) - start]
+            np.copyto(some, values[start : start + rows])
+            np.matmul(some, query, out=into[start : start + rows])
+    else:
+        full = len(values) - len(values) % rows
+        np.matmul(values[:full].reshape(-1, rows, dimension), query, out=into[:full].reshape(-1, rows))
+        np.matmul(values[full:], query, out=into[full:])
     into *= scales
     return into

@@ -88,7 +88,9 @@ def answer(
     if not places or (asked.top_k <= 0 and not asked.wishes_of):
         return Best(messages, fitting)
     indexes = [indexes[place] for place in places]
-    wished = _wishes([parts[place].session.session_key for place in places], indexes, frames(indexes), asked.wishes_of)
+    wished = NOTHING
+    if asked.wishes_of and (frame := frames(indexes)).has_wishes:
+        wished = _wishes([parts[place].session.session_key for place in places], indexes, frame, asked.wishes_of)
     if asked.top_k <= 0:
         return Best(messages, fitting, wished)
     now_ms = asked.now_ms
@@ -111,8 +113,6 @@ def _wishes(
     session_keys: Sequence[int], indexes: Sequence[Index], rows: Frame, of: Collection[int]
 ) -> Mapping[tuple[int, int], bool]:
     """Return the messages with wishes, and those after the first of them that may take one back, the latest of each."""
-    if not of or not np.count_nonzero(rows.flags & WISHES):
-        return NOTHING
     places = np.flatnonzero(rows.flags & (WISHES | MAY_END_WISH))
     starts = list(accumulate(rows.sizes, initial=0))
     sessions = np.searchsorted(starts, places, "right") - 1

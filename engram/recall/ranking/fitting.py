@@ -46,14 +46,15 @@ def fits(scope: Scored, query: ParsedQuery, unrelated: Unrelated) -> Floats:
 
 
 def _by_words(scope: Scored, query: ParsedQuery) -> Floats:
-    tells = np.zeros(len(scope.term_idf))
+    rarities = scope.term_idf.tolist()
+    tells = [0.0] * len(rarities)
     for word, term in query.terms.items():
         slot = scope.slot_of[term]
         share = CHARACTER_TELLS if len(word) == 1 and word >= SINGLE_SCRIPT_START else 1.0
-        tells[slot] = share * told_by(word) * min(1.0, float(scope.term_idf[slot]) / COMMON_IDF)
-    found: Floats = np.bincount(scope.found.rows, tells[scope.found.slots], minlength=len(scope.scores)).astype(
-        np.float64, copy=False
-    )
+        tells[slot] = share * told_by(word) * min(1.0, rarities[slot] / COMMON_IDF)
+    found: Floats = np.bincount(
+        scope.found.rows, np.array(tells)[scope.found.slots], minlength=len(scope.scores)
+    ).astype(np.float64, copy=False)
     return found
 
 

@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.recall.index.readable import Index
-from engram.recall.index.session import ASKS, ASSISTANT, NUMBERS_BITS, STARTS_EPISODE, Uint32s
+from engram.recall.index.session import ASKS, ASSISTANT, NUMBERS_BITS, STARTS_EPISODE, WISHES, Uint32s
 from engram.recall.text import talk
 
 SCOPES_MAX: Final = 2
@@ -50,6 +50,16 @@ class Frame:
     def by_assistant(self) -> Booleans:
         """Which rows an assistant said."""
         return _has(self.flags, ASSISTANT)
+
+    @cached_property
+    def has_talk(self) -> bool:
+        """Whether there are turns of talk."""
+        return bool(np.count_nonzero(self.turns.answers))
+
+    @cached_property
+    def has_wishes(self) -> bool:
+        """Whether a row says a standing wish."""
+        return bool(np.count_nonzero(self.flags & WISHES))
 
     @cached_property
     def follows(self) -> Booleans:

@@ -41,6 +41,8 @@ def weighted_words(text: str, role: Role) -> WeightedWords:
         space = _space.search(prose, OPENING_CHARS, OPENING_CHARS + WORD_CHARS_MAX)
         end = OPENING_CHARS if space is None else space.start()
         prose, tail = prose[:end], prose[end:]
+    if not (tail or code):
+        return WeightedWords(words(prose), name_words(text))
     later = words(tail)
     return WeightedWords(words(prose), [*later, *later, *dict.fromkeys(words(code)), *name_words(text)])
 

@@ -75,6 +75,20 @@ def test_vectors_that_are_searched_again_and_again_are_as_near_as_the_first_time
         np.testing.assert_array_equal(again.cosines, once.cosines)
 
 
+@pytest.mark.parametrize("rows", [127, 128, 129, 1000])
+def test_so_are_those_of_several_blocks(rows: int) -> None:
+    random = np.random.default_rng(rows)
+    vectors, query = RowVectors(no_chunks()), random.normal(size=256).astype(np.float32)
+    vectors.replace(random.normal(size=(rows, 256)).astype(np.float32), np.arange(rows))
+    once, again = none_known(rows), none_known(rows)
+
+    vectors.compare(query, once)
+    vectors.compare(query, again)
+
+    assert vectors.is_warm
+    np.testing.assert_array_equal(again.cosines, once.cosines)
+
+
 def test_floats_are_kept_within_a_bound_and_of_what_was_searched_last() -> None:
     rows = WARM_BYTES // WARM_PART // FLOAT_BYTES // WIDTH
     searched = [RowVectors(no_chunks()) for _ in range(WARM_PART + 1)]
