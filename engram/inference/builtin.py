@@ -9,7 +9,6 @@ The vectors know English. A text in another language is embedded by what its wor
 """
 
 import json
-import math
 import re
 import sys
 from array import array
@@ -25,6 +24,7 @@ import numpy.typing as npt
 
 from engram.errors import ConfigError
 from engram.inference.chunking import split
+from engram.inference.embedder import normalized
 from engram.inference.lexicon import SHARES, own_lexicon
 from engram.inference.prose import prose_of
 from engram.inference.subwords import encoder
@@ -155,7 +155,7 @@ class BuiltinEmbedder:
             tokens = self._token_ids(list(weights))
         sums = np.array(list(map(self._sum, tokens)))
         sums *= np.array(list(weights.values()), np.float32)[:, None]
-        own = _normalized(np.add.reduce(sums))
+        own = normalized(np.add.reduce(sums))
         text = text or " ".join(weights)
         leaning = self._lexicon.leaning(text)
         return self._explained(own, text, leaning, weights) if leaning > 0 else own
@@ -173,8 +173,8 @@ class BuiltinEmbedder:
                 shares[meaning] = shares.get(meaning, 0.0) + weight * share
         token_ids = self._token_ids(list(shares))
         of_tokens = np.array(list(shares.values()), np.float32).repeat([len(ids) // TOKEN_BYTES for ids in token_ids])
-        meant = _normalized(of_tokens @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0))
-        return _normalized(meant + np.float32(max(OWN_SHARE_MIN, 1 / leaning)) * own)
+        meant = normalized(of_tokens @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0))
+        return normalized(meant + np.float32(max(OWN_SHARE_MIN, 1 / leaning)) * own)
 
     def _token_ids(self, texts: Sequence[str]) -> list[Tokens]:
         """Return each text's tokens: those of its words, one after another, because no token has a space inside.
@@ -239,11 +239,6 @@ class BuiltinEmbedder:
 
 def _packed(token_ids: Iterable[int]) -> Tokens:
     return array("H", token_ids).tobytes()
-
-
-def _normalized(vector: Vectors) -> Vectors:
-    norm = math.sqrt(float(vector @ vector))
-    return vector / np.float32(norm) if norm > 0 else vector
 
 
 def _words(text: str) -> Sequence[str]:

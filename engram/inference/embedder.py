@@ -4,6 +4,7 @@ A local embedder is fast enough to run while a message is being written, so that
 entry. A remote one is a network call that can take seconds and fail: it runs afterwards, in a worker.
 """
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal, Protocol
 
@@ -18,6 +19,12 @@ Matrix = NDArray[np.float32]
 
 PROBE: Final = "Is anybody there?"
 """Sent to test the embedder: if it embeds this, the text that it failed on is the cause."""
+
+
+def normalized(vector: NDArray[np.float32]) -> NDArray[np.float32]:
+    """Return a vector L2-normalized; zeros stay zeros."""
+    norm = math.sqrt(float(vector @ vector))
+    return vector / np.float32(norm) if norm > 0 else vector
 
 
 class LocalEmbedder(Protocol):

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, Self
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.inference.embedder import Matrix
+from engram.inference.embedder import Matrix, normalized
 from engram.inference.pretrained.loading import MARKS, Loaded
 from engram.inference.pretrained.reading import Reading, reading_of
 from engram.inference.pretrained.tensors import Tensor
@@ -65,10 +65,7 @@ class QueryTokens(NamedTuple):
         shares = np.array([weight_of[word] for word in self.words], np.float32)
         if not shares.any():
             shares[:] = 1.0
-        total = shares @ self.outputs.astype(np.float32)
-        norm = np.float32(np.linalg.norm(total))
-        vector: Tensor = total / norm if norm > 0 else total
-        return vector
+        return normalized(shares @ self.outputs.astype(np.float32))
 
 
 class SentenceModel:

@@ -12,6 +12,7 @@ import numpy as np
 
 from engram.projections.primary.rows import Space
 from engram.recall.index.vectors import Floats as Vectors
+from engram.recall.ranking.evidence import sums_at
 from engram.recall.ranking.rank import Floats, ParsedQuery, Scored
 from engram.recall.ranking.unrelated import OTHERS, PLACES, Usual, usual
 from engram.recall.text.languages import ENGLISH, LATIN_END, language_of
@@ -52,10 +53,7 @@ def _by_words(scope: Scored, query: ParsedQuery) -> Floats:
         slot = scope.slot_of[term]
         share = CHARACTER_TELLS if len(word) == 1 and word >= SINGLE_SCRIPT_START else 1.0
         tells[slot] = share * told_by(word) * min(1.0, rarities[slot] / COMMON_IDF)
-    found: Floats = np.bincount(
-        scope.found.rows, np.array(tells)[scope.found.slots], minlength=len(scope.scores)
-    ).astype(np.float64, copy=False)
-    return found
+    return sums_at(scope.found.rows, np.array(tells)[scope.found.slots], len(scope.scores))
 
 
 def _by_meaning(scope: Scored, query: ParsedQuery, unrelated: Unrelated) -> Floats:
