@@ -6,7 +6,7 @@ import pytest
 
 pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
 
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, Route, expect
 
 from tests.console.looking import ask, opened
 from tests.server_process import ServerProcess, find_free_port
@@ -93,6 +93,26 @@ def test_the_link_to_the_content_stays_on_its_screen(page: Page) -> None:
 
     expect(page.locator("main")).to_be_focused()
     assert page.url.endswith("#/users")
+
+
+def test_who_goes_back_to_now_while_the_page_asks_what_is_new_sees_it(page: Page, node: ServerProcess) -> None:
+    for text in ("One.", "Two."):
+        ask(node, "POST", "/sessions/hurry/messages", {"role": "user", "content": text})
+    opened(page, "#/sessions/hurry")
+    page.keyboard.press("[")
+    expect(page.locator(".message.here")).to_contain_text("One.")
+    held: list[Route] = []
+    page.route("**/sessions/hurry/outline*", lambda route: held.append(route), times=1)  # noqa: PLW0108 - it counts the parameters
+    ask(node, "POST", "/sessions/hurry/messages", {"role": "user", "content": "Three."})
+    expect(page.get_by_role("button", name="Back to now 1 new")).to_be_visible()
+
+    page.keyboard.press(".")
+    expect(page.locator(".message.here")).to_have_count(0)
+    while not held:
+        page.wait_for_timeout(10)
+    held[0].continue_()
+
+    expect(page.locator("main .message").last).to_contain_text("Three.")
 
 
 def test_what_is_said_meanwhile_appears_by_itself(page: Page, node: ServerProcess) -> None:
