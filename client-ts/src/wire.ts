@@ -411,6 +411,7 @@ export interface ContextChange {
 export interface Shown {
   section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
   id: string;
+  /** Empty: it is the user's, whatever the session. */
   session_id: string;
   index: number;
 }

@@ -476,6 +476,7 @@ class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
     section: str
     id: str
     session_id: str
+    """Empty: it is the user's, whatever the session."""
     index: int
 
 

@@ -16,6 +16,7 @@ from engram.api.memory.comparison import MomentsCompared
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.events import EventHistory
 from engram.api.schemas.resources import Index
+from engram.errors import InvalidError
 from engram.limits import check_namespace
 from engram.recall.differences import DocumentChange, DocumentsDifference
 from engram.session_ids import labels_of, namespace_id
@@ -69,7 +70,11 @@ async def get_documents_history(call: QueryCall[SessionHistoryQuery]) -> Reply:
     """List the events of a namespace that took effect, oldest first or newest first: each version of its documents is one."""
     await settle(call)
     session = await call.memory.session(_session_id(call))
-    return say(EventHistory(events=[], next_cursor=None)) if session is None else await page_of_history(call, session)
+    if session is not None:
+        return await page_of_history(call, session)
+    if call.query.cursor is not None:
+        raise InvalidError("cursor is not valid: the namespace is not there", code="invalid_cursor")
+    return say(EventHistory(events=[], next_cursor=None))
 
 
 async def compare_documents(memory: MomentsCompared, session_id: str) -> DocumentsDifferenceView:

@@ -39,7 +39,7 @@ from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
 from engram.errors import ForbiddenError, InvalidError, NotFoundError, RequestError
 from engram.events import Right
-from engram.limits import check_namespace
+from engram.limits import check_id, check_namespace, check_text
 from engram.projections.primary.rows import RecordRow
 from engram.recall.documents.conditions import AnyOf, Comparing, DocumentCondition, Every, NoneOf, Part
 from engram.recall.documents.paths import read_path
@@ -127,7 +127,7 @@ async def change_documents(call: Call) -> Reply:
         if write is None:
             results[place] = await _answered(call, ops[place])
         else:
-            namespaces.setdefault(tuple(check_namespace(write.namespace)), {})[place] = write.key
+            namespaces.setdefault(tuple(check_namespace(write.namespace)), {})[place] = check_id("key", write.key)
     erasing: list[int] = []
     for labels, keys in namespaces.items():
         done = await _written(call, labels, [ops[place] for place in keys])
@@ -167,7 +167,7 @@ async def _answered(call: Call, op: DocumentOp) -> OpResult:
     documents = call.memory.documents
     if op.get is not None:
         check_namespace(op.get.namespace)
-        row = await documents.find(op.get.namespace, op.get.key)
+        row = await documents.find(op.get.namespace, check_id("key", op.get.key))
         return OpResult(document=None if row is None else _view(op.get.namespace, row))
     if op.search is not None:
         return OpResult(results=(await _searched(documents, op.search)).results)
@@ -212,6 +212,8 @@ async def _prolonged(documents: Documents, touch: TouchOp, before: Mapping[str, 
 async def _searched(documents: Documents, wanted: DocumentsQuery) -> DocumentResults:
     if wanted.prefix:
         check_namespace(wanted.prefix)
+    if wanted.query is not None:
+        check_text("query", wanted.query)
     asked = DocumentsAsked(
         wanted.query, await documents.now_ms(), wanted.limit, wanted.offset, _condition(wanted.filter, "filter", 1)
     )

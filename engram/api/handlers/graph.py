@@ -230,7 +230,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "GET", "/sessions/{session_id}/knowledge/export", export_knowledge, needs="read", tag="knowledge", answer=KnowledgeExport,
-        problems=READ_PROBLEMS,
+        other_type=DOT, problems=READ_PROBLEMS,
     ),
     Route(
         "GET", "/knowledge/global", get_shared_knowledge, needs="read", tag="knowledge", answer=SharedKnowledgeView,
@@ -249,7 +249,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "GET", "/knowledge/global/export", export_shared_knowledge, needs="read", tag="knowledge", answer=KnowledgeExport,
-        problems=READ_PROBLEMS,
+        other_type=DOT, problems=READ_PROBLEMS,
     ),
     Route(
         "GET", "/knowledge/global/conflicts", get_conflicts, needs="read", tag="knowledge", answer=ConflictList, problems=READ_PROBLEMS,

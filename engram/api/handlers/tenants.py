@@ -16,11 +16,12 @@ from engram.api.http.times import format_time
 from engram.api.memory.tenants import Holder
 from engram.api.queries import PageQuery
 from engram.api.route import READ_PROBLEMS, WRITE_PROBLEMS, Route
-from engram.api.schemas.resources import INDEX_MAX, TENANT_PATTERN, Count
+from engram.api.schemas.resources import INDEX_MAX, Count
 from engram.errors import InvalidError
 from engram.events import TENANT_DEFAULT, TenantLimits
 
-_tenant: Final = re.compile(TENANT_PATTERN)
+_tenant: Final = re.compile("^[a-z0-9][a-z0-9-]{0,62}$")
+_NAME: Final = {"name": {"pattern": _tenant.pattern}}
 
 Limit = Annotated[int, Meta(ge=0, le=INDEX_MAX)]
 
@@ -107,13 +108,14 @@ ROUTES: Sequence[Route] = (
     Route(
         "PUT", "/tenants/{name}", put_tenant, needs="operator", tag="access", request=[Quotas], body_required=False,
         answer=TenantView, problems=["nodes_too_old", "tenant_deleted", *WRITE_PROBLEMS], example={"messages": 100_000},
+        in_path=_NAME,
     ),
     Route(
         "GET", "/tenants/{name}", get_tenant, needs="operator", tag="access", answer=TenantView,
-        problems=["tenant_not_found"],
+        problems=["tenant_not_found"], in_path=_NAME,
     ),
     Route(
         "DELETE", "/tenants/{name}", delete_tenant, needs="operator", tag="access", begins=True, answer=TenantView,
-        problems=["tenant_not_found", "nodes_too_old", *WRITE_PROBLEMS],
+        problems=["tenant_not_found", "nodes_too_old", *WRITE_PROBLEMS], in_path=_NAME,
     ),
 )  # fmt: skip

@@ -109,6 +109,8 @@ class Knowledge(Records):
             receipt = await self.put(session_id, owner, list(new.values()))
             _check_written(list(new.values()), receipt)
             log_index = receipt.log_index
+        elif session is not None:
+            self._check_repeated(session, owner)
         written = [
             _stated(draft, rows.get(key), log_index, place, at_ms) for place, (key, draft) in enumerate(new.items())
         ]

@@ -74,6 +74,13 @@ class Writes(Reads):
                 return receipt._replace(verdicts=verdicts), events
         raise OverloadedError(f"session {session_id!r} was created and deleted by others {TRIES_MAX} times meanwhile")
 
+    def _check_repeated(self, session: SessionRow, wanted: SessionIfNew | None) -> None:
+        """Refuse what `_write_in` would refuse of `wanted`, for a write that has nothing new to record."""
+        wanted = self._owned(wanted)
+        if wanted is not None:
+            self._made(session.session_id, wanted, 0)
+            _check_owner(session, wanted)
+
     def _owned(self, wanted: SessionIfNew | None) -> SessionIfNew | None:
         """Return `wanted` with the owner that the key is limited to: such a key can create no sessions of others.
 

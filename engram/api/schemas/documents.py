@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType, field
 
 from engram.api.http.values import Id
-from engram.api.schemas.resources import Index, Text
+from engram.api.schemas.resources import INDEX_MAX, Index, Text
 from engram.limits import LABELS_MAX
 
 LIMIT_MAX = 1000
@@ -105,7 +105,7 @@ class NamespacesQuery(Struct, kw_only=True):
     suffix: list[str] = []
     max_depth: Annotated[int, Meta(ge=1, le=LABELS_MAX, description="cut to so many labels, each once")] | None = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 100
-    offset: Annotated[int, Meta(ge=0)] = 0
+    offset: Annotated[int, Meta(ge=0, le=INDEX_MAX)] = 0
 
 
 class NamespaceList(Struct, kw_only=True):
@@ -127,7 +127,9 @@ class PutOp(NewDocument, kw_only=True):
 
     namespace: Labels
     key: Id
-    if_index: Annotated[int, Meta(ge=0, description="the version that must be there; 0: none")] | None = None
+    if_index: Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the version that must be there; 0: none")] | None = (
+        None
+    )
 
 
 class TouchOp(DocumentName, kw_only=True):

@@ -292,3 +292,20 @@ async def test_bad_input_names_the_value_and_the_limit(http: ClientSession, path
 
     assert answer.status in {400, 413}
     assert told in (await answer.json())["detail"]
+
+
+@pytest.mark.parametrize(
+    ("op", "told"),
+    [
+        ({"search": {"query": " "}}, "query must not be blank"),
+        ({"search": {"query": "x" * 262_145}}, "the limit is 262144 bytes"),
+        ({"namespaces": {"offset": 2**63}}, "offset"),
+        *(({name: {"namespace": ["a"], "key": "k" * 201}}, "key has 201 characters") for name in ("get", "delete")),
+    ],
+    ids=["blank", "long", "offset", "get", "delete"],
+)
+async def test_a_bad_operation_names_the_value_and_the_limit(http: ClientSession, op: Any, told: str) -> None:
+    answer = await http.post("/documents/batch", json={"ops": [op]})
+
+    assert answer.status in {400, 413}
+    assert told in (await answer.json())["detail"]

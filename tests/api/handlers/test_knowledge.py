@@ -179,6 +179,20 @@ async def test_the_same_request_again_changes_nothing(http: ClientSession) -> No
     assert first["statements"][0]["id"] == again["statements"][0]["id"]
 
 
+@pytest.mark.parametrize(
+    ("session", "code"), [({"user_id": "bob"}, "session_conflict"), ({"metadata": {"": 1}}, "invalid_id")]
+)
+async def test_a_repeated_statement_is_refused_for_what_a_new_one_is(
+    http: ClientSession, session: Any, code: str
+) -> None:
+    statements = [lives("Porto", id="st1")]
+    await http.post(URL, json={"statements": statements, "session": {"user_id": "ann"}})
+
+    answer = await http.post(URL, json={"statements": statements, "session": session})
+
+    assert (await answer.json()).get("code") == code
+
+
 async def test_a_list_can_be_read_in_pages(http: ClientSession) -> None:
     await state(http, *({"relation": "likes", "object": thing} for thing in ("tea", "rain", "jazz")))
 

@@ -64,6 +64,27 @@ async def test_every_route_the_document_names_is_served(http: ClientSession, doc
             assert '"code":"not_found"' not in text
 
 
+@pytest.mark.parametrize("path", ["/console/{asset}", "/swagger-ui/{asset}"])
+async def test_every_file_the_document_names_is_served(http: ClientSession, document: Any, path: str) -> None:
+    names = document["paths"][path]["get"]["parameters"][0]["schema"]["enum"]
+
+    for name in names:
+        async with http.get(path.format(asset=name)) as answer:
+            assert answer.status == 200, name
+
+
+async def test_an_entity_may_have_a_name_that_no_tenant_may(document: Any) -> None:
+    allows = {
+        path: jsonschema_rs.is_valid(parameter["schema"], "Ana Núñez")
+        for path, methods in document["paths"].items()
+        for parameter in next(iter(methods.values()))["parameters"]
+        if parameter.get("name") == "name" and parameter["in"] == "path"
+    }
+
+    assert allows.pop("/tenants/{name}") is False
+    assert set(allows.values()) == {True}
+
+
 async def test_every_schema_is_valid_and_every_reference_leads_somewhere(document: Any) -> None:
     for schema in document["components"]["schemas"].values():
         jsonschema_rs.meta.validate({**schema, "$schema": "https://json-schema.org/draft/2020-12/schema"})
