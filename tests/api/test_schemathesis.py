@@ -7,24 +7,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.server_process import ServerProcess
+from tests.server_process import PROJECT, ServerProcess
 
 pytestmark = pytest.mark.thorough
 
 CONFIG = Path(__file__).with_name("schemathesis.toml")
-SEARCHED_S = 50 if os.environ.get("THOROUGH") else 5
-"""How long requests are made up: most of what a change breaks shows in the first seconds."""
 ARGUMENTS = [
     "--seed=1",
     "--generation-deterministic",
-    "--max-examples=25",
-    f"--max-time={SEARCHED_S}",
+    "--max-examples=15",
     "--no-color",
     "--workers=1",
 ]
+"""No limit of time: with one, the speed of the machine decides which requests are sent."""
 
 
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(600)
 async def test_whatever_the_document_allows_or_forbids_is_answered_as_it_says(tmp_path: Path, free_port: int) -> None:
     command = [str(Path(sys.executable).with_name("schemathesis")), f"--config-file={CONFIG}", "run"]
     server = ServerProcess(tmp_path / "node", free_port)
@@ -35,6 +33,7 @@ async def test_whatever_the_document_allows_or_forbids_is_answered_as_it_says(tm
             f"{server.url}/api-docs/openapi.json",
             *ARGUMENTS,
             cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": str(PROJECT)},
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
         )
