@@ -50,12 +50,11 @@ export class Documents {
    */
   async put(key: string, value: wire.NewDocument["value"], options: PutOptions = {}): Promise<number> {
     const { signal, timeoutMs, if_index, ...rest } = options;
-    const condition: Record<string, string> = if_index ? { "If-Match": `"${if_index}"` } : { "If-None-Match": "*" };
     const { headers } = await this.#exchange.settle({
       route: routes.PUT_DOCUMENT,
       inside: this.#inside(key),
       body: { value, ...rest, ...this.#owner },
-      headers: if_index === undefined ? {} : condition,
+      headers: conditional(if_index),
       written: [key],
       signal,
       timeoutMs,
@@ -75,9 +74,11 @@ export class Documents {
     }
   }
 
-  /** Erase a document with all its versions; one that does not exist is no error. */
-  delete(key: string, options: CallOptions = {}): Promise<void> {
-    return this.#exchange.ask({ ...options, route: routes.DELETE_DOCUMENT, inside: this.#inside(key), written: [key] });
+  /** Erase a document with all its versions; one that does not exist is no error. `if_index`: only if it has this version. */
+  delete(key: string, options: { if_index?: number } & CallOptions = {}): Promise<void> {
+    const { if_index, ...rest } = options;
+    const headers = conditional(if_index);
+    return this.#exchange.ask({ ...rest, route: routes.DELETE_DOCUMENT, inside: this.#inside(key), headers, written: [key] });
   }
 
   /**
@@ -187,4 +188,10 @@ function namespaceOf(labels: readonly string[]): readonly string[] {
     throw new InvalidError(`a label of the namespace is ${shown(label)}; it takes a text without dots`);
   }
   return labels;
+}
+
+/** Return the headers that let a write depend on the version that is there; 0: on there being none. */
+function conditional(ifIndex: number | undefined): Record<string, string> {
+  if (ifIndex === undefined) return {};
+  return ifIndex ? { "If-Match": `"${ifIndex}"` } : { "If-None-Match": "*" };
 }

@@ -866,7 +866,7 @@ export interface DocumentOps {
 export interface DocumentOp {
   get?: DocumentName | null;
   put?: PutOp | null;
-  delete?: DocumentName | null;
+  delete?: DeleteOp | null;
   touch?: TouchOp | null;
   search?: DocumentsQuery | null;
   namespaces?: NamespacesQuery | null;
@@ -890,6 +890,15 @@ export interface PutOp {
   /** Whose the namespace is, if this write makes it. */
   user_id?: string | null;
   agent_id?: string | null;
+  /** 1 to 16 labels without dots. */
+  namespace: Array<string>;
+  key: string;
+  /** The version that must be there; 0: none. */
+  if_index?: number | null;
+}
+
+/** Forget a document with all its versions. */
+export interface DeleteOp {
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
   key: string;

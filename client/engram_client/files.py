@@ -5,9 +5,11 @@ library's own tool, which keeps real files.
 """
 
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from itertools import accumulate
 from typing import Any, Final, TypeVar
 
-from engram_client.operations import Namespace, Operation, checked
+from engram_client.call import encode
+from engram_client.operations import PART_BYTES_MAX, Namespace, Operation, checked
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
 
 T = TypeVar("T")
@@ -16,6 +18,8 @@ Steps = Generator[Sequence[Operation], Sequence[OpResult], T]
 
 Names = tuple[str, ...]
 """The names in a path below the root; none: the root itself."""
+
+File = DocumentView | DocumentHitView
 
 ROOT: Final = "/memories"
 PAGE: Final = 100
@@ -107,7 +111,7 @@ class Files:
         return f"Successfully deleted {path}"
 
     def rename(self, old_path: str, new_path: str) -> Steps[str]:
-        """Move a file or folder to where nothing is."""
+        """Move a file or folder to where nothing is; a file that somebody changes meanwhile, with that change."""
         old, new = _names(old_path), _names(new_path)
         if not old:
             raise _refused("not a path this module accepts", old_path)
@@ -117,10 +121,7 @@ class Files:
         yield from self._check_free(new_path, new)
         if new[: len(old)] == old:
             raise _refused("a directory cannot be moved into itself", new_path)
-        copies = [_put((*new, *_names(each.key)[len(old) :]), _text(each), 0) for each in moved]
-        if any(map(_has_changed, (yield copies))):
-            raise _refused("already exists", new_path)
-        checked((yield [_delete(each) for each in moved]))  # only now, so that nothing can be lost
+        yield from self._move(moved, old_path, new_path)
         return f"Successfully renamed {old_path} to {new_path}"
 
     def clear(self) -> Steps[str]:
@@ -141,12 +142,26 @@ class Files:
             if not _has_changed(result):
                 return said
 
+    def _move(self, moved: Sequence[File], old_path: str, new_path: str) -> Steps[None]:
+        """Write files in their new places and delete the old ones together, and only if those are still as they were read."""
+        old, new = _names(old_path), _names(new_path)
+        while moved:
+            some = _first_part(moved)
+            places = [(*new, *_names(each.key)[len(old) :]) for each in some]
+            copies = [_put(place, _text(each), 0) for place, each in zip(places, some, strict=True)]
+            if not any(map(_has_changed, (yield [*copies, *(_delete(each, each.index) for each in some)]))):
+                moved = moved[len(some) :]
+            elif any(result.document is not None for result in (yield [_get(place) for place in places])):
+                raise _refused("already exists", new_path)
+            elif not (moved := (yield from self._at(old_path, old))):
+                raise _refused("no such file or directory", old_path)
+
     def _check_free(self, path: str, names: Names) -> Steps[None]:
         """Refuse a path at which something is, or which leads through a file."""
         if not names or (yield from self._at(path, names)):
             raise _refused("already exists", path)
 
-    def _at(self, path: str, names: Names) -> Steps[Sequence[DocumentView | DocumentHitView]]:
+    def _at(self, path: str, names: Names) -> Steps[Sequence[File]]:
         """Return the file at a path, or the files in the folder."""
         *above, there = yield [_get(names[:count]) for count in range(1, len(names) + 1)]
         if any(result.document is not None for result in above):
@@ -201,8 +216,14 @@ def _put(names: Names, text: str, version: int) -> Mapping[str, Any]:
     return {"put": {"key": key, "value": {"path": key, "text": text}, "if_index": version}}
 
 
-def _delete(file: DocumentView | DocumentHitView) -> Mapping[str, Any]:
-    return {"delete": {"key": file.key}}
+def _delete(file: File, version: int | None = None) -> Mapping[str, Any]:
+    return {"delete": {"key": file.key, "if_index": version}}
+
+
+def _first_part(files: Sequence[File]) -> Sequence[File]:
+    """Return as many files as one request can surely move: only the writes of one request are all or none."""
+    sizes = accumulate(len(encode(file.value)) for file in files[:PAGE])
+    return files[: max(1, sum(size <= PART_BYTES_MAX // 3 for size in sizes))]
 
 
 def _has_changed(result: OpResult) -> bool:
@@ -213,7 +234,7 @@ def _has_changed(result: OpResult) -> bool:
     return False
 
 
-def _text(file: DocumentView | DocumentHitView) -> str:
+def _text(file: File) -> str:
     return str(file.value.get("text", ""))
 
 

@@ -72,6 +72,13 @@ def path_of(namespace: Namespace) -> str:
     return ".".join(namespace)
 
 
+def conditional(if_index: int | None) -> dict[str, str]:
+    """Return the headers that let a write depend on the version that is there; 0: on there being none."""
+    if if_index is None:
+        return {}
+    return {"If-Match": f'"{if_index}"'} if if_index else {"If-None-Match": "*"}
+
+
 def parts(
     operations: Sequence[Operation], namespace: Namespace, owner: Mapping[str, str] | None = None
 ) -> Iterator[Part]:

@@ -935,7 +935,7 @@ class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     get: "DocumentName | None" = None
     put: "PutOp | None" = None
-    delete: "DocumentName | None" = None
+    delete: "DeleteOp | None" = None
     touch: "TouchOp | None" = None
     search: "DocumentsQuery | None" = None
     namespaces: "NamespacesQuery | None" = None
@@ -961,6 +961,16 @@ class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     user_id: str | None = None
     """Whose the namespace is, if this write makes it."""
     agent_id: str | None = None
+    namespace: list[str] = []
+    """1 to 16 labels without dots."""
+    key: str
+    if_index: int | None = None
+    """The version that must be there; 0: none."""
+
+
+class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Forget a document with all its versions."""
+
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str

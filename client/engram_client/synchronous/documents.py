@@ -8,7 +8,7 @@ from engram_client import routes
 from engram_client.answers import index_of
 from engram_client.call import AsOf, Call, Value, encode, identifier_of, nothing, page_reader, reader
 from engram_client.errors import NotFoundError
-from engram_client.operations import Operation, namespace_of, parts, path_of
+from engram_client.operations import Operation, conditional, namespace_of, parts, path_of
 from engram_client.synchronous.exchange import Exchange
 from engram_client.synchronous.pages import Pages
 from engram_client.wire import (
@@ -67,7 +67,7 @@ class Documents:
             read=index_of,
             inside=self._place(key),
             body=encode({name: each for name, each in wanted.items() if each is not None}),
-            headers={} if if_index is None else {"If-Match": f'"{if_index}"'} if if_index else {"If-None-Match": "*"},
+            headers=conditional(if_index),
             written=[key],
         )
         return self._exchange.ask(call)
@@ -82,9 +82,14 @@ class Documents:
                 return None
             raise
 
-    def delete(self, key: str) -> None:
-        """Erase a document with all its versions; one that does not exist is no error."""
-        call = Call(route=routes.DELETE_DOCUMENT, read=nothing, inside=self._place(key), written=[key])
+    def delete(self, key: str, *, if_index: int | None = None) -> None:
+        """Erase a document with all its versions; one that does not exist is no error.
+
+        Raises:
+            ConflictError: Another version is there than `if_index` (`document_changed`).
+        """
+        headers = conditional(if_index)
+        call = Call(route=routes.DELETE_DOCUMENT, read=nothing, inside=self._place(key), headers=headers, written=[key])
         self._exchange.ask(call)
 
     def search(

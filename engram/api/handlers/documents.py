@@ -67,7 +67,7 @@ async def put_document(call: Call) -> Reply:
     labels, key = _name(call)
     wanted = await call.body(_new_document)
     put = _put(wanted, key, _expected(call))
-    index = (await call.memory.documents.write(labels, [put], [], call.see_acknowledged)).indexes[key]
+    index = (await call.memory.documents.write(labels, [put], {}, call.see_acknowledged)).indexes[key]
     if call.wants_representation():
         return say(_view(labels, await _found(call, labels, key)), log_index=index, headers=_etag(index))
     return Reply(log_index=index, headers=_etag(index))
@@ -81,9 +81,9 @@ async def get_document(call: QueryCall[PastQuery]) -> Reply:
 
 
 async def delete_document(call: Call) -> Reply:
-    """Forget a document with all its versions; one that is not there is no error."""
+    """Forget a document with all its versions, with `If-Match` only if it has that one; one that is not there is no error."""
     labels, key = _name(call)
-    written = await call.memory.documents.write(labels, [], [key], call.see_acknowledged)
+    written = await call.memory.documents.write(labels, [], {key: _expected(call)}, call.see_acknowledged)
     await _wait_erased(call, written.erasing)
     return Reply(log_index=written.indexes[key] or None)
 
@@ -180,6 +180,7 @@ async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Wri
     """Carry out the writes to one namespace, all or none; of two to a key the last one counts. Return the problem, if there is one."""
     documents = call.memory.documents
     last: dict[str, Put | None] = {}
+    expected = {op.delete.key: op.delete.if_index for op in ops if op.delete is not None}
     try:
         for op in ops:
             if op.put is not None:
@@ -188,8 +189,8 @@ async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Wri
                 last[op.delete.key] = None
             elif op.touch is not None:
                 last |= await _prolonged(documents, op.touch, last)
-        puts, deleted = [put for put in last.values() if put], [key for key, put in last.items() if put is None]
-        return await documents.write(labels, puts, deleted, call.see_acknowledged)
+        deleted = {key: expected[key] for key, put in last.items() if put is None}
+        return await documents.write(labels, [put for put in last.values() if put], deleted, call.see_acknowledged)
     except RequestError as error:
         return OpResult(problem=OpProblem(code=error.code, detail=str(error)))
 
@@ -335,7 +336,10 @@ ROUTES: Sequence[Route] = (
         "GET", _DOCUMENT, get_document, needs="read", tag="documents", answer=DocumentView, answer_headers=[ETAG],
         problems=["document_not_found", *READ_PROBLEMS],
     ),
-    Route("DELETE", _DOCUMENT, delete_document, needs="forget", tag="documents", problems=WRITE_PROBLEMS),
+    Route(
+        "DELETE", _DOCUMENT, delete_document, needs="forget", tag="documents", request_headers=[IF_MATCH, IF_NONE_MATCH],
+        problems=["document_changed", "invalid_value", *WRITE_PROBLEMS],
+    ),
     Route(
         "POST", "/documents/search", search_documents, needs="read", tag="documents", request=[DocumentsQuery], answer=DocumentResults,
         anywhere=True, problems=READ_PROBLEMS, example={"prefix": ["users"], "query": "who lives in Porto?"},

@@ -79,10 +79,10 @@ class Documents(Records):
         self,
         labels: Labels,
         puts: Sequence[Put],
-        deleted: Sequence[str],
+        deleted: Mapping[str, int | None],
         see_acknowledged: Callable[[], Awaitable[None]],
     ) -> Written:
-        """Write documents of one namespace, and forget those with the keys `deleted`, in one entry.
+        """Write documents of one namespace, and forget others, in one entry. `deleted` has their keys, and the versions expected.
 
         A request may be repeated after its answer was lost: what is there already is not written again. Before anything is left out
         or refused, `see_acknowledged` is awaited: a new leader may not have applied the last change yet.
@@ -99,9 +99,10 @@ class Documents(Records):
                 there = await self._there(labels, puts)
             due = [put.draft for put in puts if not _is_done(put.draft, there.get(put.draft.key))]
             for draft in due:
-                _check_version(draft, there.get(draft.key))
-            gone = await self._names_there(labels, deleted)
-            index = await self._change(labels, _owner(labels, [put.owner for put in puts]), due, gone)
+                _check_version(draft.key, draft.expected_index, there.get(draft.key))
+            gone = await self._to_delete(labels, deleted, is_new=bool(due))
+            names = {record_name("", key): deleted[key] for key in gone}
+            index = await self._change(labels, _owner(labels, [put.owner for put in puts]), due, names)
             if index is not None:
                 changed = {*(draft.key for draft in due), *gone}
                 indexes = {key: index if key in changed else there[key].log_index for key in keys}
@@ -111,24 +112,34 @@ class Documents(Records):
         raise OverloadedError(f"documents of {'.'.join(labels)} were changed by others {TRIES_MAX} times meanwhile")
 
     async def _change(
-        self, labels: Labels, owner: SessionIfNew | None, drafts: Sequence[RecordDraft], gone: Mapping[str, str]
+        self, labels: Labels, owner: SessionIfNew | None, drafts: Sequence[RecordDraft], gone: Mapping[str, int | None]
     ) -> int | None:
         """Record one entry, and return its log index; 0: there was nothing to record; None: another write came first."""
         if drafts:
-            receipt = await self.put(namespace_id(labels), owner, drafts, list(gone.values()))
+            receipt = await self.put(namespace_id(labels), owner, drafts, gone)
         elif gone:
-            receipt = await self.delete(namespace_id(labels), dict.fromkeys(gone.values()))
+            receipt = await self.delete(namespace_id(labels), gone)
         else:
             return 0
         return None if any(verdict.outcome is Outcome.CONFLICT for verdict in receipt.verdicts) else receipt.log_index
 
-    async def _names_there(self, labels: Labels, keys: Sequence[str]) -> Mapping[str, str]:
-        """Return by key the names of those documents that are there, expired or not."""
-        session = await self.session(namespace_id(labels)) if keys else None
-        if session is None:
-            return {}
-        names = {key: record_name("", key) for key in keys}
-        return {key: name for key, name in names.items() if await self._reads.record_row(session.session_key, name)}
+    async def _to_delete(self, labels: Labels, deleted: Mapping[str, int | None], *, is_new: bool) -> Sequence[str]:
+        """Return the keys of those documents that are there, expired or not.
+
+        One that is gone may have been deleted by an earlier try, whatever version is expected; but not if the request `is_new`.
+
+        Raises:
+            ConflictError: One has another version than expected.
+        """
+        session = await self.session(namespace_id(labels)) if deleted else None
+        keys = []
+        for key, expected_index in deleted.items():
+            row = None if session is None else await self._reads.record_row(session.session_key, record_name("", key))
+            if row is not None or is_new:
+                _check_version(key, expected_index, row)
+            if row is not None:
+                keys.append(key)
+        return keys
 
     async def _erasing(self, labels: Labels) -> Sequence[int]:
         """Return the log indexes of deletions in a namespace that are not erased yet: a retry waits for its first try."""
@@ -184,20 +195,20 @@ def _check_owner(labels: Labels, wanted: SessionIfNew | None, there: SessionRow 
             )
 
 
-def _is_expected(draft: RecordDraft, there: RecordRow | None) -> bool:
-    return draft.expected_index in {None, 0 if there is None else there.log_index}
+def _is_expected(expected_index: int | None, there: RecordRow | None) -> bool:
+    return expected_index in {None, 0 if there is None else there.log_index}
 
 
 def _is_due(draft: RecordDraft, there: RecordRow | None) -> bool:
-    return _is_expected(draft, there) and not _is_done(draft, there)
+    return _is_expected(draft.expected_index, there) and not _is_done(draft, there)
 
 
-def _check_version(draft: RecordDraft, there: RecordRow | None) -> None:
+def _check_version(key: str, expected_index: int | None, there: RecordRow | None) -> None:
     """Refuse a write that the fold would refuse: its entry would have to be erased, which costs a flush."""
-    if not _is_expected(draft, there):
+    if not _is_expected(expected_index, there):
         has = "is not there" if there is None else f"has version {there.log_index}"
-        wanted = "none was to be there" if draft.expected_index == 0 else f"{draft.expected_index} was expected"
-        raise ConflictError(f"document {draft.key!r} {has}, and {wanted}: read it again", code="document_changed")
+        wanted = "none was to be there" if expected_index == 0 else f"{expected_index} was expected"
+        raise ConflictError(f"document {key!r} {has}, and {wanted}: read it again", code="document_changed")
 
 
 def _is_done(draft: RecordDraft, there: RecordRow | None) -> bool:

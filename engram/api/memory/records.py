@@ -30,15 +30,19 @@ class Records(Writes):
         return await self._reads.record_rows(session.session_key, after=after, limit=limit, descending=descending)
 
     async def put(
-        self, session_id: str, owner: SessionIfNew | None, drafts: Sequence[RecordDraft], deleted: Sequence[str] = ()
+        self,
+        session_id: str,
+        owner: SessionIfNew | None,
+        drafts: Sequence[RecordDraft],
+        deleted: Mapping[str, int | None] | None = None,
     ) -> Receipt:
         """Give records of a session their values, in one entry; the session is created with `owner` if there is none.
 
-        The same entry forgets the records with the names `deleted`. The receipt has a verdict for each draft, then for each name:
+        The same entry forgets the records `deleted`, as `delete` does. The receipt has a verdict for each draft, then for each name:
         CONFLICT where another version was there than expected, and then nothing was written.
         """
         self._check_level()
-        tenant, names = self.tenant, dict.fromkeys(deleted)
+        tenant, names = self.tenant, deleted or {}
         receipt, _ = await self._write_in(
             session_id,
             owner,

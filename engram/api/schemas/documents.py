@@ -115,6 +115,9 @@ class NamespaceList(Struct, kw_only=True):
     next_cursor: str | None
 
 
+IfIndex = Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the version that must be there; 0: none")]
+
+
 class DocumentName(Struct, kw_only=True):
     """Which document."""
 
@@ -127,9 +130,13 @@ class PutOp(NewDocument, kw_only=True):
 
     namespace: Labels
     key: Id
-    if_index: Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the version that must be there; 0: none")] | None = (
-        None
-    )
+    if_index: IfIndex | None = None
+
+
+class DeleteOp(DocumentName, kw_only=True):
+    """Forget a document with all its versions."""
+
+    if_index: IfIndex | None = None
 
 
 class TouchOp(DocumentName, kw_only=True):
@@ -143,7 +150,7 @@ class DocumentOp(Struct, kw_only=True, forbid_unknown_fields=True):
 
     get: DocumentName | None = None
     put: PutOp | None = None
-    delete: DocumentName | None = None
+    delete: DeleteOp | None = None
     touch: TouchOp | None = None
     search: DocumentsQuery | None = None
     namespaces: NamespacesQuery | None = None

@@ -205,6 +205,25 @@ async def test_of_two_batches_that_race_for_the_same_value_both_write_their_othe
     assert sorted(key for _, key in await searched(http)) == ["own0", "own1", "own2", "own3", "shared"]
 
 
+async def test_a_deletion_may_depend_on_the_version_and_be_repeated(http: ClientSession) -> None:
+    old, new = [{"If-Match": (await http.put(HOME, json=value)).headers["ETag"]} for value in (PORTO, FARO)]
+
+    assert await code(await http.delete(HOME, headers=old)) == (412, "document_changed")
+    assert [(await http.delete(HOME, headers=new)).status for _ in range(2)] == [204, 204]
+    assert await searched(http) == []
+
+
+async def test_of_moves_that_race_one_takes_effect_and_may_be_repeated(http: ClientSession) -> None:
+    [put] = await batch(http, ("put", "old", PORTO))
+    moves = [(("put", f"new{n}", PORTO), ("delete", "old", {"if_index": put["index"]})) for n in range(4)]
+
+    results = await asyncio.gather(*(batch(http, *move) for move in moves))
+
+    [won] = [n for n, (result, _) in enumerate(results) if "problem" not in result]
+    assert await searched(http) == [("a", f"new{won}")]
+    assert not any("problem" in result for result in await batch(http, *moves[won]))
+
+
 async def test_a_put_over_another_version_is_refused_without_an_entry(http: ClientSession, node: Node) -> None:
     await http.put(HOME, json=PORTO)
 

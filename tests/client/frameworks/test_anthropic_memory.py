@@ -17,6 +17,7 @@ from anthropic.tools.memory import BetaLocalFilesystemMemoryTool
 
 from engram_client import AsyncEngram, Engram
 from engram_client.anthropic import AsyncEngramMemoryTool, EngramMemoryTool
+from engram_client.files import Files, RefusedError
 from tests.server_process import ServerProcess
 
 Command = dict[str, Any]
@@ -176,6 +177,47 @@ async def test_two_who_edit_one_file_lose_nothing(node: ServerProcess, session_i
         shown = str(await tool.call(view(NOTES)))
 
     assert sorted(re.findall(r"line \d", shown)) == [f"line {number}" for number in range(10)]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "said", "left"),
+    [
+        (insert(NOTES, 0, "new"), "Successfully renamed", {"/memories/moved": "new\nold\n"}),
+        ({"command": "delete", "path": NOTES}, "no such file", {}),
+        (create("/memories/moved", "other"), "already exists", {NOTES: "old\n", "/memories/moved": "other"}),
+    ],
+)
+def test_a_rename_undoes_nothing_that_happens_meanwhile(
+    engram: Engram, session_id: str, meanwhile: Command, said: str, left: dict[str, str]
+) -> None:
+    other, documents = EngramMemoryTool(engram, namespace=[session_id]), engram.documents(session_id)
+    other.call(create(NOTES, "old\n"))
+    steps = Files(documents.namespace).rename(NOTES, "/memories/moved")
+    operations: Any = next(steps)
+    while "put" not in operations[0]:
+        operations = steps.send(documents.batch(operations))
+
+    other.call(meanwhile)
+
+    def go_on(operations: Any) -> None:
+        while True:
+            operations = steps.send(documents.batch(operations))
+
+    with pytest.raises((StopIteration, RefusedError), match=said):
+        go_on(operations)
+    assert {each.key: each.value["text"] for each in documents.search().results} == left
+
+
+def test_a_folder_too_large_for_one_request_is_renamed_whole(engram: Engram, session_id: str) -> None:
+    tool = EngramMemoryTool(engram, namespace=[session_id])
+    texts = {str(number): f"{number} " * (70_000 if number < 12 else 1) for number in range(130)}
+    for name, text in texts.items():
+        tool.call(create(f"/memories/old/{name}", text))
+
+    tool.call({"command": "rename", "old_path": "/memories/old", "new_path": "/memories/new"})
+
+    found = engram.documents(session_id).search(top_k=1000).results
+    assert {each.key: each.value["text"] for each in found} == {f"/memories/new/{k}": v for k, v in texts.items()}
 
 
 @pytest.fixture

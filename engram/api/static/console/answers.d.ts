@@ -128,6 +128,12 @@ export interface Counts {
   summarized_messages: number;
 }
 
+export interface DeleteOp {
+  namespace: string[];
+  key: string;
+  if_index?: number | null;
+}
+
 export interface DeletedDocument {
   record: string;
   index: number;
@@ -198,7 +204,7 @@ export interface DocumentName {
 export interface DocumentOp {
   get?: DocumentName | null;
   put?: PutOp | null;
-  delete?: DocumentName | null;
+  delete?: DeleteOp | null;
   touch?: TouchOp | null;
   search?: DocumentsQuery | null;
   namespaces?: NamespacesQuery | null;
