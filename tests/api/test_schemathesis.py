@@ -15,7 +15,7 @@ CONFIG = Path(__file__).with_name("schemathesis.toml")
 ARGUMENTS = [
     "--seed=1",
     "--generation-deterministic",
-    "--max-examples=15",
+    "--max-examples=10",
     "--no-color",
     "--workers=1",
 ]

@@ -31,6 +31,10 @@ MEANT: Final[Mapping[str, str]] = (
         )
         for field in SessionView.__struct_fields__
     }
+    | {
+        f"GET /console/{{asset}}: path parameter 'asset': {limit}, was None": "it was a list of three names, which all fit"
+        for limit in ("minLength is 1", "maxLength is 200")
+    }
     | {"commands: diff: needs: --session is gone": "`--namespace` may stand in its place; with it all is as it was"}
     | {
         f"{route}: {parameter}: integer is gone": "a text that takes an index, too; what is sent is the same"

@@ -75,10 +75,7 @@ async def log_out(call: Call) -> Reply:
 
 ROUTES: Sequence[Route] = (
     Route("GET", "/", console, needs="nothing", tag="service", is_public=True, answer_type="text/html"),
-    Route(
-        "GET", "/console/{asset}", console_asset, needs="nothing", tag="service", is_public=True, answer_type="*/*",
-        in_path={"asset": {"enum": sorted(ASSETS)}},
-    ),
+    Route("GET", "/console/{asset}", console_asset, needs="nothing", tag="service", is_public=True, answer_type="*/*"),
     Route(
         "POST", "/console/login", log_in, needs="nothing", tag="access", is_public=True, anywhere=True, request=[Login],
         problems=["unauthenticated", "too_many_tries"], example={"key": "egk_..."},

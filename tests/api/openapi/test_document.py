@@ -64,13 +64,17 @@ async def test_every_route_the_document_names_is_served(http: ClientSession, doc
             assert '"code":"not_found"' not in text
 
 
-@pytest.mark.parametrize("path", ["/console/{asset}", "/swagger-ui/{asset}"])
-async def test_every_file_the_document_names_is_served(http: ClientSession, document: Any, path: str) -> None:
-    names = document["paths"][path]["get"]["parameters"][0]["schema"]["enum"]
+async def test_every_file_the_document_names_is_served(http: ClientSession, document: Any) -> None:
+    named = [
+        path.format(asset=name)
+        for path in ("/console/{asset}", "/swagger-ui/{asset}")
+        for name in document["paths"][path]["get"]["parameters"][0]["schema"].get("enum", ())
+    ]
 
-    for name in names:
-        async with http.get(path.format(asset=name)) as answer:
-            assert answer.status == 200, name
+    assert named
+    for target in named:
+        async with http.get(target) as answer:
+            assert answer.status == 200, target
 
 
 async def test_an_entity_may_have_a_name_that_no_tenant_may(document: Any) -> None:
