@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow, RecallDelta, VectorRow
 from engram.recall.index.blob import BlobError
-from engram.recall.index.session import EPISODE_GAP_MS, EPISODE_ROWS_MAX, SPEAKERS_MAX, SessionIndex
+from engram.recall.index.session import EPISODE_GAP_MS, EPISODE_ROWS_MAX, FIRST_PERSON, SPEAKERS_MAX, SessionIndex
 from engram.recall.ranking.rank import Ranked, rank, understand
 from engram.recall.text.parts import WHOLE
 from engram.recall.text.terms import query_terms
@@ -241,3 +241,15 @@ def test_an_empty_index_has_nothing() -> None:
 
     assert (len(index), index.next_ordinal, ranked(index)) == (0, 0, [])
     assert len(SessionIndex.from_bytes(index.to_bytes())) == 0
+
+
+def test_only_a_users_message_in_the_first_person_has_that_flag() -> None:
+    messages = [
+        said(0, "I'm moving to Graz."),
+        said(1, "Graz is in Styria."),
+        said(2, "I can help with the move.", role="assistant"),
+    ]
+
+    flags = index_of(messages).rows.flags & FIRST_PERSON
+
+    assert flags.astype(bool).tolist() == [True, False, False]
