@@ -92,3 +92,7 @@ def test_of_a_message_only_the_sentence_counts_that_says_it() -> None:
     assert held("The soup was great! Never use coriander again, please. What is for lunch?") == [
         "Never use coriander again, please."
     ]
+
+
+def test_a_repeated_phrase_does_not_take_exponential_time() -> None:
+    assert held("No nunca más, " * 20 + "responde") == []
