@@ -34,11 +34,11 @@ QUOTES: Final = {'"': '"', "'": "'", "\u201c": "\u201d", "\u2018": "\u2019", "\u
 """Opening quotation marks around a value, and their closing ones: plain and typographic."""
 
 SERVICE: Final = re.compile(
-    r"ENGRAM(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR|((PORT_)?(START|END))))?|ENV_\w+)"
+    r"(?=\w+\Z)ENGRAM(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR|((PORT_)?(START|END))))?|ENV_\w+)"
 )
 """Names that Kubernetes adds to every container for a Service whose own name begins with `engram`, and Docker for a link."""
 
-SERVICE_URL: Final = re.compile(r"ENGRAM(_\w+)?_PORT=(tcp|udp|sctp)://.*|ENGRAM(_\w+)?_NAME=/.+/.+")
+SERVICE_URL: Final = re.compile(r"ENGRAM(_\w+)?_PORT=(tcp|udp|sctp)://.*|ENGRAM(_\w+)?_NAME=/.[^/]*/.+")
 """Names from Kubernetes and Docker that only their value distinguishes from a mistyped setting."""
 
 VARIABLE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")

@@ -27,7 +27,7 @@ _FACTS: Final = re.compile(r"(?:^|\n\n)Core memories:\n- (.*?)(?=\n\n\S|$)", re.
 _WORD: Final = re.compile(r"\w{3,}")
 _PART: Final = re.compile(r"(.*)\+(\d+)", re.DOTALL)
 _SHOWN: Final = re.compile(
-    r"[-\s]*(?:\[[^\]]*\]\s*)?(?:\d{4}-\d\d-\d\d\s+)?(?:(?:user|assistant|system|tool|pinned): )?"
+    r"\A[-\s]*(?:\[[^\]]*\]\s*)?(?:\d{4}-\d\d-\d\d\s+)?(?:(?:user|assistant|system|tool|pinned): )?"
 )
 """What stands before the text of a memory, here and in contexts."""
 

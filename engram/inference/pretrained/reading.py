@@ -10,7 +10,7 @@ import msgspec
 from engram.errors import ConfigError
 from engram.inference.pretrained.files import read_json
 
-E5: Final = re.compile(r"(?:^|.*[-_])e5[-_].*", re.IGNORECASE)
+E5: Final = re.compile(r"(?:^|.*[-_])e5[-_].*", re.IGNORECASE | re.DOTALL)
 """Names of the models that were trained with `query: ` and `passage: ` before each text. The files of most do not say it."""
 
 OF_QUERIES, OF_MESSAGES = ("query",), ("document", "passage", "corpus")

@@ -53,7 +53,7 @@ PROMPT_TOKENS_SURE: Final = 1000
 READ_SHARE_MIN: Final = 0.75
 """A server that counts fewer tokens than this part of the fewest that a text can have has not read it whole."""
 
-_thoughts = re.compile(r".*(?:</think(?:ing)?>|\[/THINK\])", re.DOTALL)
+_thoughts = re.compile(r"\A.*(?:</think(?:ing)?>|\[/THINK\])", re.DOTALL)
 """Some servers send the model's reasoning before its answer, often without the opening tag."""
 
 _begun = re.compile(r"\s*(?:<think(?:ing)?>|\[THINK\])")

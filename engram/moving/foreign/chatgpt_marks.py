@@ -24,12 +24,12 @@ _LABELLED: Final = frozenset({"url", "link_title", "navlist"})
 
 _PLAIN: Final = re.compile(
     r" ?(?:file|mem)?cite(?:turn\d+[a-z]+\d+)+"
-    r"| ?【\d+(?::\d+)?†[^】\n]{0,200}】"
+    r"| ?【\d+(?::\d+)?†[^【】\n]{0,200}】"
     r"| ?:contentReference\[oaicite:\d+\](?:\{index=\d+\})?"
 )
 """Sources without private-use characters around them."""
 
-_PLAIN_ENTITY: Final = re.compile(r'entity(\["[a-z_]+","(?:[^"\\\n]|\\.)+",[^]\n]*\])')
+_PLAIN_ENTITY: Final = re.compile(r'entity(\["[a-z_]+","(?:[^"\\\n]|\\.)+",[^][\n]*\])')
 
 
 def unmarked(text: str, metadata: Mapping[str, Any]) -> str:

@@ -14,7 +14,7 @@ _SHOWN: Final = "/mnt/user-data/outputs/"
 _TOOLS: Final = frozenset({"artifacts", "create_file", "str_replace", "present_files"})
 
 _TAG: Final = re.compile(r"<antArtifact([^<>]{0,2000})>|</antArtifact>|<antThinking>|</antThinking>")
-_ATTRIBUTE: Final = re.compile(r'(\w+)="([^"]*)"')
+_ATTRIBUTE: Final = re.compile(r'\b(\w+)="([^"]*)"')
 
 
 class Tag(NamedTuple):

@@ -14,7 +14,7 @@ _SECONDS_MAX: Final = 100_000_000_000
 _MONTHS: Final = 12
 
 _NUMBER: Final = re.compile(r"\d{9,19}(?:\.\d+)?")
-_ZONE: Final = re.compile(r"\s*(?:UTC|GMT|Z)$", re.IGNORECASE)
+_ZONE: Final = re.compile(r"(?:UTC|GMT|Z)$", re.IGNORECASE)
 _NAMED_ZONE: Final = re.compile(r" [A-Z]{2,5}(?=[+-]\d{4}$)")
 _NUMBERED_DAY: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4}),?(.*)")
 _FORMS: Final = (
@@ -76,7 +76,7 @@ def _text_ms(value: object) -> int | None:
 
 def _moment(text: str) -> datetime | None:
     """Return the time in a text."""
-    plain = _ZONE.sub("", text)
+    plain = _ZONE.sub("", text).rstrip()
     for each in (text, plain):
         try:
             return datetime.fromisoformat(each)

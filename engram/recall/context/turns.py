@@ -27,7 +27,7 @@ _openai_name = re.compile(r"[^\s<|\\/>]{1,64}")
 _not_of_ids = re.compile(r"[^a-zA-Z0-9_-]")
 
 _like_ours = re.compile(
-    rf"^\s*(?:(?:tool|system|assistant|user): |{re.escape(GAP)}|\[\d{{4}}-\d\d-\d\d|"
+    rf"^[^\S\n]*(?:(?:tool|system|assistant|user): |{re.escape(GAP)}|\[\d{{4}}-\d\d-\d\d|"
     rf"(?:{'|'.join(HEADINGS)})\s*$)",
     re.MULTILINE,
 )

@@ -122,6 +122,9 @@ _WORDS: Final[Mapping[str, str]] = {
 }
 
 _NUMERALS: Final = {numeral: number for number, numeral in enumerate("一二三四五六七八九十", 1)} | {"两": 2, "兩": 2}
+_COUNT: Final = r"(?<![\d一二两兩三四五六七八九十])([\d一二两兩三四五六七八九十]+)"
+"""Only from a number's first digit: trying each one takes quadratic time."""
+
 _DAY_SIGNS: Final = ("一月", "二火", "三水", "四木", "五金", "六土", "日天")
 """Of each weekday: its number in Chinese, and its first sign in Japanese."""
 
@@ -146,10 +149,10 @@ _PHRASES: Final[tuple[_Phrase, ...]] = (
     (r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]", lambda m: f" {_month(m[2])} {m[1]} "),
     (r"(\d{4})\s*[年년]", lambda m: f" in {m[1]} "),
     (r"(?<!\d)(\d{1,2})\s*[月월](?!間|间)", lambda m: f" in {_month(m[1])} "),
-    (r"([\d一二两兩三四五六七八九十]+)\s*(?:天|日)前", lambda m: f" {_number(m[1])} days ago "),
-    (r"([\d一二两兩三四五六七八九十]+)\s*(?:个|個)?(?:周|星期|週間|週)前", lambda m: f" {_number(m[1])} weeks ago "),
-    (r"([\d一二两兩三四五六七八九十]+)\s*(?:个月|個月|か月|ヶ月|カ月)前", lambda m: f" {_number(m[1])} months ago "),
-    (r"([\d一二两兩三四五六七八九十]+)\s*年前", lambda m: f" {_number(m[1])} years ago "),
+    (rf"{_COUNT}\s*(?:天|日)前", lambda m: f" {_number(m[1])} days ago "),
+    (rf"{_COUNT}\s*(?:个|個)?(?:周|星期|週間|週)前", lambda m: f" {_number(m[1])} weeks ago "),
+    (rf"{_COUNT}\s*(?:个月|個月|か月|ヶ月|カ月)前", lambda m: f" {_number(m[1])} months ago "),
+    (rf"{_COUNT}\s*年前", lambda m: f" {_number(m[1])} years ago "),
     (
         r"(?:上(?:个|個)?(?:周|星期|週|礼拜)|先週の?)([一二三四五六日天月火水木金土])(?:曜日?)?",
         lambda m: f" last {_weekday(m[1])} ",

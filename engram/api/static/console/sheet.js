@@ -41,7 +41,7 @@ export function cut({ context: text, sections }) {
       const next = starts.find((each) => each.start > start);
       const isOwn = next?.section === name;
       const end = next ? (isOwn ? next.start : text.lastIndexOf("\n\n", next.start)) : text.length;
-      return { section: name, item, text: text.slice(start, end).replace(/\n+$/, "") };
+      return { section: name, item, text: text.slice(start, end).replace(/(?<!\n)\n+$/, "") };
     });
     return { name, heading: own[0].heading, pieces };
   });
