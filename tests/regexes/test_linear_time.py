@@ -1,0 +1,67 @@
+"""No regular expression of the node or the client takes more than linear time.
+
+`re` holds the interpreter's lock while it matches, so one slow text stops a whole process. A pattern that fails here needs an
+anchor, a lookbehind that keeps it from starting inside a run, a bound, or a class that excludes its own opening character.
+"""
+
+import re
+
+import pytest
+
+from engram.recall.text import wishes
+from engram.recall.text.wish_words import LANGUAGES
+from tests.regexes.backtracking import CHARACTERS, slow_attack
+from tests.regexes.discovery import Regex, discover, modules, patterns_in
+
+BUILDERS = {
+    "engram.knowledge.rules._rule": [],  # its patterns are in a table of the module
+    "engram.recall.text.wishes.patterns_of": [wishes.patterns_of(language) for language in LANGUAGES],
+}
+"""Functions that compile patterns at run time, and all that they can return."""
+
+BOUNDED = {"engram.recall.text.errands._QUOTED": 2_000}
+"""Patterns whose input is cut to so many characters. They may be quadratic, but not exponential."""
+
+
+def slow(regexes: list[Regex]) -> list[str]:
+    attacks = [(regex, slow_attack(regex, BOUNDED.get(regex.name, CHARACTERS))) for regex in regexes]
+    return [f"{regex.name}: {regex.pattern} on {attack}" for regex, attack in attacks if attack]
+
+
+@pytest.mark.parametrize("module", modules())
+def test_the_patterns_of_a_module_take_linear_time(module: str) -> None:
+    assert slow(list(discover(module).regexes)) == []
+
+
+@pytest.mark.parametrize("builder", BUILDERS)
+def test_patterns_built_at_run_time_take_linear_time(builder: str) -> None:
+    assert slow([Regex(builder, pattern) for pattern in patterns_in(BUILDERS[builder])]) == []
+
+
+def test_every_function_that_builds_patterns_is_listed() -> None:
+    assert {builder for module in modules() for builder in discover(module).builders} == BUILDERS.keys()
+
+
+def test_patterns_are_found_in_variables_tables_and_functions() -> None:
+    names = {regex.name for module in modules() for regex in discover(module).regexes}
+
+    assert names >= {
+        "engram.api.titles._BLANK",
+        "engram.knowledge.rules._RULES",
+        "engram.api.titles.shortened",
+    }
+
+
+@pytest.mark.parametrize(
+    ("pattern", "method"),
+    [
+        (r"(?:(?:no|más|no más) )*x", "match"),
+        (r"(\w+\s?)+$", "match"),
+        (r"\s+$", "findall"),
+        (r'["„][^"]*"', "findall"),
+        (r".*-e5-.*", "fullmatch"),
+        (r"<a>.*?</a>", "findall"),
+    ],
+)
+def test_a_pattern_that_backtracks_is_detected(pattern: str, method: str) -> None:
+    assert slow_attack(Regex("example", re.compile(pattern), frozenset({method})), 40_000, 0.02) is not None
