@@ -12,7 +12,8 @@ import numpy as np
 
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.index.spaces import Towards
-from engram.recall.ranking.evidence import find, idf, row_bm25
+from engram.recall.ranking.evidence import idf, row_bm25
+from engram.recall.ranking.exact import identifier_lift, look_up
 from engram.recall.ranking.frames import frame
 from engram.recall.ranking.rank import best, dense, near_lift, understand
 
@@ -21,6 +22,9 @@ WORDS_SHARE: Final = 0.5
 
 NEAR_SHARE: Final = 0.1
 """Of what a score lacks to 1, for a document that was changed at a time that the query names."""
+
+IDENTIFIER_MARGIN: Final = 0.1
+"""By so much a document with an identifier of the query is ahead of the best one without."""
 
 
 class Fit(NamedTuple):
@@ -48,7 +52,7 @@ def ranked(
     query = understand(text, now_ms)
     rows = frame(indexes)
     slot_of = {term: slot for slot, term in enumerate(dict.fromkeys((*query.terms.values(), *query.day_terms)))}
-    found = find(indexes, list(slot_of))
+    found, exact = look_up(indexes, list(slot_of), query.identifiers)
     term_idf = idf(len(rows.lengths), np.bincount(found.slots, minlength=len(slot_of)))
     towards = vectors_of({word: float(term_idf[slot_of[term]]) for word, term in query.terms.items()})
     # A text of average length that has each word of the query once gets the sum of their weights.
@@ -58,6 +62,9 @@ def ranked(
     scores = WORDS_SHARE * words + (1.0 - WORDS_SHARE) * meaning
     if query.spans:
         scores += NEAR_SHARE * near_lift(query, rows.whens_ms) * (1.0 - scores)
+    if len(exact.rows):
+        scores += identifier_lift(exact, scores, text, IDENTIFIER_MARGIN)
+        scores /= max(1.0, float(scores.max()))
     chosen = best(scores, top_k)
     starts = list(accumulate(rows.sizes, initial=0))
     numbers = (np.searchsorted(starts, chosen, "right") - 1).tolist()

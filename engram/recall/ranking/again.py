@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.recall.index.session import NUMBERS_BITS
+from engram.recall.index.session import NUMBERS_BITS, Uint32s
 from engram.recall.ranking.frames import PLACES, TIMES_MIN, Frame
 
 ALIKE: Final = 0.5
@@ -31,21 +31,22 @@ class Once(NamedTuple):
     """How often each of them was said."""
 
 
-def once(scores: Floats, rows: Frame, order: Numbers, top_k: int, marked: Numbers | None = None) -> Once:
+def once(
+    scores: Floats, rows: Frame, shapes: Uint32s, order: Numbers, top_k: int, marked: Numbers | None = None
+) -> Once:
     """Return the best `top_k` of the rows of `order`, which come best first, one for each group of repeats.
 
-    Only rows that are `marked` count (None: all), in ascending order.
+    `shapes` are those of `rows`, or ones that tell more rows apart. Only rows that are `marked` count (None: all), in ascending order.
     """
-    found = rows.shapes[order]
-    crowded = rows.is_crowded(found)
+    crowded = rows.is_crowded(rows.shapes[order])
     if not np.count_nonzero(crowded):
         return Once(order[:top_k], np.ones(min(top_k, len(order)), np.intp))
-    shapes = found.tolist()
-    again = _said_again(rows.shapes, set(found[crowded].tolist()), marked)
+    found = shapes[order]
+    again = _said_again(shapes, set(found[crowded].tolist()), marked)
     told: set[int] = set()
     places: list[int] = []
     times: list[int] = []
-    for shape, place in zip(shapes, order.tolist(), strict=True):
+    for shape, place in zip(found.tolist(), order.tolist(), strict=True):
         if len(places) == top_k:
             break
         same = again.get(shape)
@@ -64,7 +65,7 @@ def once(scores: Floats, rows: Frame, order: Numbers, top_k: int, marked: Number
     return Once(best, often)
 
 
-def _said_again(shapes: npt.NDArray[np.uint32], wanted: set[int], marked: Numbers | None) -> Mapping[int, Numbers]:
+def _said_again(shapes: Uint32s, wanted: set[int], marked: Numbers | None) -> Mapping[int, Numbers]:
     """Return the rows of the repeats of each wanted shape, ascending, if there are `TIMES_MIN` or more."""
     words = shapes >> NUMBERS_BITS
     some = np.zeros(PLACES, np.bool_)

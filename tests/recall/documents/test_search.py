@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from itertools import permutations
 from pathlib import Path
 
 import msgspec
@@ -56,6 +57,18 @@ HISTORY: Sequence[Event] = [
     put("b", "a train to Porto leaves at noon"),
     put("c", "green tea in the morning", session_id=namespace_id(["notes", "food"])),
 ]
+
+
+async def test_a_document_is_found_by_its_whole_identifier(tmp_path: Path) -> None:
+    versions = [".".join(parts) for parts in permutations("124")]
+    async with searching(tmp_path) as (store, searcher):
+        await apply(store, entries_of([put(f"note{'s' * at}", f"Release {each}") for at, each in enumerate(versions)]))
+        scope = await store.sessions(tenant="default", limit=99)
+
+        results = [await searcher.search(scope, DocumentsAsked(f"Release {each}", 5, 9)) for each in versions]
+
+    assert [result.hits[0].row.value for result in results] == [f'{{"text":"Release {each}"}}' for each in versions]
+    assert all(0 <= (hit.score or 0) <= 1 for result in results for hit in result.hits)
 
 
 async def test_documents_are_found_by_their_words_in_all_namespaces(tmp_path: Path) -> None:

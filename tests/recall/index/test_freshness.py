@@ -274,6 +274,21 @@ async def test_a_damaged_blob_is_not_used(caplog: pytest.LogCaptureFixture) -> N
     assert "built afresh" in caplog.text
 
 
+async def test_a_blob_without_the_terms_of_identifiers_is_built_afresh() -> None:
+    reads = MemoryReads()
+    reads.say("Release 2.4.1")
+    words_only = index_of([said(0, "Release 2 4 1")]).to_bytes()
+    last_version_without = 9
+    reads.held[1].blob = RecallBlob(
+        1, 0, 0, words_only[:4] + last_version_without.to_bytes(4, "little") + words_only[8:]
+    )
+
+    async with indexes_of(reads) as indexes:
+        cached = await indexes.current(reads.row())
+
+    assert cached.index.to_bytes() == built(reads).to_bytes() != words_only
+
+
 async def test_a_blob_from_before_a_deletion_is_not_used() -> None:
     reads = MemoryReads()
     reads.say("the lake")

@@ -39,6 +39,7 @@ const LIFTS = {
   when: ["was said at the time asked about", "said at the time asked about"],
   near: ["stands next to one that fits", "next to one that fits"],
   assistant: ["was said by the assistant", "said by the assistant"],
+  identifier: ["has the very identifier asked about", "same identifier"],
 };
 
 const LIFT_MIN = .15;
