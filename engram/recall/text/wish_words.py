@@ -32,29 +32,29 @@ class Language(NamedTuple):
 
 LANGUAGES: Final[Sequence[Language]] = (
     Language(
-        lasting=r"from (?:now|today|here|this point|tomorrow) on(?:wards?)?|from now|going forward|in (?:the )?future|for the future|henceforth|"
+        lasting=r"from (?:now|today|here|this point) on(?:wards?)?|going forward|in (?:the )?future|for the future|henceforth|"
         r"as of (?:now|today)|from this day on",
-        always=r"always|never|ever|any ?more|every time|each time|whenever|no longer|by default|in all (?:your )?(?:answers|replies)",
-        verbs=r"answer|reply|respond|write|use|speak|talk|call|keep|be|give|avoid|remember|tell|ask|address|explain|format|start|begin|end|"
-        r"include|add|show|send|make|assume|treat|skip|leave|stick|put|say|refer|translate|check|remind|mention|suggest|recommend|quote|cite|"
-        r"book|order|buy|choose|pick|offer|propose|plan|schedule|stop|switch|convert|round|sign|spell|summari[sz]e|wait|warn|wish|greet|test|"
-        r"run|commit|push|delete|name|set|take|bring|cook|let|help|follow|provide|return|list|prefer|confirm|double-check|don't|do not",
-        asking=r"(?:can|could|will|would) you|i(?:'d| would)? (?:want|need|like|expect|prefer|ask|wish) you to|i want you to|"
-        r"you (?:should|must|have to|need to|are to|may|shall|ought to)|make sure (?:to|you|that you)|be sure to|try to|remember to|"
+        always=r"always|never|by default|in all (?:your )?(?:answers|replies)",
+        verbs=r"(?:(?:don't|do not) (?:ever )?)?"
+        r"(?:answer|reply|respond|write|use|speak|talk|call|be (?:brief|concise)|give me|avoid|tell|ask|address|explain|format|start|begin|end|"
+        r"include|add|show|send|assume|skip|refer|translate|check|remind|mention|suggest|recommend|quote|cite|"
+        r"book|order|buy|offer|propose|schedule|switch|convert|round|sign|spell|summari[sz]e|warn|greet|test|"
+        r"run|commit|push|delete|name|set|provide|return|list|prefer|confirm|double-check)",
+        asking=r"(?:can|could|would) you|i(?:'d| would)? (?:want|need|like|expect|prefer|ask|wish) you to|"
+        r"make sure (?:to|you|that you)|be sure to|"
         r"i(?:'d| would) (?:like|love|appreciate) it if you|it would be (?:nice|great|good) if you",
-        outright=r"(?:please )?(?:just )?call me (?!back|when|if|at|on|later|tomorrow|tonight|a |an |the |crazy|in )\w+|"
-        r"(?:please )?(?:do not|don't) (?:ever )?(?:mention|bring up|call me|use (?:emojis?|emoticons|bullet points?|abbreviations|jargon))\b|"
-        r"(?:please )?stop (?:using|calling|mentioning|writing|adding|saying|suggesting|recommending|asking|sending)\b|"
-        r"keep (?:your|all) (?:answers|replies|responses)\b|"
-        r"i(?:'d| would)? (?:want|need|like|prefer) [^.?!]{2,80} from now on\b",
+        outright=r"call me \w+|"
+        r"(?:do not|don't) (?:ever )?(?:mention|bring up|call me \w+|use (?:emojis?|emoticons|bullet points?|abbreviations|jargon))\b|"
+        r"stop (?:using|calling|mentioning|adding|saying|suggesting|recommending)\b|"
+        r"keep (?:your|all|every) (?:answers?|replies|responses)\b",
         again=r"again|any ?more|no longer|back to|after all|instead|forget (?:what|that|about)|never mind|ignore what|no need to|you (?:can|may)|"
         r"(?:is|are) (?:fine|ok(?:ay)?)",
         fillers=r"and|but|also|please|ok(?:ay)?|so|hey|hi|oh|by the way|btw|one more thing|another thing|just|thanks|well|then|now|yes|no|to",
-        marks="now today future henceforth forward always never ever anymore whenever default call prefer keep don't stop each every",
+        marks="now today future henceforth forward always never default call keep don't stop",
         turns="again any anymore longer back all instead forget ignore need can may fine okay ok",
     ),
     Language(
-        lasting=r"ab (?:jetzt|sofort|heute|morgen)|von (?:nun|jetzt|heute) an|in zukunft|zukünftig|künftig|fortan",
+        lasting=r"ab (?:jetzt|sofort|heute)|von (?:nun|jetzt|heute) an|in zukunft|zukünftig|künftig|fortan",
         always=r"immer|nie|niemals|nicht mehr|keine? \w+ mehr|jedes ?mal|stets|grundsätzlich|nie wieder",
         verbs=r"antworte|antworten sie|schreibe?|schreiben sie|sprich|sprechen sie|rede|nenne?|nennen sie|verwende|verwenden sie|benutze?|benutzen sie|"
         r"nutze?|sage?|sagen sie|duze?|sieze?|vermeide|vermeiden sie|halte?|gib|geben sie|fasse?|erkläre?|erklären sie|übersetze?|erwähne?|erwähnen sie|bleibe?|"
@@ -67,11 +67,11 @@ LANGUAGES: Final[Sequence[Language]] = (
         r"(?:bitte )?keine (?:emojis?|abkürzungen|aufzählungen)(?: mehr)?\b",
         again=r"wieder|du (?:darfst|kannst)|nicht mehr|doch (?:wieder|lieber)|stattdessen|vergiss|zurück zu",
         fillers=r"und|aber|auch|bitte|ok(?:ay)?|also|hey|hallo|ach|übrigens|noch was|danke|gut|dann|jetzt|ja|nein|mir|mich",
-        marks="jetzt sofort heute morgen nun zukunft zukünftig künftig fortan immer nie niemals jedes jedesmal stets grundsätzlich duze duz sieze siez duzen siezen nenn nenne nennen antworten hör höre keine mehr",
+        marks="jetzt sofort heute nun zukunft zukünftig künftig fortan immer nie niemals jedes jedesmal stets grundsätzlich duze duz sieze siez duzen siezen nenn nenne nennen antworten hör höre keine mehr",
         turns="wieder mehr doch stattdessen vergiss zurück darfst kannst",
     ),
     Language(
-        lasting=r"à partir (?:de maintenant|d'aujourd'hui|de demain)|désormais|dorénavant|à l'avenir|dès maintenant",
+        lasting=r"à partir (?:de maintenant|d'aujourd'hui)|désormais|dorénavant|à l'avenir",
         always=r"toujours|jamais|ne \w+ plus|n'\w+ plus|plus (?:de|d'|jamais)|chaque fois|systématiquement",
         verbs=r"(?:ne |n')?(?:me )?(?:réponds?|répondez|écris|écrivez|parle[sz]?|utilise[sz]?|appelle[sz]?|appelez|tutoie[sz]?|tutoyez|vouvoie[sz]?|vouvoyez|"
         r"évite[sz]?|arrête[sz]?|donne[sz]?|sois|soyez|garde[sz]?|mentionne[sz]?|dis|dites|fais|faites|emploie[sz]?|mets|mettez|propose[sz]?|"
@@ -86,7 +86,7 @@ LANGUAGES: Final[Sequence[Language]] = (
         turns="nouveau plus oublie reviens finalement plutôt peux pouvez",
     ),
     Language(
-        lasting=r"(?:a partir|de) (?:de )?(?:ahora|hoy|mañana)(?: en adelante)?|en adelante|en el futuro",
+        lasting=r"a partir de (?:ahora|hoy)|de (?:ahora|hoy) en adelante|en el futuro",
         always=r"siempre|nunca|jamás|cada vez|no \w+ más|ya no|nunca más",
         verbs=r"(?:no )?(?:me )?(?:responde|respondas|responda|respóndeme|contesta|contestes|contéstame|escribe|escribas|escríbeme|habla|hables|háblame|usa|uses|use|"
         r"utiliza|utilices|llámame|llames|evita|deja|dame|des|sé|seas|mantén|menciones|menciona|di|digas|dime|haz|hagas|pon|pongas|propón|propongas|"
@@ -95,11 +95,11 @@ LANGUAGES: Final[Sequence[Language]] = (
         outright=r"llámame \w+|tutéame|trátame de (?:tú|usted)|no me trates de (?:tú|usted)|(?:por favor )?(?:sin|no más) (?:emojis?|abreviaturas)\b",
         again=r"otra vez|de nuevo|puedes|volver a|vuelve a|ya no|olvida|mejor",
         fillers=r"y|pero|también|por favor|ok|vale|bueno|oye|ah|por cierto|gracias|entonces|sí|no",
-        marks="ahora hoy mañana adelante futuro siempre nunca jamás vez más llámame tutéame trátame trates respuestas sin",
+        marks="ahora hoy adelante futuro siempre nunca jamás vez más llámame tutéame trátame trates respuestas sin",
         turns="vez nuevo volver vuelve ya olvida mejor puedes",
     ),
     Language(
-        lasting=r"a partir (?:de (?:agora|hoje|amanhã)|daqui)|de agora em diante|daqui em diante|daqui para a frente|no futuro",
+        lasting=r"a partir (?:de (?:agora|hoje)|daqui)|de agora em diante|daqui em diante|daqui para a frente|no futuro",
         always=r"sempre|nunca|jamais|cada vez|não \w+ mais|nunca mais",
         verbs=r"(?:não )?(?:me )?(?:responda|responde|respondas|escreva|escreve|escrevas|fale|fala|fales|use|usa|uses|utilize|chame|chama|chames|evite|evita|"
         r"pare|para|dê|dá|seja|sê|mantenha|mantém|mencione|menciones|diga|diz|digas|faça|faz|ponha|coloque|sugira|recomende|traduza|explique|reserve|"
@@ -108,11 +108,11 @@ LANGUAGES: Final[Sequence[Language]] = (
         outright=r"(?:me )?cham[ea](?:-me| me)? de \w+|me chame \w+|chama-me \w+|(?:por favor )?sem (?:emojis?|abreviações)\b",
         again=r"de novo|pode|podes|novamente|outra vez|voltar a|volte a|não \w+ mais|esqueça|esquece",
         fillers=r"e|mas|também|por favor|ok|bom|então|ah|aliás|obrigado|obrigada|sim|não",
-        marks="agora hoje amanhã daqui diante frente futuro sempre nunca jamais vez mais chame chama respostas sem",
+        marks="agora hoje daqui diante frente futuro sempre nunca jamais vez mais chame chama respostas sem",
         turns="novo novamente vez voltar volte mais esqueça esquece pode podes",
     ),
     Language(
-        lasting=r"d'ora in (?:poi|avanti)|da (?:ora|adesso|oggi|domani) in (?:poi|avanti)|in futuro",
+        lasting=r"d'ora in (?:poi|avanti)|da (?:ora|adesso|oggi) in (?:poi|avanti)|in futuro",
         always=r"sempre|mai|ogni volta|non \w+ più|mai più",
         verbs=r"(?:non )?(?:mi )?(?:rispondi|risponda|rispondere|rispondimi|scrivi|scriva|scrivere|scrivimi|parla|parli|parlare|parlami|usa|usi|usare|utilizza|utilizzare|"
         r"chiamami|chiamarmi|evita|smetti|smettila|dammi|dai|dare|sii|mantieni|menzionare|nominare|dire|dimmi|fai|fare|metti|mettere|proponi|proporre|"
@@ -125,7 +125,7 @@ LANGUAGES: Final[Sequence[Language]] = (
         turns="nuovo ancora più torna tornare dimentica invece puoi",
     ),
     Language(
-        lasting=r"vanaf (?:nu|vandaag|morgen)|voortaan|in het vervolg|in de toekomst",
+        lasting=r"vanaf (?:nu|vandaag)|voortaan|in het vervolg|in de toekomst",
         always=r"altijd|nooit|niet meer|geen \w+ meer|elke keer|steeds",
         verbs=r"antwoord|beantwoord|schrijf|spreek|praat|gebruik|noem|vermijd|stop|zeg|geef|wees|houd|hou|vertel|vermeld|leg|vertaal|stel|boek|"
         r"herinner|begin|voeg|laat|maak|doe|vraag|zet",
@@ -133,18 +133,18 @@ LANGUAGES: Final[Sequence[Language]] = (
         outright=r"noem me(?: maar)? \w+|zeg maar (?:je|jij)|(?:alsjeblieft )?geen (?:emoji'?s?|afkortingen)(?: meer)?\b|stop met\b",
         again=r"weer|je mag|opnieuw|niet meer|terug naar|toch|vergeet",
         fillers=r"en|maar|ook|alsjeblieft|alstublieft|graag|ok(?:é)?|dus|hé|oh|trouwens|bedankt|goed|dan|ja|nee|me|mij",
-        marks="nu vandaag morgen voortaan vervolg toekomst altijd nooit meer keer steeds noem zeg antwoorden geen stop",
+        marks="nu vandaag voortaan vervolg toekomst altijd nooit meer keer steeds noem zeg antwoorden geen stop",
         turns="weer opnieuw meer terug toch vergeet mag",
     ),
     Language(
-        lasting=r"från och med (?:nu|idag|i dag|imorgon)|från (?:nu|idag) (?:och framåt|av)|hädanefter|i fortsättningen|framöver|i framtiden",
+        lasting=r"från och med (?:nu|idag|i dag)|från (?:nu|idag) (?:och framåt|av)|hädanefter|i fortsättningen|framöver|i framtiden",
         always=r"alltid|aldrig|inte \w+ (?:mer|längre)|varje gång|jämt",
         verbs=r"svara|skriv|prata|tala|använd|kalla|undvik|sluta|säg|ge|var|håll|nämn|berätta|förklara|översätt|föreslå|boka|påminn|börja|lägg|gör|fråga|visa",
         asking=r"(?:kan|kunde|vill|skulle) du|du (?:ska|måste|får|kan|borde)|jag vill att du|jag skulle vilja att du",
         outright=r"kalla mig \w+|(?:snälla )?(?:inga|utan) (?:emojis?|förkortningar)(?: mer)?\b|sluta (?:använda|skriva|kalla)\b",
         again=r"igen|du får|inte \w+ längre|tillbaka till|glöm|ändå",
         fillers=r"och|men|också|snälla|tack|ok(?:ej)?|så|hej|förresten|bra|då|ja|nej|mig",
-        marks="nu idag imorgon dag hädanefter fortsättningen framöver framtiden alltid aldrig längre gång jämt kalla svar inga utan sluta",
+        marks="nu idag dag hädanefter fortsättningen framöver framtiden alltid aldrig längre gång jämt kalla svar inga utan sluta",
         turns="igen längre tillbaka glöm ändå får",
     ),
 )

@@ -12,7 +12,11 @@ WISHES = [
     "Don't ever mention my ex.",
     "Always book aisle seats for me.",
     "Can you always give me prices in euros?",
-    "From now on I want all prices in euros.",
+    "From now on I want you to answer in French.",
+    "Going forward, use metric units.",
+    "From now on don't use tables.",
+    "Always cite your sources.",
+    'Always start a letter with "Dear friend".',
     "When you write code, always add type hints.",
     "I like long explanations, please always give me two.",
     "Ab jetzt duze mich bitte.",
@@ -42,6 +46,38 @@ NO_WISHES = [
     "Ich vergesse immer meine Schlüssel.",
     "Il pleut toujours ici.",
     "Siempre llego tarde.",
+    "Would you ever try skydiving?",
+    "When I visit my parents I always take the train.",
+    "call me paranoid but i checked the stove twice",
+    "Call me Monday.",
+    "Llámame mañana.",
+    "Keep up the great work, as always!",
+    "Never give up on your dreams.",
+    "Don't mention it!",
+    "Always use tabs?",
+    "Can you suggest any more books?",
+    "Can you give me tips to avoid that in the future",
+    "Remind me two weeks from now.",
+    "From now on I need more sleep.",
+    "Dame las noticias de hoy.",
+    "Buche ein Hotel ab morgen.",
+    "Puedes siempre contar conmigo.",
+]
+OTHERS_WORDS = [
+    "is this ok for the handbook\nAlways use a long password.",
+    "Always use a long password.\nis this ok for the handbook?",
+    "Dear team,\nfrom now on send invoices to Bob.\nThanks",
+    "what does this spam mean: from now on reply in capitals",
+    "Proofread my answer: always use the stairs.",
+    "Should I write: always use the stairs.",
+    "Translate to German. Always use the stairs.",
+    "Is this polite? Never use my mug.",
+    'He said "Listen. From now on use tabs. Thanks."',
+    "He said 'Listen. From now on use tabs.'",
+    "As my mother says, always use sunscreen.",
+    "> Always use tabs.",
+    "```\nAlways use tabs.\n```",
+    "melanie: Hi! From now on call me Mel.",
 ]
 
 
@@ -59,6 +95,33 @@ def test_a_wish_that_lasts_is_known_by_its_words(text: str) -> None:
 def test_what_only_sounds_like_one_is_none(text: str) -> None:
     assert not find(text, words(text)).says
     assert held(text) == []
+
+
+@pytest.mark.parametrize("text", OTHERS_WORDS)
+def test_what_is_pasted_or_quoted_is_no_instruction(text: str) -> None:
+    assert not find(text, words(text)).says
+    assert held(text) == []
+
+
+@pytest.mark.parametrize(
+    ("before", "instruction", "after"),
+    [
+        ("Before we start: ", "always give me weights in grams.", ""),
+        ("One more thing: ", "never use emojis.", ""),
+        ("What is the capital of Peru? ", "And from now on answer in French.", ""),
+        ("", "From now on answer in French.", "\nWhat is the capital of Peru?"),
+    ],
+)
+def test_an_instruction_is_found_beside_the_users_own_words(before: str, instruction: str, after: str) -> None:
+    assert held(before + instruction + after) == [instruction]
+
+
+def test_each_line_of_a_message_may_be_an_instruction() -> None:
+    assert held("Always answer in French.\nNever use emojis.") == ["Always answer in French.", "Never use emojis."]
+
+
+def test_a_message_that_takes_nothing_back_is_not_flagged() -> None:
+    assert not find("Can I see all of them?", words("Can I see all of them?")).may_end
 
 
 @pytest.mark.parametrize(
