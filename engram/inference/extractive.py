@@ -1,8 +1,8 @@
 """Summaries without a model: the most informative sentences, unchanged. The same messages give the same summary.
 
 A sentence scores by its rare words that no chosen sentence has yet, and by its form (`sentences`): decisions, numbers, and what people say
-about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. How much that keeps of what
-matters: `benchmarks/summary_quality.py`.
+about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. Steps of work with tools
+(`steps`) get little room. How much that keeps of what matters: `benchmarks/summary_quality.py` and `summary_work.py`.
 """
 
 import asyncio
@@ -23,6 +23,9 @@ BYTES_MIN, BYTES_MAX = 400, 1600
 
 SHARE: Final = 1 / 3
 """Limit between these two, as a share of the messages' length."""
+
+STEPS_BYTES_MAX: Final = 320
+"""Of all steps of work in a summary: any one sentence fits. They are many and full of rare words, and would fill whatever is left."""
 
 AGAIN = 0.5
 """Weight of a word that a chosen sentence has already."""
@@ -50,7 +53,7 @@ class ExtractiveSummarizer:
     """A local summarizer that writes nothing itself."""
 
     model = "extractive"
-    prompt_version = "extract_v2"
+    prompt_version = "extract_v3"
     is_local = True
 
     def __init__(self, terms: Terms) -> None:
@@ -76,7 +79,7 @@ def with_speakers(messages: Sequence[Said]) -> list[Said]:
 
     A name begins more than one message; "Note: buy milk" is no speaker.
     """
-    starts = [None if said.name else _SPEAKER.match(said.text) for said in messages]
+    starts = [None if said.name or said.role == "tool" else _SPEAKER.match(said.text) for said in messages]
     counts = Counter(start[1] for start in starts if start is not None)
     return [
         said if start is None or counts[start[1]] == 1 else said._replace(name=start[1], text=said.text[start.end() :])
@@ -95,21 +98,24 @@ def choose(sentences: Sequence[Sentence], *, bytes_max: int) -> list[Sentence]:
     least = -waiting[0][0] * LEAST if waiting else 0.0
     chosen: list[int] = []
     dropped: set[int] = set()
-    room = bytes_max
+    room, steps_room = bytes_max, STEPS_BYTES_MAX
     while waiting:
         _, place = waiting[0]
         gain = _gain(sentences[place], worth, said)
-        if place in dropped or sentences[place].size > room or gain < least:
+        is_step = sentences[place].is_step
+        size_max = min(room, steps_room) if is_step else room
+        if place in dropped or sentences[place].size > size_max or gain < least:
             heappop(waiting)
             continue
         heapreplace(waiting, (-gain, place))
         if waiting[0][1] == place:
             alike = _alike(place, sentences, places) - dropped
             dropped |= alike
-            latest = max(each for each in alike if sentences[each].size <= room)
+            latest = max(each for each in alike if sentences[each].size <= size_max)
             chosen.append(latest)
             said |= sentences[place].terms | sentences[latest].terms
             room -= sentences[latest].size
+            steps_room -= sentences[latest].size if is_step else 0
     return [part for place in sorted(chosen) for part in sentences[place].parts]
 
 
@@ -139,10 +145,14 @@ def _places(sentences: Sequence[Sentence]) -> Mapping[int, Sequence[int]]:
 
 
 def _alike(place: int, sentences: Sequence[Sentence], places: Mapping[int, Sequence[int]]) -> set[int]:
-    """Return the places of the sentences that say the same kind of thing, its own included."""
+    """Return the places of the sentences that say the same kind of thing, its own included.
+
+    A step that echoes a decision does not stand for it.
+    """
     size = len(sentences[place].topic)
-    shared = Counter(chain.from_iterable(places[term] for term in sentences[place].topic))
-    sizes = {other: len(sentences[other].topic) for other in shared}
+    counts = Counter(chain.from_iterable(places[term] for term in sentences[place].topic))
+    sizes = {other: len(sentences[other].topic) for other in counts}
+    shared = {other: count for other, count in counts.items() if sentences[other].is_step == sentences[place].is_step}
     alike = {other for other, count in shared.items() if count >= ALIKE * (size + sizes[other] - count)}
     series = {other for other, count in shared.items() if count >= max(2, size - 1, sizes[other] - 1)}
     return {place} | alike | (series if len(series) >= SERIES else set())

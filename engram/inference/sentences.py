@@ -6,12 +6,15 @@ A question and the few words that answer it count as one: neither says much with
 import math
 import re
 from collections.abc import Callable, Collection, Sequence
-from itertools import chain
+from itertools import accumulate, chain
+from statistics import median
 from typing import Final, NamedTuple
 from zlib import crc32
 
 from engram.inference import wording
 from engram.inference.chunking import split
+from engram.inference.prose import FENCE
+from engram.inference.steps import Kind, kinds_of
 from engram.inference.summarizer import Said
 
 SENTENCE_BYTES_MAX = 300
@@ -28,6 +31,18 @@ ANSWER_TERMS_MAX: Final = 2
 
 LECTURE_SENTENCES: Final = 4
 """An assistant's message with as many sentences or more is advice, which can be had again, rather than news."""
+
+REPORT_SENTENCES: Final = 8
+"""A report with more sentences has details and advice, too: each weighs less."""
+
+FINDING_FACTOR: Final = 2
+"""A sentence before a call that is so many times as long as is usual there says more than what comes next."""
+
+REMARK_WEIGHT: Final = 0.4
+"""Of the shorter ones, but for the last: they remark on the result before."""
+
+STEP_WEIGHT: Final = 0.12
+"""Of a tool's result, and of the sentence that announces a call."""
 
 LINE_BYTES = 12
 """About what a speaker and a day take up."""
@@ -65,6 +80,8 @@ class Sentence(NamedTuple):
     """How important it is by its form, apart from its words."""
     size: int
     """Bytes that it takes up in a summary, with its answer."""
+    is_step: bool
+    """Whether it is a tool's, or only announces a call."""
     answer: "Sentence | None" = None
 
     @property
@@ -82,14 +99,36 @@ def sentences_of(text: str) -> list[str]:
 def read(messages: Sequence[Said], terms: Terms) -> list[Sentence]:
     """Return the sentences of a conversation in order."""
     found: list[Sentence] = []
-    for message, said in enumerate(messages):
-        texts = sentences_of(said.text)
-        news = _news(said, len(texts))
-        sentences = [_sentence(message, place, said, text, news, terms) for place, text in enumerate(texts)]
+    kinds = kinds_of(messages)
+    texts_of = [sentences_of(said.text) for said in messages]
+    announced = [len(texts[-1]) for texts, kind in zip(texts_of, kinds, strict=True) if texts and kind == "call"]
+    finding_characters = FINDING_FACTOR * median(announced or [0])
+    for message, (said, kind, texts) in enumerate(zip(messages, kinds, texts_of, strict=True)):
+        weights = _weights(said, kind, texts, finding_characters)
+        sentences = [_sentence(message, place, said, text, weights[place], terms) for place, text in enumerate(texts)]
         if found and sentences and _needs_question(sentences[0], found[-1], messages):
             found[-1] = _answered(found[-1], sentences.pop(0))
         found += sentences
     return found
+
+
+def _weights(said: Said, kind: Kind, texts: Sequence[str], finding_characters: float) -> list[float | None]:
+    """Return the weight of each sentence of a message by where it stands; None for a step."""
+    if kind == "result" or not texts:
+        return [None] * len(texts)
+    if kind == "talk":
+        return [_news(said, len(texts))] * len(texts)
+    # What work has brought cannot be had again by asking. Its code is in the files.
+    news = min(1.0, math.sqrt(REPORT_SENTENCES / len(texts)))
+    weights: list[float | None] = []
+    for place, fences in enumerate(accumulate(text.count(FENCE) for text in texts)):
+        if fences % 2:
+            weights.append(None)
+        elif kind == "report" or len(texts[place]) >= finding_characters:
+            weights.append(news)
+        else:
+            weights.append(None if place == len(texts) - 1 else REMARK_WEIGHT * news)
+    return weights
 
 
 def _news(said: Said, sentences: int) -> float:
@@ -101,7 +140,7 @@ def _news(said: Said, sentences: int) -> float:
     return 0.25
 
 
-def _sentence(message: int, place: int, said: Said, whole: str, news: float, terms: Terms) -> Sentence:
+def _sentence(message: int, place: int, said: Said, whole: str, news: float | None, terms: Terms) -> Sentence:
     text = _shortened(whole)
     told = wording.read(text)
     topic = frozenset(terms(told.topic))
@@ -119,8 +158,8 @@ def _sentence(message: int, place: int, said: Said, whole: str, news: float, ter
         (_has_name(text), 1.15),
         (_MARKUP.match(text), 0.5),
     )
-    weight = math.prod((factor for holds, factor in factors if holds), start=news)
-    return Sentence(message, place, text, topic, found, weight, len(text.encode()) + LINE_BYTES)
+    weight = math.prod((factor for holds, factor in factors if holds), start=STEP_WEIGHT if news is None else news)
+    return Sentence(message, place, text, topic, found, weight, len(text.encode()) + LINE_BYTES, news is None)
 
 
 def _needs_question(sentence: Sentence, before: Sentence, messages: Sequence[Said]) -> bool:
@@ -128,6 +167,7 @@ def _needs_question(sentence: Sentence, before: Sentence, messages: Sequence[Sai
     return (
         len(sentence.terms) <= ANSWER_TERMS_MAX
         and before.answer is None
+        and not (before.is_step or sentence.is_step)
         and _QUESTION.search(before.text) is not None
         and _QUESTION.search(sentence.text) is None
         and messages[before.message].speaker != messages[sentence.message].speaker

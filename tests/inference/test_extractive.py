@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import Role
-from engram.inference.extractive import BYTES_MAX, BYTES_MIN, GAP, ExtractiveSummarizer, summarize
+from engram.inference.extractive import BYTES_MAX, BYTES_MIN, GAP, STEPS_BYTES_MAX, ExtractiveSummarizer, summarize
 from engram.inference.sentences import SENTENCE_BYTES_MAX
 from engram.inference.summarizer import Said
 from engram.workers.extracts import terms_of
@@ -178,6 +178,49 @@ def test_a_short_answer_stands_with_its_question() -> None:
     )
 
     assert "assistant: Shall I cancel the hotel in Porto on 3 May?\nuser: Yes, please." in text
+
+
+FILES = ("parser", "router", "mailer", "ledger", "importer", "scheduler", "exporter", "uploader", "indexer", "signer")
+STEPS = [
+    message
+    for number, name in enumerate(FILES)
+    for message in (
+        said(f"Opening {name}_{number}.py.", "assistant"),
+        said(f"{name}: Found 3{number} {name}Calls in {name}Pool, must pay {name}Debt of $4{number}", "tool"),
+    )
+]
+CAUSE = "The tax is rounded for each line, while the ledger rounds the sum."
+REPORT = said(f"I am through. The rates are right. So are the prices. {CAUSE} Rounding once would do.", "assistant")
+DECISION = "Round once, but leave sent invoices alone."
+
+
+@pytest.mark.parametrize("position", [0, 10, 20])
+def test_cause_and_decision_outlive_the_steps_around_them(position: int) -> None:
+    text = summary(*STEPS[:position], REPORT, said(DECISION), *STEPS[position:])
+
+    assert CAUSE in text
+    assert DECISION in text
+
+
+def test_steps_alone_get_little_room_and_a_tool_is_no_speaker() -> None:
+    distinct = [said(f"log: {name}Pool {name}Queue {name}Lock is stuck", "tool") for name in FILES]
+
+    text = summary(*distinct, said(LECTURE.replace("Tip", "Hint"), "tool"), *STEPS)
+
+    assert "tool: log: " in summary(*distinct)
+    assert 0 < len(text) <= STEPS_BYTES_MAX
+
+
+def test_a_finding_before_a_call_is_kept_without_the_announcement() -> None:
+    finding = said(f"{CAUSE} Opening tax_9.py.", "assistant")
+
+    assert f"assistant: {CAUSE}\n" in summary(*STEPS[:10], finding, *STEPS[11:], said(DECISION))
+
+
+def test_a_step_that_echoes_a_decision_does_not_stand_for_it() -> None:
+    text = summary(said("Drop the old slot."), said("Dropping the old slot.", "assistant"), said("1 row", "tool"))
+
+    assert "user: Drop the old slot." in text
 
 
 def test_a_day_with_a_full_stop_ends_no_sentence() -> None:
