@@ -240,6 +240,16 @@ async def test_a_summary_made_here_is_followed_by_a_rest_many_times_as_long(rig:
     assert rig.naps.taken_s == pytest.approx([0.02 * (1 / SHARE - 1)] * 2)
 
 
+async def test_the_last_part_of_a_conversation_follows_without_a_rest(rig: Rig) -> None:
+    await rig.say(WINDOW + 3 * PORTION_MESSAGES_MAX)
+    summaries_before_rests: list[int] = []
+    rig.naps = Naps(lambda: summaries_before_rests.append(len(rig.notes.messages)))
+
+    await rig.worker_of(Slow(rig.clock)).consolidate()
+
+    assert summaries_before_rests == [1, 3, 3]
+
+
 async def test_a_busy_machine_does_not_make_it_rest_for_ever(rig: Rig) -> None:
     await rig.say(THRESHOLD + 1)
 
