@@ -409,7 +409,7 @@ export interface ContextChange {
 
 /** A piece of a context, and where it comes from. */
 export interface Shown {
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   id: string;
   /** Empty: it is the user's, whatever the session. */
   session_id: string;
@@ -435,7 +435,7 @@ export interface Context {
 
 /** A section of the text. `tokens` counts it within the text; all of them add up to the context's. */
 export interface Part {
-  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   tokens: number;
   items: Array<Item>;
 }
@@ -460,7 +460,7 @@ export interface Item {
 /** A piece that is not shown. */
 export interface LeftOut {
   id: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   tokens: number;
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   /** With `explain`: log index that it is known from. */
@@ -510,17 +510,31 @@ export interface CandidateExplained {
    * (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit.
    */
   outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
+  /**
+   * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
+   * `anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles
+   * that; `time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's
+   * previous one.
+   */
+  reason?: "answer" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
   tokens: number;
   /** Of the budget, when all was packed. */
   tokens_left: number;
   score: number;
   /**
-   * How far it is from texts that have nothing to do with the question, in deviations, and what the rare words tell
-   * that both have: below 1 hardly anything, above 3 surely something.
+   * How much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly
+   * anything, above 3 surely something; null if it was not among the best hits.
    */
   fit?: number | null;
   search: HitExplained | null;
+}
+
+/** A message of some session. */
+export interface MessageReference {
+  id: string;
+  session_id: string;
 }
 
 /** The reasons for the rank of a hit. */
@@ -560,6 +574,8 @@ export interface ScopeExplained {
    * `rerank`.
    */
   took_ms: Record<string, number>;
+  /** Of the best, those that `relevant_only` left out. */
+  not_relevant?: number;
   /** Not searched, as the scope is too wide. */
   sessions_left_out?: number;
   /** That these hold. */
@@ -580,6 +596,8 @@ export interface OwnersQuery {
   explain?: boolean | null;
   /** True: also what says the same as a later message, maybe with other numbers. */
   repeats?: boolean | null;
+  /** True: without hits that have nothing to do with the query, so there may be none. */
+  relevant_only?: boolean | null;
   /** False: without the node's reranker, which takes time. */
   rerank?: boolean | null;
   user_id?: string | null;
@@ -657,6 +675,8 @@ export interface SearchQuery {
   explain?: boolean | null;
   /** True: also what says the same as a later message, maybe with other numbers. */
   repeats?: boolean | null;
+  /** True: without hits that have nothing to do with the query, so there may be none. */
+  relevant_only?: boolean | null;
   /** False: without the node's reranker, which takes time. */
   rerank?: boolean | null;
   scope?: "agent" | "session" | "user" | null;

@@ -564,15 +564,28 @@ class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; `repeats`: a
     shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit."""
+    reason: str = "match"
+    """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
+    `anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles
+    that; `time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's
+    previous one."""
+    anchor: "MessageReference | None" = None
     tokens: int
     """What it costs as a memory, its line included."""
     tokens_left: int
     """Of the budget, when all was packed."""
     score: float
     fit: float | None = None
-    """How far it is from texts that have nothing to do with the question, in deviations, and what the rare words tell
-    that both have: below 1 hardly anything, above 3 surely something."""
+    """How much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly
+    anything, above 3 surely something; null if it was not among the best hits."""
     search: "HitExplained | None" = None
+
+
+class MessageReference(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A message of some session."""
+
+    id: str
+    session_id: str
 
 
 class HitExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -608,6 +621,8 @@ class ScopeExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     took_ms: dict[str, float] = {}
     """`embed` by a remote embedder, `choose` of sessions, `load` of indexes, `filter`, `rank`, `fetch` of texts,
     `rerank`."""
+    not_relevant: int = 0
+    """Of the best, those that `relevant_only` left out."""
     sessions_left_out: int = 0
     """Not searched, as the scope is too wide."""
     messages_left_out: int = 0
@@ -629,6 +644,8 @@ class OwnersQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     explain: bool | None = False
     repeats: bool | None = False
     """True: also what says the same as a later message, maybe with other numbers."""
+    relevant_only: bool | None = False
+    """True: without hits that have nothing to do with the query, so there may be none."""
     rerank: bool | None = True
     """False: without the node's reranker, which takes time."""
     user_id: str | None = None
@@ -711,6 +728,8 @@ class SearchQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     explain: bool | None = False
     repeats: bool | None = False
     """True: also what says the same as a later message, maybe with other numbers."""
+    relevant_only: bool | None = False
+    """True: without hits that have nothing to do with the query, so there may be none."""
     rerank: bool | None = True
     """False: without the node's reranker, which takes time."""
     scope: Scope | None = "session"

@@ -10,7 +10,7 @@ import pytest
 
 from engram.recall.text import wishes
 from engram.recall.text.wish_words import LANGUAGES
-from tests.regexes.backtracking import CHARACTERS, slow_attack
+from tests.regexes.backtracking import slow_attack
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
@@ -19,12 +19,9 @@ BUILDERS = {
 }
 """Functions that compile patterns at run time, and all that they can return."""
 
-BOUNDED = {"engram.recall.text.errands._QUOTED": 2_000}
-"""Patterns whose input is cut to so many characters. They may be quadratic, but not exponential."""
-
 
 def slow(regexes: list[Regex]) -> list[str]:
-    attacks = [(regex, slow_attack(regex, BOUNDED.get(regex.name, CHARACTERS))) for regex in regexes]
+    attacks = [(regex, slow_attack(regex)) for regex in regexes]
     return [f"{regex.name}: {regex.pattern} on {attack}" for regex, attack in attacks if attack]
 
 

@@ -43,13 +43,21 @@ class ContextQuery(PastQuery, frozen=True, kw_only=True):
         Annotated[float, Meta(ge=-1, le=1, description="Memories of a lower cosine are left out.")] | None
     ) = None
     long_term_top_k: Annotated[
-        int, Meta(ge=0, le=200, description="Memories at most. Left out: ten, and more where they fit and have room.")
+        int, Meta(ge=0, le=200, description="Memories at most. Left out: as many as are related and have room.")
     ] = 10
     query: Annotated[Words, Meta(description="What to remember; else the last user message.")] | None = None
-    now: Annotated[Time, Meta(description="What `last week` in the query is relative to; else the clock.")] | None = (
-        None
-    )
-    explain: Annotated[bool, Meta(description="Says why a memory is there: its score and similarity.")] = False
+    now: (
+        Annotated[
+            Time,
+            Meta(description="What `last week` in the query is relative to; else the clock."),
+        ]
+        | None
+    ) = None
+    today: (
+        Annotated[bool, Meta(description="States the weekday and date. Left out: if `now` is given without `as_of`.")]
+        | None
+    ) = None
+    explain: Annotated[bool, Meta(description="Says why each memory is there, with its score and similarity.")] = False
     format: Annotated[ContextFormat, Meta(description="Adds `messages` for a model's API.")] = "text"
     rerank: Annotated[bool, Meta(description="False: without the node's reranker, which takes time.")] = True
 
@@ -83,6 +91,9 @@ async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope)
     metrics.memory_context_requests_total.inc()
     started_s = clock.monotonic_s()
     now_ms = await call.memory.now_ms() if query.now is None else parse_time("now", query.now)
+    if query.today is None and query.now is not None and query.as_of is None:
+        # A recall is repeated with `now` and `as_of`, so its parameters have to say that it had the date.
+        query = msgspec.structs.replace(query, today=True)
     context = await call.memory.context(
         ContextAsked(
             of,
@@ -96,6 +107,7 @@ async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope)
             format=query.format,
             explain=query.explain,
             rerank=query.rerank,
+            states_date=bool(query.today),
         )
     )
     took_s = clock.monotonic_s() - started_s
@@ -154,6 +166,7 @@ async def _search(
             where=where,
             explain=bool(wanted.explain),
             repeats=bool(wanted.repeats),
+            relevant_only=bool(wanted.relevant_only),
             rerank=wanted.rerank is not False,
         ),
     )

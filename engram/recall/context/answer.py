@@ -16,6 +16,7 @@ from engram.recall.context.material import Material, near_enough
 from engram.recall.context.packing import Packed, Reason
 from engram.recall.context.render import memories_section, memory_prefix, timestamp
 from engram.recall.context.turns import Turn, anthropic_messages, openai_messages
+from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
 from engram.recall.search_types import Hit
 
@@ -26,6 +27,13 @@ Outcome = Literal["memory", "conversation", "asked", "repeats", "threshold", "un
 
 EXCERPT_CHARACTERS: Final = 300
 """Length of the excerpt that `explain` shows of a piece: enough to recognize it."""
+
+
+class MessageReference(Struct, frozen=True, kw_only=True):
+    """A message of some session."""
+
+    id: str
+    session_id: str
 
 
 class CandidateExplained(Struct, frozen=True, kw_only=True):
@@ -45,6 +53,15 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
             "as asked for; `budget`: it did not fit"
         ),
     ]
+    reason: Annotated[
+        RecallReason,
+        Meta(
+            description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
+            "`anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles that; "
+            "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one"
+        ),
+    ] = "match"
+    anchor: Annotated[MessageReference, Meta(description="the message that brings it along")] | None = None
     tokens: Annotated[int, Meta(ge=0, description="what it costs as a memory, its line included")]
     tokens_left: Annotated[int, Meta(ge=0, description="of the budget, when all was packed")]
     score: float
@@ -52,8 +69,8 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         Annotated[
             float,
             Meta(
-                description="how far it is from texts that have nothing to do with the question, in deviations, and what the rare words "
-                "tell that both have: below 1 hardly anything, above 3 surely something"
+                description="how much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly "
+                "anything, above 3 surely something; null if it was not among the best hits"
             ),
         ]
         | None
@@ -92,6 +109,8 @@ def explain_candidates(
             index=hit.message.log_index,
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
             outcome=outcome,
+            reason=hit.reason,
+            anchor=_reference(material, hit.anchor),
             tokens=hit.message.tokens
             + costs.prefix(
                 prefixes.get(
@@ -105,6 +124,11 @@ def explain_candidates(
         )
         for hit, outcome in _outcomes(material, packed)
     ]
+
+
+def _reference(material: Material, key: tuple[int, int] | None) -> MessageReference | None:
+    hit = None if key is None else material.offered(key)
+    return None if hit is None else MessageReference(id=hit.message.message_id, session_id=hit.session.session_id)
 
 
 def _outcomes(material: Material, packed: Packed) -> Iterator[tuple[Hit, Outcome]]:
@@ -251,7 +275,7 @@ def _messages(packed: Packed, form: ContextFormat) -> tuple[str | None, list[Tur
 
 
 def _memory_item(hit: Hit) -> Item:
-    return message_item(hit.message, hit.session.session_id, None, hit.score, hit.similarity)
+    return message_item(hit.message, hit.session.session_id, hit.left_out_tokens, hit.score, hit.similarity)
 
 
 def _left_out(packed: Packed) -> list[LeftOut]:

@@ -16,6 +16,7 @@ from engram.recall.context.render import (
     memory_prefix,
     turn_prefix,
 )
+from engram.recall.search_types import Hit
 from engram.recall.text.replies import only_agrees
 
 
@@ -52,6 +53,13 @@ class Choice:
     def shows(self, message: MessageRow) -> bool:
         known = identity(message)
         return known in self.turns or known in self.memories or message.text.strip() in self.texts
+
+    def lacks_anchor(self, hit: Hit) -> bool:
+        """Return whether a hit comes along with a message that the context does not have."""
+        if hit.anchor is None or hit.anchor in self.memories:
+            return False
+        anchor = self.material.offered(hit.anchor)
+        return anchor is None or not self.shows(anchor.message)
 
     def lacks_question(self, message: MessageRow) -> bool:
         """Return whether a message is a mere yes or no, and the one that it answers is not among the memories."""

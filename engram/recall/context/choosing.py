@@ -1,6 +1,6 @@
 """Choosing what goes into a context, by value and cost. Pure.
 
-Facts, summaries and memories are shown whole or not at all. Of the conversation, the user's last message and the newest exchange are
+Facts, summaries and memories, as they are offered, are shown whole or not at all. Of the conversation, the user's last message and the newest exchange are
 always needed: if they do not fit, they are shortened.
 """
 
@@ -13,6 +13,7 @@ from engram.recall.context.costs import Costs
 from engram.recall.context.listed import SectionName
 from engram.recall.context.material import Material, identity, near_enough
 from engram.recall.context.render import GAP
+from engram.recall.search_types import Hit
 
 MEMORIES_SHARE: Final = 1 / 3
 """Share for memories of the budget left after facts and the last exchange: a handful of memories in a small budget."""
@@ -29,6 +30,9 @@ FACTS_SHARE: Final = 1 / 2
 
 WISHES_SHARE: Final = 1 / 8
 """Share of the budget for standing wishes."""
+
+TODAY_SHARE: Final = 1 / 4
+"""Share of the budget for the date, which takes 14 tokens."""
 
 KNOWN_SHARE: Final = 1 / 10
 """Share of the budget for what is true now, ..."""
@@ -62,6 +66,8 @@ STEPS: Final = 64
 
 FIRST_HITS: Final = 10
 
+SHORT_TOKENS: Final = 50
+
 NOTHING_SPOKEN: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
 
 LINE_TOKENS: Final = 20
@@ -76,18 +82,19 @@ def choose(material: Material, max_tokens: int, budget: int, costs: Costs) -> Ch
     task = _cost_of_task(choice, material.task)
     held = min(task, max(int(max_tokens * TASK_SHARE), TASK_TOKENS))
     others = bool(material.hits or material.conversation)
+    _choose_listed(choice, "today", int(max_tokens * TODAY_SHARE), held)
     _choose_listed(choice, "core", int((choice.room - held) * (FACTS_SHARE if others else 1)), held)
     _choose_listed(choice, "knowledge", room_for_known(max_tokens), held)
     parts = material.parts[::-1]
     if not is_asked:
         _choose_last(choice, material.task, parts, SHORTENED_SHARE)
     threshold, offered = material.similarity_threshold, (*material.hits, *material.reserve)
-    hits = [hit.message for hit in offered if threshold is None or near_enough(hit, threshold)]
+    hits = [hit for hit in offered if threshold is None or near_enough(hit, threshold)]
     best, further = _by_value(hits[: material.memories_max]), _by_value(hits[material.memories_max :])
     asked = set() if material.asked is None else {material.asked.text.strip()}
     window = asked | {message.text.strip() for message in (*material.recent, *material.task)}
     spoken = {identity(message): part for part in parts for message in part}
-    outside = [message for message in best if identity(message) in spoken or message.text.strip() not in window]
+    outside = [hit for hit in best if identity(hit.message) in spoken or hit.message.text.strip() not in window]
     if not is_asked:
         _choose_listed(choice, "summaries", int(choice.room * SUMMARIES_SHARE))
         _choose_memories(choice, outside, material.memories_max, int(choice.room * MEMORIES_SHARE), spoken)
@@ -111,6 +118,7 @@ def choose(material: Material, max_tokens: int, budget: int, costs: Costs) -> Ch
     _choose_listed(choice, "core", choice.room)
     _choose_memories(choice, [*best, *further], material.memories_max, choice.room)
     _choose_listed(choice, "summaries", choice.room)
+    _choose_listed(choice, "today", choice.room)
     _lengthen(choice, max_tokens)
     _keep_groups(choice)
     return choice
@@ -140,16 +148,23 @@ def _shares(room: int, wanted: Sequence[int], leasts: Sequence[int]) -> list[int
     return given if given[0] >= first else [first, *share_out(room - first, wanted[1:])]
 
 
-def _by_value(hits: Sequence[MessageRow]) -> list[MessageRow]:
+def _by_value(hits: Sequence[Hit]) -> list[Hit]:
     """Return `hits`, given best first, in order of their rank times the square root of their cost.
 
     The product is squared, so that integers are compared. The first `FIRST_HITS` come before all others: otherwise many short, hardly
-    relevant ones would keep out a long one that answers.
+    relevant ones would keep out a long one that answers. What a hit brings along comes right after it if it is short, since it may be a
+    correction; else after the first hits.
     """
-    first = [
-        (rank > FIRST_HITS, rank * rank * (hit.tokens + LINE_TOKENS), rank) for rank, hit in enumerate(hits, start=1)
-    ]
-    return [hits[rank - 1] for _, _, rank in sorted(first)]
+    keys = {identity(hit.message) for hit in hits if hit.anchor is None}
+    order: dict[tuple[int, int], tuple[bool, bool, int, int, bool]] = {}
+    for rank, hit in enumerate((hit for hit in hits if hit.anchor not in keys), start=1):
+        value = rank * rank * (hit.message.tokens + LINE_TOKENS)
+        order[identity(hit.message)] = rank > FIRST_HITS, False, value, rank, False
+    for hit in hits:
+        if hit.anchor is not None and hit.anchor in keys:
+            is_further, _, value, rank, _ = order[hit.anchor]
+            order[identity(hit.message)] = is_further, hit.message.tokens > SHORT_TOKENS, value, rank, True
+    return sorted(hits, key=lambda hit: order[identity(hit.message)])
 
 
 def _least_of_newest(choice: Choice, material: Material) -> int:
@@ -287,7 +302,7 @@ def _add_found(choice: Choice, found: MessageRow, part: Sequence[MessageRow], ro
 
 def _choose_memories(
     choice: Choice,
-    messages: Iterable[MessageRow],
+    hits: Iterable[Hit],
     memories_max: int,
     room: int,
     spoken: Mapping[tuple[int, int], Sequence[MessageRow]] = NOTHING_SPOKEN,
@@ -296,10 +311,11 @@ def _choose_memories(
 
     A hit in the conversation is shown there, with the rest of its part; `spoken` has these parts.
     """
-    for message in messages:
+    for hit in hits:
         if len(choice.memories) == memories_max:
             return
-        if message.tokens > room or choice.shows(message):
+        message = hit.message
+        if message.tokens > room or choice.shows(message) or choice.lacks_anchor(hit):
             continue
         part = spoken.get(identity(message))
         if part is not None:

@@ -1,21 +1,28 @@
 """Sections that list what is known beside the conversation. Each piece is shown whole or not at all. Pure.
 
-A kind of memory makes its `Listed` in its own module: `facts`, `known`, `wished`; that of summaries, which need no more, is here. To show
+A kind of memory makes its `Listed` in its own module: `facts`, `known`, `wished`; those of summaries and of the date, which need no more, are here. To show
 another kind, make one more in `reader`, and give it its share of the budget in `choosing`.
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
 from engram.projections.primary.rows import SummaryRow
 from engram.recall.context.items import Item, Piece
-from engram.recall.context.render import SUMMARY_HEADING, Section, summary_prefix, timestamp
+from engram.recall.context.render import (
+    SUMMARY_HEADING,
+    TODAY_HEADING,
+    Section,
+    dated_weekday,
+    summary_prefix,
+    timestamp,
+)
 
-SectionName = Literal["core", "knowledge", "wishes", "summaries", "memories", "conversation"]
+SectionName = Literal["today", "core", "knowledge", "wishes", "summaries", "memories", "conversation"]
 
 
 class Listed(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,6 +47,22 @@ class Listed(msgspec.Struct, frozen=True, kw_only=True):
     def section(self) -> Section:
         """The text of all of them."""
         return Section(self.heading, [(self.prefix(row), row.text) for row in self.rows])
+
+
+class _Date(NamedTuple):
+    text: str
+    tokens: int
+    log_index: int
+
+
+def today(now_ms: int, ahead_min: int, log_index: int, count: Callable[[str], int]) -> Listed:
+    """Return the section with today's weekday and date: a model needs them to read "last Friday" and the dates of memories."""
+    text = dated_weekday(now_ms, ahead_min)
+    rows = [_Date(text, count(text), log_index)]
+    item = Item(id="today", tokens=rows[0].tokens, session_id="", index=log_index, timestamp=timestamp(now_ms))
+    return Listed(
+        name="today", heading=TODAY_HEADING, rows=rows, by_worth=rows, id_of=lambda _: item.id, item=lambda *_: item
+    )
 
 
 def summaries(rows: Sequence[SummaryRow], ahead_min: int = 0) -> Listed:

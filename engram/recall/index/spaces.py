@@ -56,6 +56,11 @@ class SpaceVectors:
         """Memory held."""
         return sum(vectors.size_bytes for vectors in self._parts.values())
 
+    def of(self, space: Space) -> Chunks | None:
+        """Return the vectors of one space, if there are any."""
+        vectors = self._parts.get(space)
+        return None if vectors is None else vectors.chunks
+
     def replace(self, space: Space, vectors: Floats, owners: Numbers) -> None:
         """Give rows their vectors of `space`, in place of those they had of any."""
         if not len(owners):

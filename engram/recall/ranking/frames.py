@@ -15,7 +15,7 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.recall.index.readable import Index
-from engram.recall.index.session import ASKS, ASSISTANT, NUMBERS_BITS, STARTS_EPISODE, WISHES, Uint32s
+from engram.recall.index.session import ASKS, ASSISTANT, FIRST_PERSON, NUMBERS_BITS, STARTS_EPISODE, WISHES, Uint32s
 from engram.recall.text import talk
 
 SCOPES_MAX: Final = 2
@@ -50,6 +50,12 @@ class Frame:
     def by_assistant(self) -> Booleans:
         """Which rows an assistant said."""
         return _has(self.flags, ASSISTANT)
+
+    @cached_property
+    def is_self_statement(self) -> Booleans:
+        """Which rows a user said in the first person, and not as a question."""
+        is_statement: Booleans = self.flags & (FIRST_PERSON | ASKS) == FIRST_PERSON
+        return is_statement
 
     @cached_property
     def has_talk(self) -> bool:

@@ -1,72 +1,60 @@
 """What has nothing to do with the question stays out of a context."""
 
-from engram.recall.context.question import Question
-from engram.recall.context.related import related, told_of_self, understood
-from engram.recall.search_types import Candidates
-from tests.recall.rows import hit, message
+from collections.abc import Collection
+
+from engram.recall.context.related import related
+from engram.recall.ranking.candidates import Candidate, Candidates
+from engram.recall.ranking.frames import frame
+from engram.recall.ranking.timeline import Timeline
+from tests.recall.conversation import index_of, said
+from tests.recall.rows import session
 
 
-def found(*fits: float, messages: int = 30, names_speaker: bool = False) -> Candidates:
-    return Candidates([(1, place) for place in range(len(fits))], fits, messages, names_speaker)
+def candidates(
+    *fits: float, messages: int = 200, talk: bool = False, conversation: Collection[int] = (), repeats: int = 0
+) -> Candidates:
+    """Return candidates whose rows are their positions; the first `repeats` say what the query says."""
+    index = index_of([said(n, "tea", name=("Ann", "Ben")[n % 2] if talk else None) for n in range(messages)])
+    timeline = Timeline([session()], [index], frame([index]))
+    ranked = [Candidate(row, fit, is_query=row < repeats) for row, fit in enumerate(fits)]
+    return Candidates(
+        ranked, timeline, conversation, timeline.by_user, None, names_speaker=talk, asks_assistant=False, latest_ms=0
+    )
 
 
-def kept(result: Candidates, *, is_personal: bool = False) -> list[int]:
-    hits, others = related(result, Question("", None, is_personal), (), len(result.fits))
-    assert sorted([*hits, *others]) == list(range(len(result.fits)))
-    return list(hits)
+def rows(found: Candidates, *, is_personal: bool = False) -> list[int]:
+    return [match.row for match in related(found, is_personal=is_personal)]
 
 
-def test_a_question_about_the_world_finds_only_what_clearly_fits() -> None:
-    assert kept(found(1.9, 1.2, 0.4)) == []
-    assert kept(found(3.0, 1.2, 0.4)) == [0]
-    assert kept(found(6.0, 1.8, 0.4)) == [0, 1]
+def test_a_general_question_gets_nothing_a_guess_or_all_that_fits() -> None:
+    assert rows(candidates(1.9, 1.8, 0.4)) == []
+    assert rows(candidates(2.5, 2.4, 0.4)) == [0]
+    assert rows(candidates(4.0, 2.4, 1.2)) == [0, 1]
 
 
-def test_a_question_about_a_person_also_finds_what_fits_little() -> None:
-    assert kept(found(0.9, 0.8, 0.2, 0.1, 0.7), is_personal=True) == [0, 1, 2, 4]
+def test_a_personal_question_also_gets_what_fits_little() -> None:
+    assert rows(candidates(1.5, 1.4, 1.2), is_personal=True) == [0]
+    assert rows(candidates(2.5, 1.4, 1.2, 0.5), is_personal=True) == [0, 1, 2]
 
 
-def test_of_more_messages_more_fit_is_asked_for() -> None:
-    fits = (9.0, 8.0, 7.0, 1.9)
+def test_in_a_small_memory_less_fit_is_enough() -> None:
+    assert rows(candidates(1.5, 0.6, 0.4, messages=10), is_personal=True) == [0, 1, 2]
 
-    assert kept(found(*fits, messages=30), is_personal=True) == [0, 1, 2, 3]
-    assert kept(found(*fits, messages=3_000), is_personal=True) == [0, 1, 2]
+
+def test_beside_a_very_good_fit_a_weak_one_is_left_out() -> None:
+    assert rows(candidates(9.0, 1.5), is_personal=True) == [0]
+    assert rows(candidates(4.0, 1.5), is_personal=True) == [0, 1]
+
+
+def test_a_long_list_needs_no_more_fit_at_its_end() -> None:
+    assert len(rows(candidates(*[2.0] * 150), is_personal=True)) == 150
 
 
 def test_people_who_talk_to_one_another_use_few_words_of_a_question() -> None:
-    assert kept(found(9.0, 1.4, 1.4, 1.4, 1.4, 0.2, names_speaker=True, messages=3_000)) == [0, 1, 2, 3, 4]
+    assert rows(candidates(9.0, 0.5, 0.4, 0.3, -1.0, talk=True)) == [0, 1, 2, 3]
 
 
-def test_what_the_conversation_has_takes_no_place_of_others() -> None:
-    hits, others = related(found(9.0, 8.0, 7.0, 6.0), Question("", None, is_personal=True), {(1, 1)}, 2)
+def test_neither_the_conversation_nor_a_repeat_of_the_question_is_the_measure_for_others() -> None:
+    matches = related(candidates(15.0, 14.0, 2.5, 1.0, repeats=1, conversation={1}), is_personal=True)
 
-    assert (list(hits), list(others)) == ([0, 1, 2], [])
-
-
-def test_the_question_itself_is_no_measure_for_its_answers() -> None:
-    """Who sends what the user said as the query finds that first."""
-    asked = found(9.9, 9.9, 0.9, 0.8, 0.1)._replace(repeats={0, 1})
-
-    assert kept(asked, is_personal=True) == [0, 1, 2, 3, 4]
-    assert kept(asked._replace(repeats=()), is_personal=True) == [0, 1]
-
-
-def test_an_answer_without_its_question_says_nothing() -> None:
-    question, answer = (
-        hit(message(4, "When is the deadline of the tax return?")),
-        hit(message(5, "31 July.", "assistant")),
-    )
-    alone, told = hit(message(9, "Fantastic!", "assistant")), hit(message(12, "Fantastic!"))
-
-    assert understood([answer, alone, question, told]) == [answer, question, told]
-
-
-def test_a_portrait_is_made_of_what_people_say_of_themselves() -> None:
-    says = hit(message(1, "I work as a nurse."))
-    others = [
-        hit(message(2, "I work as an assistant, not as a lawyer.", "assistant")),
-        hit(message(3, "Fix this sentence: he go home.")),
-        hit(message(4, "Where do I work?")),
-    ]
-
-    assert told_of_self([*others, says]) == [says]
+    assert [(match.row, match.rank) for match in matches] == [(0, 1), (1, 1), (2, 1), (3, 2)]

@@ -170,3 +170,8 @@ def test_languages_that_share_letters_have_their_own_word_forms() -> None:
 
     assert terms(["\u043a\u045a\u0438\u0433\u0430"], "serbian")[0] in found
     assert terms(["\u043a\u045a\u0438\u0433\u0430"])[0] not in found
+
+
+@pytest.mark.parametrize("text", ["¿Pago de alquiler ahora?", "Ile tabletek rano?", "Na czym gra Ola i ja?"])
+def test_a_word_that_many_languages_have_makes_no_text_one_of_the_rarer_ones(text: str) -> None:
+    assert language_of(words(text), 1) == ENGLISH

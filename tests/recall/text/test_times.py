@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from engram.recall.text import calendar_words, times
 from engram.recall.text.calendar_words import MONTH_NUMBERS
 from engram.recall.text.terms import MONTHS, WEEKDAYS
-from engram.recall.text.times import SPANS_MAX, Span, read
+from engram.recall.text.times import SPANS_MAX, Span, read, read_loosely
 
 NOW = datetime(2023, 5, 18, 12, tzinfo=UTC)
 NOW_MS = int(NOW.timestamp() * 1000)
@@ -202,7 +202,23 @@ def test_a_day_that_is_named_from_today_is_known_by_its_date(query: str, text: s
 
 @pytest.mark.parametrize("query", ["last Friday, 23 January 2022", "two weeks ago", "on 7 May 2023", "3 days"])
 def test_other_times_are_left_in_the_query(query: str) -> None:
-    assert read(query, NOW_MS)[1:] == ([], query)
+    assert read(query, NOW_MS)[1:3] == ([], query)
+
+
+@pytest.mark.parametrize(("query", "rest"), [("Who called on 7 May 2023?", "who called on ; ?"), ("Who called?", "")])
+def test_the_rest_of_a_query_is_what_it_says_beside_its_times(query: str, rest: str) -> None:
+    assert " ".join(read(query, NOW_MS).rest.split()) == rest
+
+
+@pytest.mark.parametrize("query", ["recap Tuesday for me", "anything from tuesday?", "what did i say on tue?"])
+def test_read_loosely_takes_a_weekday_by_itself_for_the_latest_one(query: str) -> None:
+    assert read(query, NOW_MS).spans == []
+    assert read_loosely(query, NOW_MS).spans == read("on Tuesday", NOW_MS).spans != []
+
+
+@pytest.mark.parametrize("query", ["am I free next Tuesday?", "advice on sun cream", "the cat sat"])
+def test_read_loosely_takes_no_coming_day_and_no_other_word_for_a_weekday(query: str) -> None:
+    assert read_loosely(query, NOW_MS).spans == []
 
 
 def test_a_long_list_of_dates_is_cut() -> None:

@@ -7,6 +7,8 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
+  reason?: "answer" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;
   score: number;
@@ -547,7 +549,7 @@ export interface LastSaid {
 
 export interface LeftOut {
   id: string;
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   tokens: number;
   reason: "budget" | "duplicate" | "threshold" | "unpaired";
   index?: number | null;
@@ -588,6 +590,11 @@ export interface MessageDone {
 export interface MessageList {
   messages: MessageView[];
   next_cursor: string | null;
+}
+
+export interface MessageReference {
+  id: string;
+  session_id: string;
 }
 
 export interface MessageView {
@@ -749,6 +756,7 @@ export interface OwnersQuery {
   min_score?: number | null;
   explain?: boolean | null;
   repeats?: boolean | null;
+  relevant_only?: boolean | null;
   rerank?: boolean | null;
   user_id?: string | null;
   agent_id?: string | null;
@@ -756,7 +764,7 @@ export interface OwnersQuery {
 }
 
 export interface Part {
-  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  name: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   tokens: number;
   items: Item[];
 }
@@ -859,6 +867,7 @@ export interface ScopeExplained {
   beyond_top_k: number;
   below_min_score: number;
   took_ms: Record<string, number>;
+  not_relevant?: number;
   sessions_left_out?: number;
   messages_left_out?: number;
   chosen_by?: "latest" | "nearest" | null;
@@ -872,6 +881,7 @@ export interface SearchQuery {
   min_score?: number | null;
   explain?: boolean | null;
   repeats?: boolean | null;
+  relevant_only?: boolean | null;
   rerank?: boolean | null;
   scope?: "agent" | "session" | "user" | null;
 }
@@ -933,7 +943,7 @@ export interface SharedKnowledgeView {
 }
 
 export interface Shown {
-  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "wishes";
+  section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   id: string;
   session_id: string;
   index: number;

@@ -1,0 +1,104 @@
+"""The vectors of the users' latest messages and of the candidates: what is typical in a memory, and which messages resemble one another. Pure.
+
+They are the stored ones, so no embedder is asked.
+"""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from engram.projections.primary.rows import Space
+from engram.recall.index.readable import Index
+from engram.recall.index.session import NUMBERS_BITS
+from engram.recall.index.vectors import Chunks, Floats
+from engram.recall.ranking.frames import Booleans, Numbers
+from engram.recall.ranking.timeline import Timeline
+
+LATEST_ROWS: Final = 1_024
+"""Messages of users that make the baseline: the work does not grow with the scope."""
+
+PRIOR_ROWS: Final = 8
+"""The mean of a few messages may be the answer itself, so it is computed as if there were so many zero vectors more."""
+
+
+class Baseline(NamedTuple):
+    """Vectors of one model; arrays of one length but for the mean."""
+
+    rows: Numbers
+    """Ascending."""
+    vectors: Floats
+    mean: Floats
+    """Of the users' messages."""
+    typicality: Floats
+    """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
+
+    def typicality_of(self, rows: Numbers) -> Floats:
+        """Return the typicality of rows; 0 for those without a vector here."""
+        positions = np.minimum(self.rows.searchsorted(rows), len(self.rows) - 1)
+        typicality: Floats = self.typicality[positions] * (self.rows[positions] == rows)
+        return typicality
+
+    def most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
+        """Return the marked rows that resemble `row` most, each with its cosine, measured from the mean."""
+        position = int(self.rows.searchsorted(row))
+        (marked,) = among[self.rows].nonzero()
+        if position == len(self.rows) or self.rows[position] != row or not len(marked):
+            return []
+        centred = self.vectors[np.append(marked, position)] - self.mean
+        norms = np.maximum(np.sqrt(np.einsum("ij,ij->i", centred, centred)), np.finfo(np.float32).eps)
+        cosines = (centred[:-1] @ centred[-1]) / (norms[:-1] * norms[-1])
+        best = np.argsort(-cosines, kind="stable")[:count]
+        return list(zip(self.rows[marked[best]].tolist(), cosines[best].tolist(), strict=True))
+
+
+def baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
+    """Return which of the rows `by_user` a query is compared with: the latest ones, and of repeats only the last."""
+    frame = timeline.frame
+    rows = np.flatnonzero(by_user)[::-1]
+    rows = rows[np.argsort(-frame.whens_ms[rows], kind="stable")[:LATEST_ROWS]]
+    marked = np.zeros(len(by_user), np.bool_)
+    marked[rows[np.unique(frame.shapes[rows] >> NUMBERS_BITS, return_index=True)[1]]] = True
+    return marked
+
+
+def baseline_of(
+    indexes: Sequence[Index], timeline: Timeline, space: Space, compared: Booleans, candidates: Numbers
+) -> Baseline | None:
+    """Return the vectors of the `candidates` and of the rows that are `compared` with; None if none has one of this model."""
+    needed = compared.copy()
+    needed[candidates] = True
+    chunks = _gather(indexes, timeline.starts, space, needed)
+    if chunks is None:
+        return None
+    vectors = chunks.numbers.astype(np.float32)
+    vectors *= chunks.scales[:, None]
+    weights = compared[chunks.owners].astype(np.float32)
+    count = float(weights.sum())
+    mean = weights @ vectors / np.float32(count + PRIOR_ROWS)
+    typicality = vectors @ mean
+    typicality -= float(weights @ typicality) / max(count, 1.0)
+    return Baseline(chunks.owners, vectors, mean, typicality)
+
+
+def _gather(indexes: Sequence[Index], starts: Sequence[int], space: Space, needed: Booleans) -> Chunks | None:
+    """Return the first vector of each needed row, with rows counted through the scope."""
+    parts: list[Chunks] = []
+    offsets: list[int] = []
+    is_large = len(needed) > 2 * LATEST_ROWS
+    for index, start in zip(indexes, starts, strict=False):
+        chunks = index.vectors_of(space)
+        if chunks is None:
+            continue
+        if is_large:  # in a small scope it takes less time to copy all vectors than to select within each session
+            (kept,) = needed[start:][chunks.owners].nonzero()
+            chunks = Chunks._make(array[kept] for array in chunks)
+        parts.append(chunks)
+        offsets.append(start)
+    if not parts:
+        return None
+    numbers, scales, owners = map(np.concatenate, zip(*parts, strict=True))
+    rows = owners + np.repeat(offsets, [len(part.owners) for part in parts])
+    is_kept = needed[rows]
+    is_kept[1:] &= rows[1:] != rows[:-1]
+    return Chunks(numbers[is_kept], scales[is_kept], rows[is_kept]) if is_kept.any() else None

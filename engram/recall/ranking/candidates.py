@@ -1,0 +1,56 @@
+"""What a context selects its memories from, and what it selects. Rows are counted through the scope."""
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Literal, NamedTuple
+
+from engram.recall.ranking.baseline import Baseline
+from engram.recall.ranking.frames import Booleans
+from engram.recall.ranking.timeline import Timeline
+
+RecallReason = Literal["match", "request", "answer", "follow_up", "later", "time", "previous_conversation"]
+
+
+class Candidate(NamedTuple):
+    """A row that was ranked."""
+
+    row: int
+    fit: float
+    is_query: bool
+    """Whether it says what the query says, word for word or nearly."""
+    shared: float = 0.0
+    """How rare in general the words are that it shares with the query."""
+
+
+class Candidates(NamedTuple):
+    """The ranked rows of a scope, before their messages are read."""
+
+    ranked: Sequence[Candidate]
+    """The best fit first."""
+    timeline: Timeline
+    conversation: Collection[int]
+    """Rows of the messages that the context has anyway."""
+    by_user: Booleans
+    """Which other rows a user said."""
+    baseline: Baseline | None
+    names_speaker: bool
+    """Whether the query names one of the speakers in the scope."""
+    asks_assistant: bool
+    """Whether it asks what the assistant said."""
+    latest_ms: int
+    """When the last of the rows `by_user` was said."""
+
+
+class Selected(NamedTuple):
+    """A row whose message is to be read."""
+
+    row: int
+    reason: RecallReason | None
+    """None: it is not related to the question, and only reported."""
+    anchor: int | None = None
+    """The row that brings it along."""
+    characters_max: int | None = None
+    """A longer text is cut to the passage that matches."""
+
+
+Selector = Callable[[Candidates], Sequence[Selected]]
+"""Returns each row once, the most needed one first. It runs in the thread of the indexes."""

@@ -1,0 +1,269 @@
+"""What a real node selects as memories, how it cuts them, and the reasons that it gives. Texts are model-written."""
+
+import http.client
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from itertools import count
+from typing import Any
+from urllib.parse import urlencode
+
+import pytest
+
+from tests.server_process import ServerProcess, find_free_port
+
+NOW = "2026-03-20T11:00:00Z"
+CHORES = [
+    text
+    for thing in ("toaster", "doorbell", "lawnmower", "curtain", "radio", "mailbox")
+    for state in ("is broken", "looks dusty", "was a bargain", "squeaks")
+    for text in (f"the {thing} {state}", "I see.")
+]
+_numbers = count()
+
+
+class User:
+    """Somebody with a memory of their own, which begins with talk about chores."""
+
+    def __init__(self, connection: http.client.HTTPConnection) -> None:
+        self._connection = connection
+        self.user_id = f"user{next(_numbers)}"
+        self.say("01-05", *CHORES)
+
+    def call(self, method: str, path: str, body: object = None) -> Any:
+        self._connection.request(
+            method, path, None if body is None else json.dumps(body), {"Content-Type": "application/json"}
+        )
+        response = self._connection.getresponse()
+        text = response.read()
+        assert response.status < 300, text
+        return json.loads(text) if text else None
+
+    def say(self, day: str, *texts: str) -> None:
+        """Store a conversation of 2026 in which user and assistant take turns."""
+        self.store(day, [{"role": ("user", "assistant")[n % 2], "content": text} for n, text in enumerate(texts)])
+
+    def store(self, day: str, messages: Sequence[dict[str, Any]]) -> None:
+        stamped = [{**each, "id": f"m{n}", "timestamp": f"2026-{day}T10:00:00Z"} for n, each in enumerate(messages)]
+        body = {"messages": stamped, "session": {"user_id": self.user_id}}
+        self.call("POST", f"/sessions/{self.user_id}-{day}/messages", body)
+
+    def context(self, query: str, **parameters: object) -> Any:
+        defaults = {"user_id": self.user_id, "query": query, "max_tokens": 2000, "now": NOW, "explain": "true"}
+        given = {name: value for name, value in (defaults | parameters).items() if value is not None}
+        return self.call("GET", f"/context?{urlencode(given)}")
+
+    def search(self, query: str, **options: object) -> Any:
+        return self.call("POST", "/search", {"user_id": self.user_id, "query": query, "now": NOW, **options})
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    with ServerProcess(tmp_path_factory.mktemp("selection"), find_free_port(), {"SUMMARIZER": "off"}) as running:
+        yield running
+
+
+@pytest.fixture
+def user(server: ServerProcess) -> Iterator[User]:
+    with closing(http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)) as connection:
+        yield User(connection)
+
+
+def reasons(context: Any) -> dict[str, tuple[str, str | None]]:
+    """Return the reason and the anchor's id of each memory, by its excerpt."""
+    return {
+        each["excerpt"]: (each["reason"], each["anchor"] and each["anchor"]["id"])
+        for each in context["explain"]["candidates"]
+        if each["outcome"] == "memory"
+    }
+
+
+def memories(context: Any) -> Any:
+    return next(part["items"] for part in context["sections"] if part["name"] == "memories")
+
+
+def test_explain_names_the_match_that_brings_an_answer_a_correction_and_a_later_change(user: User) -> None:
+    user.say("02-02", "Our maths tutor is Ottilie Brandvold.", "She charges 35 euros.", "no wait, 40", "Noted.")
+    user.say("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
+
+    context = user.context("Who is our maths tutor?")
+
+    assert reasons(context) == {
+        "Our maths tutor is Ottilie Brandvold.": ("match", None),
+        "She charges 35 euros.": ("answer", "m0"),
+        "no wait, 40": ("follow_up", "m0"),
+        "Ottilie Brandvold is off to Canada, Jasper takes over.": ("later", "m0"),
+    }
+
+
+def test_explain_names_the_time_and_the_previous_conversation(user: User) -> None:
+    user.say("03-19", "The lease needs a second signature.", "Noted.")
+    user.say("03-11", "Nadia has the ladder.", "Noted.")
+
+    assert reasons(user.context("what came up last week?")) == {"Nadia has the ladder.": ("time", None)}
+    assert {reason for reason, _ in reasons(user.context("ok lets carry on")).values()} == {"previous_conversation"}
+
+
+def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> None:
+    user.say("02-02", "hello", "Which seat do you prefer?", "aisle", "Noted.")
+
+    assert "Which seat do you prefer?" in user.context("aisle")["context"]
+
+
+def test_a_correction_gets_room_before_weaker_matches(user: User) -> None:
+    user.say("02-02", "My son is allergic to peanuts.", "Noted.", "Correction: it's cashews.", "Noted.")
+    user.say("02-03", "My son is nine.", "Noted.")
+
+    context = user.context("What is my son allergic to?", long_term_top_k=2)
+
+    assert [item["excerpt"] for item in memories(context)] == [
+        "My son is allergic to peanuts.",
+        "Correction: it's cashews.",
+    ]
+
+
+def test_a_similarity_threshold_does_not_part_a_memory_from_its_correction(user: User) -> None:
+    user.say("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
+
+    assert "oops 9052" in user.context("gate code", similarity_threshold=0.5)["context"]
+    assert memories(user.context("gate code", similarity_threshold=0.99)) == []
+
+
+def test_a_forgotten_correction_does_not_come_along(user: User) -> None:
+    user.say("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
+
+    user.call("DELETE", f"/sessions/{user.user_id}-02-02/messages/m2")
+
+    assert list(reasons(user.context("gate code"))) == ["the gate code is 9025"]
+
+
+def test_a_context_of_the_past_has_no_later_correction(user: User) -> None:
+    user.say("02-02", "Our maths tutor is Ottilie Brandvold.", "Noted.")
+    index = user.context("tutor")["index"]
+    user.say("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
+
+    assert "Jasper" in user.context("Who is our maths tutor?")["context"]
+    assert "Jasper" not in user.context("Who is our maths tutor?", as_of=index)["context"]
+
+
+def test_a_tool_result_in_the_role_of_the_user_is_a_step_of_the_exchange(user: User) -> None:
+    call = {"type": "tool_use", "id": "t1", "name": "book", "input": {}}
+    result = {"type": "tool_result", "tool_use_id": "t1", "content": "ok, ref ZK4"}
+    contents = ["Book my ferry to Gotland.", [call], [result], "It leaves at 7:15.", "make that two cabins"]
+    user.store("02-02", [{"role": ("user", "assistant")[n % 2], "content": each} for n, each in enumerate(contents)])
+
+    found = reasons(user.context("When is my ferry to Gotland?"))
+
+    assert [found[text][0] for text in ("ok, ref ZK4", "It leaves at 7:15.")] == ["answer", "answer"]
+    assert "make that two cabins" in found
+
+
+def test_a_long_answer_is_cut_to_its_matching_passage_and_says_so(user: User) -> None:
+    filler = " ".join(f"Step {number} is routine paperwork." for number in range(300))
+    user.say("02-02", "How do I register a beehive?", f"{filler} The varroa certificate costs 12 euros. {filler}")
+
+    context = user.context("What does the varroa certificate for my beehive cost?")
+
+    [item] = [each for each in memories(context) if each["role"] == "assistant"]
+    assert "[…] " in context["context"]
+    assert "The varroa certificate costs 12 euros." in context["context"]
+    assert item["tokens"] < 400 < item["left_out_tokens"]
+
+
+def test_a_large_budget_completes_a_long_list(user: User) -> None:
+    colours = ["amber", "teal", "scarlet", "ivory", "mauve", "olive", "indigo", "coral", "ochre", "slate"]
+    shapes = ["round", "oval", "square", "flat", "tiny", "heavy"]
+    stamps = [f"I bought a {shape} {colour} stamp for my stamp album." for colour in colours for shape in shapes]
+    for day, first in enumerate(range(0, len(stamps), 6), start=10):
+        user.say(f"02-{day}", *(text for stamp in stamps[first : first + 6] for text in (stamp, "Noted.")))
+    for day in range(10, 20):
+        user.say(f"01-{day}", *(f"{text} {day}" for text in CHORES))
+
+    small, large = (user.context("Which stamps are in my album?", max_tokens=tokens) for tokens in (600, 7000))
+
+    assert len(memories(small)) <= 20
+    assert [stamp for stamp in stamps if stamp not in large["context"]] == []
+
+
+def test_a_memory_that_is_all_about_one_topic_is_related_to_a_question_about_it(user: User) -> None:
+    birds = [
+        "wren",
+        "heron",
+        "jay",
+        "robin",
+        "magpie",
+        "kestrel",
+        "starling",
+        "lapwing",
+        "dipper",
+        "siskin",
+        "buzzard",
+        "nuthatch",
+        "skylark",
+        "redwing",
+    ]
+    user.call("DELETE", f"/sessions/{user.user_id}-01-05")
+    user.store("02-02", [{"role": "user", "content": f"Bird diary: this morning I saw a {bird}."} for bird in birds])
+
+    assert len(memories(user.context("Please list all the birds that I saw this spring."))) == len(birds)
+
+
+def test_an_exact_identifier_leaves_its_lookalikes_out(user: User) -> None:
+    versions = [f"{major}.{minor}.{patch}" for major in (1, 2, 4) for minor in (1, 2, 4) for patch in (1, 2, 4)]
+    changes = ["fixed the login", "broke the export", "added dark mode", "dropped a driver", "sped up search"]
+    notes = [f"Release {version} {changes[n % 5]}" for n, version in enumerate(versions)]
+    user.store("02-02", [{"role": "user", "content": note} for note in notes])
+
+    found = reasons(user.context("what changed in 2.4.1?"))
+
+    assert [text for text, (reason, _) in found.items() if reason == "match"] == [notes[versions.index("2.4.1")]]
+
+
+@pytest.mark.parametrize(
+    ("parameters", "first_lines"),
+    [
+        ({}, "Today:\n- Friday, 2026-03-20"),
+        ({"now": "2026-03-21T00:30:00+13:00"}, "Today:\n- Saturday, 2026-03-21"),
+        ({"now": None}, "Memories:"),
+        ({"today": "false"}, "Memories:"),
+        ({"now": None, "today": "true"}, "Today:"),
+    ],
+)
+def test_the_date_is_stated_where_the_caller_passes_now(
+    user: User, parameters: dict[str, str | None], first_lines: str
+) -> None:
+    context = user.context("toaster", **parameters)
+
+    assert context["context"].startswith(first_lines)
+    assert context["tokens"] == sum(part["tokens"] for part in context["sections"])
+
+
+def test_a_recall_with_the_date_can_be_repeated(user: User) -> None:
+    first = user.context("toaster")
+
+    recall = user.call("GET", "/recalls?limit=1")["recalls"][0]
+
+    repeated = user.context(
+        "toaster", as_of=recall["index"], now=recall["now"], today=json.dumps(recall["parameters"]["today"])
+    )
+    assert repeated["context"] == first["context"]
+
+
+def test_a_search_for_relevant_hits_only_can_return_nothing(user: User) -> None:
+    filtered = user.search("zzqxv", relevant_only=True, explain=True)
+
+    assert len(user.search("zzqxv")["results"]) == 10
+    assert (filtered["results"], filtered["explain"]["not_relevant"]) == ([], 10)
+
+
+@pytest.mark.parametrize("query", ["Leipzig", "where does my sibling live?", "yesterday"])
+def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(user: User, query: str) -> None:
+    user.say("03-19", "My sister moved to Leipzig.")
+
+    hits = user.search(query, relevant_only=True)["results"]
+
+    assert [hit["text"] for hit in hits] == ["My sister moved to Leipzig."]
+
+
+def test_a_search_for_relevant_hits_only_keeps_a_word_that_most_messages_have(user: User) -> None:
+    assert user.search("see", relevant_only=True)["results"][0]["text"] == "I see."
