@@ -15,25 +15,35 @@ from engram.recall.text.replies import is_small_talk, leans_on_turns, specificit
 ACKNOWLEDGEMENT_MAX: Final = 7.0
 """An answer that is less specific than this and has no digit only acknowledges, unless something was asked: "Noted.", "Good to know!"."""
 
+OFFERED_BUDGETS: Final = 1.5
+"""Once the memories would fill so many budgets, further long ones are left out: they would have no room, and cutting takes time."""
 
-def memories_of(hits: Sequence[Hit], question: str, count: Callable[[str], int]) -> tuple[list[Hit], list[Hit]]:
+
+def memories_of(
+    hits: Sequence[Hit], question: str, max_tokens: int, count: Callable[[str], int]
+) -> tuple[list[Hit], list[Hit]]:
     """Return the hits that are offered as memories, in their order, and the matches that say nothing."""
     by_key = {identity(hit.message): hit for hit in hits}
     empty = [hit for hit in hits if _says_nothing(hit, by_key.get((hit.message.session_key, hit.message.ordinal - 1)))]
     kept = by_key.keys() - map(identity, (hit.message for hit in empty)) - _before_last_subject(hits)
     finder = PassageFinder(question)
-    memories = [
-        _cut(hit, finder, count)
-        for hit in hits
-        if identity(hit.message) in kept and (hit.anchor is None or hit.anchor in kept)
-    ]
+    memories: list[Hit] = []
+    room = OFFERED_BUDGETS * max_tokens
+    for hit in hits:
+        if identity(hit.message) not in kept or not (hit.anchor is None or hit.anchor in kept):
+            continue
+        if hit.characters_max is None:  # in the conversation
+            memories.append(hit)
+        elif room > 0 or len(hit.message.text) <= hit.characters_max:
+            memories.append(_cut(hit, hit.characters_max, finder, count))
+            room -= memories[-1].message.tokens
     return memories, [hit for hit in empty if hit.reason == "match"]
 
 
-def _cut(hit: Hit, finder: PassageFinder, count: Callable[[str], int]) -> Hit:
-    if hit.characters_max is None or len(hit.message.text) <= hit.characters_max:
+def _cut(hit: Hit, characters_max: int, finder: PassageFinder, count: Callable[[str], int]) -> Hit:
+    if len(hit.message.text) <= characters_max:
         return hit
-    text = finder.passage(hit.message.text, hit.characters_max)
+    text = finder.passage(hit.message.text, characters_max)
     message = hit.message._replace(text=text, tokens=count(text))
     return replace(hit, message=message, left_out_tokens=max(hit.message.tokens - message.tokens, 1))
 

@@ -91,7 +91,12 @@ class MemorySelector(NamedTuple):
 
     def select(self, candidates: Candidates) -> Sequence[Selected]:
         """Return the rows to read, each once, the most needed one first."""
+        if self.foreign_sessions and (self.question.period or self.question.may_resume):
+            # Without a subject, another user's message could only match by its date, or by being as vague.
+            is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
+            candidates = candidates._replace(ranked=[each for each in candidates.ranked if not is_foreign[each.row]])
         own = candidates.by_user & candidates.timeline.in_sessions(self.own_sessions)
+        own[[each.row for each in candidates.ranked if each.is_query]] = False
         matches = self._matches(candidates)
         by_time: Sequence[Selected] = ()
         if period := self.question.period:
@@ -106,7 +111,9 @@ class MemorySelector(NamedTuple):
         # A row that matches is selected as a match, also if a better one brings it along first.
         matching = {exchange[0].row: exchange[0] for exchange in exchanges}
         selected: dict[int, Selected] = {}
-        for each in chain(*exchanges[:leading], by_time, *exchanges[leading:]):
+        for each in chain(
+            *exchanges[:leading], _updates(matches[:leading], candidates, own), by_time, *exchanges[leading:]
+        ):
             if each.row not in selected and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merged(each, matching.get(each.row))
         others = [Selected(each.row, None) for each in candidates.ranked if each.row not in selected]
@@ -114,10 +121,6 @@ class MemorySelector(NamedTuple):
 
     def _matches(self, candidates: Candidates) -> list[Match]:
         question = self.question
-        if self.foreign_sessions and (question.period or question.may_resume):
-            # Without a subject, another user's message could only match by its date, or by being as vague.
-            is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
-            candidates = candidates._replace(ranked=[each for each in candidates.ranked if not is_foreign[each.row]])
         if question.is_open and not self._is_answered(candidates):
             return self_statements(candidates)
         matches = related(candidates, is_personal=question.is_personal)
@@ -152,12 +155,10 @@ class MemorySelector(NamedTuple):
         return selected
 
     def _with_exchange(self, match: Match, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
-        """Yield a match, and then what it brings along. `own` marks what the user who asks said outside the conversation."""
+        """Yield a match, and then what it brings along. `own` marks what else the user who asks has said."""
         timeline, row = candidates.timeline, match.row
         if row in candidates.conversation:
             yield Selected(row, "match")
-            if match.rank == 1 and timeline.frame.whens_ms[row] < candidates.latest_ms and timeline.by_user[row]:
-                yield from _later(row, candidates, own)  # an old conversation goes on, and another one came between
             return
         exchange = timeline.exchange(row)
         is_request = exchange.request == row
@@ -195,7 +196,7 @@ def _results(match: Match, exchange: Exchange, answer_characters: int) -> Iterat
 
 def _needs_follow_up(match: Match, surplus: float, follow_up: int, timeline: Timeline) -> bool:
     """Return whether a match brings the user's next message."""
-    if timeline.frame.flags[follow_up] & ASKS:
+    if timeline.asks(follow_up):
         return surplus >= QUESTION_MARGIN
     if surplus >= FOLLOW_UP_MARGIN or (match.rank <= LEADING_RANKS and match.fit >= SUBJECT_FIT):
         return True
@@ -207,6 +208,17 @@ def _merged(selected: Selected, as_match: Selected | None) -> Selected:
     if as_match is None or as_match is selected:
         return selected
     return as_match._replace(characters_max=max(selected.characters_max or 0, as_match.characters_max or 0))
+
+
+def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+    """Yield what may change the best match in the conversation: an old conversation goes on, and another one came between."""
+    timeline = candidates.timeline
+    whens_ms = timeline.frame.whens_ms
+    latest_ms = whens_ms.max(where=own, initial=0)
+    for match in matches:
+        if match.row in candidates.conversation and timeline.by_user[match.row] and whens_ms[match.row] < latest_ms:
+            yield from _later(match.row, candidates, own)
+            return
 
 
 def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected]:

@@ -30,6 +30,8 @@ class Baseline(NamedTuple):
     vectors: Floats
     mean: Floats
     """Of the users' messages."""
+    distances: Floats
+    """From the mean."""
     typicality: Floats
     """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
 
@@ -45,9 +47,9 @@ class Baseline(NamedTuple):
         (marked,) = among[self.rows].nonzero()
         if position == len(self.rows) or self.rows[position] != row or not len(marked):
             return []
-        centred = self.vectors[np.append(marked, position)] - self.mean
-        norms = np.maximum(np.sqrt(np.einsum("ij,ij->i", centred, centred)), np.finfo(np.float32).eps)
-        cosines = (centred[:-1] @ centred[-1]) / (norms[:-1] * norms[-1])
+        centred = self.vectors[position] - self.mean
+        products = (self.vectors @ centred)[marked] - self.mean @ centred
+        cosines = products / (self.distances[marked] * self.distances[position])
         best = np.argsort(-cosines, kind="stable")[:count]
         return list(zip(self.rows[marked[best]].tolist(), cosines[best].tolist(), strict=True))
 
@@ -77,8 +79,10 @@ def baseline_of(
     count = float(weights.sum())
     mean = weights @ vectors / np.float32(count + PRIOR_ROWS)
     typicality = vectors @ mean
+    # Stored vectors have length 1, and the mean is shorter.
+    distances = np.sqrt(np.maximum(1.0 + mean @ mean - 2.0 * typicality, np.finfo(np.float32).eps))
     typicality -= float(weights @ typicality) / max(count, 1.0)
-    return Baseline(chunks.owners, vectors, mean, typicality)
+    return Baseline(chunks.owners, vectors, mean, distances, typicality)
 
 
 def _gather(indexes: Sequence[Index], starts: Sequence[int], space: Space, needed: Booleans) -> Chunks | None:

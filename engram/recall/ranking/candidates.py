@@ -36,8 +36,6 @@ class Candidates(NamedTuple):
     """Whether the query names one of the speakers in the scope."""
     asks_assistant: bool
     """Whether it asks what the assistant said."""
-    latest_ms: int
-    """When the last of the rows `by_user` was said."""
 
 
 class Selected(NamedTuple):

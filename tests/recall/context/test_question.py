@@ -18,7 +18,8 @@ def asked(*texts: str) -> Question:
 
 
 @pytest.mark.parametrize(
-    "text", ["What did we do yesterday?", "recap monday for me", "what did I say today", "Was war gestern?", "昨天呢"]
+    "text",
+    ["What did we do yesterday?", "recap our chat of monday", "what did I say today", "Was war gestern?", "昨天呢"],
 )
 def test_a_question_with_little_but_a_time_is_about_that_period(text: str) -> None:
     question = asked(*GREETING, text)
@@ -33,6 +34,8 @@ def test_a_question_with_little_but_a_time_is_about_that_period(text: str) -> No
         "Where have I travelled this year?",
         "how is the weather today",
         "on friday please",
+        "book a table for friday",
+        "i went running yesterday",
     ],
 )
 def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str) -> None:

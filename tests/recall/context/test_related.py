@@ -17,9 +17,7 @@ def candidates(
     index = index_of([said(n, "tea", name=("Ann", "Ben")[n % 2] if talk else None) for n in range(messages)])
     timeline = Timeline([session()], [index], frame([index]))
     ranked = [Candidate(row, fit, is_query=row < repeats) for row, fit in enumerate(fits)]
-    return Candidates(
-        ranked, timeline, conversation, timeline.by_user, None, names_speaker=talk, asks_assistant=False, latest_ms=0
-    )
+    return Candidates(ranked, timeline, conversation, timeline.by_user, None, names_speaker=talk, asks_assistant=False)
 
 
 def rows(found: Candidates, *, is_personal: bool = False) -> list[int]:

@@ -104,6 +104,17 @@ def test_explain_names_the_time_and_the_previous_conversation(user: User) -> Non
     assert {reason for reason, _ in reasons(user.context("ok lets carry on")).values()} == {"previous_conversation"}
 
 
+def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_previous_conversation(user: User) -> None:
+    user.say("03-19", "Our cat Momo hates the vacuum cleaner.", "Poor Momo!")
+    user.say("03-20", "Which pet do we have?")
+    before = user.context("Which pet do we have?")["context"]
+    user.call("DELETE", f"/sessions/{user.user_id}-03-20")
+    user.say("03-20", "ok lets carry on")
+
+    assert "cat Momo" in before
+    assert "cat Momo" in user.context("ok lets carry on")["context"]
+
+
 def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> None:
     user.say("02-02", "hello", "Which seat do you prefer?", "aisle", "Noted.")
 
