@@ -15,6 +15,9 @@ from engram.recall.text.replies import is_small_talk, leans_on_turns, specificit
 ACKNOWLEDGEMENT_MAX: Final = 7.0
 """An answer that is less specific than this and has no digit only acknowledges, unless something was asked: "Noted.", "Good to know!"."""
 
+OPEN_QUESTION_MAX: Final = 1.5
+"""An assistant's question that is less specific explains no reply: "How can I help?"."""
+
 OFFERED_BUDGETS: Final = 1.5
 """Once the memories would fill so many budgets, further long ones are left out: they would have no room, and cutting takes time."""
 
@@ -51,8 +54,10 @@ def _cut(hit: Hit, characters_max: int, finder: PassageFinder, count: Callable[[
 def _says_nothing(hit: Hit, previous: Hit | None) -> bool:
     """Return whether a memory is a pleasantry or an acknowledgement; `previous` is the message before it, if that is selected."""
     text = hit.message.text
-    if hit.characters_max is None or hit.reason == "request":
+    if hit.characters_max is None:
         return False
+    if hit.reason == "request":
+        return hit.message.role == "assistant" and specificity(text) < OPEN_QUESTION_MAX
     if hit.message.role != "assistant":
         return hit.reason not in {"match", "previous_conversation"} and is_small_talk(text)
     if specificity(text) >= ACKNOWLEDGEMENT_MAX or any(map(str.isdigit, text)):

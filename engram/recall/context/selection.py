@@ -9,12 +9,13 @@
 import math
 from collections.abc import Collection, Iterator, Sequence
 from itertools import chain
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from engram.recall.context.question import Question
-from engram.recall.context.related import SUBJECT_FIT, Match, related, self_statements
+from engram.recall.context.related import PERSONAL_DISCOUNT, SUBJECT_FIT, Match, related, self_statements
 from engram.recall.index.session import ASKS, FIRST_PERSON
-from engram.recall.ranking.candidates import Candidates, Selected
+from engram.recall.ranking.candidates import Candidate, Candidates, Selected
 from engram.recall.ranking.frames import Booleans
 from engram.recall.ranking.rank import DAY_MS
 from engram.recall.ranking.timeline import Exchange, Timeline
@@ -91,10 +92,8 @@ class MemorySelector(NamedTuple):
 
     def select(self, candidates: Candidates) -> Sequence[Selected]:
         """Return the rows to read, each once, the most needed one first."""
-        if self.foreign_sessions and (self.question.period or self.question.may_resume):
-            # Without a subject, another user's message could only match by its date, or by being as vague.
-            is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
-            candidates = candidates._replace(ranked=[each for each in candidates.ranked if not is_foreign[each.row]])
+        if self.foreign_sessions:
+            candidates = candidates._replace(ranked=self._with_foreign_lowered(candidates))
         own = candidates.by_user & candidates.timeline.in_sessions(self.own_sessions)
         own[[each.row for each in candidates.ranked if each.is_query]] = False
         matches = self._matches(candidates)
@@ -118,6 +117,18 @@ class MemorySelector(NamedTuple):
                 selected[each.row] = _merged(each, matching.get(each.row))
         others = [Selected(each.row, None) for each in candidates.ranked if each.row not in selected]
         return [*selected.values(), *others[: self.unrelated_max]]
+
+    def _with_foreign_lowered(self, candidates: Candidates) -> Sequence[Candidate]:
+        """Return the candidates with less fit for other users' messages: no question is personal for them."""
+        is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
+        if self.question.period or self.question.may_resume:
+            # Without a subject, they could only match by their date, or by being as vague.
+            return [each for each in candidates.ranked if not is_foreign[each.row]]
+        lowered = [
+            each._replace(fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each
+            for each in candidates.ranked
+        ]
+        return sorted(lowered, key=attrgetter("fit"), reverse=True)
 
     def _matches(self, candidates: Candidates) -> list[Match]:
         question = self.question

@@ -43,7 +43,13 @@ def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str)
 
 
 @pytest.mark.parametrize(
-    "texts", [("ok lets carry on",), (*GREETING, "can you make it more polite"), (*RICE, "Where did we leave off?")]
+    "texts",
+    [
+        ("ok lets carry on",),
+        ("lets finish that", "The toast?", "yes add it"),
+        (*GREETING, "can you make it more polite"),
+        (*RICE, "Where did we leave off?"),
+    ],
 )
 def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(texts: tuple[str, ...]) -> None:
     assert asked(*texts).may_resume

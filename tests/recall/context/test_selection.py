@@ -121,6 +121,12 @@ def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> No
     assert "Which seat do you prefer?" in user.context("aisle")["context"]
 
 
+def test_a_short_statement_does_not_bring_an_open_question(user: User) -> None:
+    user.say("02-02", "hi", "Hello! How can I help?", "theo hates cashews", "Noted.")
+
+    assert list(reasons(user.context("cashews"))) == ["theo hates cashews"]
+
+
 def test_a_correction_gets_room_before_weaker_matches(user: User) -> None:
     user.say("02-02", "My son is allergic to peanuts.", "Noted.", "Correction: it's cashews.", "Noted.")
     user.say("02-03", "My son is nine.", "Noted.")
