@@ -28,6 +28,8 @@ export interface ContextOptions extends CallOptions {
   long_term_top_k?: number;
   similarity_threshold?: number;
   now?: Time;
+  /** Whether the context begins with the weekday and date. If left out, it does where `now` is given without `as_of`. */
+  today?: boolean;
   as_of?: AsOf;
   explain?: boolean;
 }

@@ -242,6 +242,7 @@ class AsyncSession:
         scope: Scope = "session",
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         min_score: float | None = None,
+        relevant_only: bool = False,
         now: datetime | None = None,
         as_of: AsOf = None,
         explain: bool = False,
@@ -249,11 +250,13 @@ class AsyncSession:
         """Return the messages that fit a question best, best first.
 
         `scope` says which sessions are searched: this one, or all of its `agent` or `user`. `now` is what "last week" is
-        relative to, in the time zone of its offset. docs/api.md describes `filter` and `explain`.
+        relative to, in the time zone of its offset. `relevant_only` leaves out hits that have nothing to do with the question,
+        so there may be none. docs/api.md describes `filter` and `explain`.
         """
         asked = {
             "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
             "now": None if now is None else when(now, "now"), "explain": explain,
+            **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
         body = encode({**asked, "scope": scope})
         call = Call(route=routes.SEARCH, read=_results, inside=[self.session_id], query={"as_of": as_of}, body=body)
@@ -273,17 +276,20 @@ class AsyncSession:
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
+        today: bool | None = None,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
         """Return what a model should know now, in at most `max_tokens` (of cl100k_base).
 
         `query` is what to search memories for, else the last user message. With `format` "openai" or "anthropic" the answer has
-        `messages` that go into the next request as they are.
+        `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
+        by default it does if `now` is given without `as_of`.
         """
         asked: dict[str, Value] = {
             "query": brief(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
-            "similarity_threshold": similarity_threshold, "now": now, "as_of": as_of, "explain": explain or None,
+            "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
+            "explain": explain or None,
         }  # fmt: skip
         call = Call(route=routes.GET_CONTEXT, read=_context, inside=[self.session_id], query={**asked, "scope": scope})
         try:

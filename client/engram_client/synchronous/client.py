@@ -172,11 +172,14 @@ class Engram:
         top_k: int = 10,
         filter: Filter | Mapping[str, Any] | None = None,  # noqa: A002 - as the API calls it
         min_score: float | None = None,
+        relevant_only: bool = False,
         now: datetime | None = None,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> SearchResults:
         """Return the messages that fit a question best, of all sessions of a user, an agent, or both; best first.
+
+        `relevant_only` leaves out hits that have nothing to do with the question, so there may be none.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
@@ -184,6 +187,7 @@ class Engram:
         asked = {
             "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
             "now": None if now is None else when(now, "now"), "explain": explain,
+            **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
         return self._exchange.ask(search_of(owner_of(user_id, agent_id), asked, as_of))
 
@@ -198,17 +202,21 @@ class Engram:
         long_term_top_k: int | None = None,
         similarity_threshold: float | None = None,
         now: datetime | None = None,
+        today: bool | None = None,
         as_of: AsOf = None,
         explain: bool = False,
     ) -> Context:
         """Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation.
+
+        `today` says whether it begins with the weekday and date; by default it does if `now` is given without `as_of`.
 
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
         asked: dict[str, Value] = {
             "query": brief(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
-            "similarity_threshold": similarity_threshold, "now": now, "as_of": as_of, "explain": explain or None,
+            "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
+            "explain": explain or None,
         }  # fmt: skip
         return self._exchange.ask(context_of(owner_of(user_id, agent_id), asked))
 
