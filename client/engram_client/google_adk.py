@@ -112,7 +112,7 @@ class EngramMemoryService(BaseMemoryService):
 
     async def _entry(self, item: Item) -> MemoryEntry:
         text = item.excerpt or ""
-        if len(text) >= EXCERPT_CHARACTERS:
+        if item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS:
             text = (await self._client.session(item.session_id).message(item.id)).content
         return MemoryEntry(
             id=f"{quote(item.session_id, safe='')}/{item.id}",

@@ -84,6 +84,19 @@ async def test_a_long_memory_comes_whole_with_who_said_it(service: EngramMemoryS
     assert text.strip() in {(memory.content.parts or [Part()])[0].text.strip() for memory in response.memories}
 
 
+async def test_a_memory_that_a_context_cuts_to_a_short_passage_comes_whole(
+    service: EngramMemoryService, session_id: str
+) -> None:
+    filler = "Then came " + "rain and wind and " * 12 + "more rain. "
+    text = f"{filler * 20}The boat is called Otter. {filler * 20}".strip()
+    events = [event("e1", "What is my boat called?"), event("e2", "Otter.", author="sailor")]
+    await add(
+        service, session_id, "s", [*events, event("e3", "And the log of the boat?"), event("e4", text, author="sailor")]
+    )
+
+    assert text in await found(service, session_id, "What is the boat called?")
+
+
 @pytest.mark.parametrize("is_whole", [True, False], ids=["session", "events"])
 async def test_what_the_user_takes_back_by_a_rewind_is_forgotten(
     service: EngramMemoryService, session_id: str, *, is_whole: bool
