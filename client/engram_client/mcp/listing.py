@@ -130,22 +130,13 @@ def dated(context: str, days: Sequence[str]) -> str:
     return context[: found.start(1)] + shown + context[found.end(1) :]
 
 
-def fitting(query: str, texts: Iterable[str]) -> list[int]:
-    """Return the indexes of `texts`, sorted by the number of words shared with the query, highest first; among equals the last is first.
-
-    Words are compared by their first four letters, so that inflected forms match.
-    """
-    asked = _beginnings(query)
-    shared = [len(asked & _beginnings(text)) for text in texts]
-    return sorted(range(len(shared)), key=lambda place: (shared[place], place), reverse=True)
-
-
 def similar(text: str, other: str) -> bool:
-    """Return whether two texts share a word, compared as `fitting` does."""
-    return not _beginnings(text).isdisjoint(_beginnings(other))
+    """Return whether two texts share a word, compared by `beginnings`."""
+    return not beginnings(text).isdisjoint(beginnings(other))
 
 
-def _beginnings(text: str) -> set[str]:
+def beginnings(text: str) -> set[str]:
+    """Return the first four letters of each word, so that inflected forms match."""
     return {word[:4] for word in _WORD.findall(text.lower())}
 
 

@@ -15,7 +15,6 @@ from engram_client.mcp.listing import (
     Place,
     dated,
     day_of,
-    fitting,
     joined,
     label,
     leads,
@@ -26,6 +25,7 @@ from engram_client.mcp.listing import (
     similar,
     text_in,
 )
+from engram_client.mcp.ranking import ranked
 from engram_client.mcp.truth import (
     OF_USER,
     in_words_of_tool,
@@ -40,6 +40,8 @@ from engram_client.wire import Context, EdgeView, MessageView
 
 NOTHING_YET: Final = "Nothing is remembered yet."
 
+LIST_HINT: Final = "Without a query, recall lists them."
+
 ID_BYTES: Final = 5
 """Random bytes in a memory's id, written in hexadecimal. Few, because models have to repeat it, and a session has some thousands."""
 
@@ -50,9 +52,6 @@ NOTE_TOKENS: Final = 25
 
 DAY_TOKENS: Final = 8
 """Tokens of the date before a pinned fact."""
-
-FACTS_MAX: Final = 30
-"""Pinned facts that are added to the results of a search: they were pinned because they always matter."""
 
 LISTED_MAX: Final = 100
 
@@ -92,19 +91,31 @@ class Memory:
             left_out, ((self._label(place), text) for place, text in cut), bytes_max=NOTE_TOKENS + max_tokens // 10
         )  # an id has about two bytes per token
         text = _dated(context, max_tokens // 10)
-        text = text or await self._nothing(f"fits into {max_tokens} tokens" if left_out else "fits")
+        if not any(section.items for section in context.sections if section.name != "today"):
+            nothing = await self._nothing(f"fits into {max_tokens} tokens" if left_out else "fits")
+            text = f"{text}\n\n{nothing}".lstrip()
         return f"{text}\n{note}" if note else text
 
     async def recall(self, query: str | None, within: Span, limit: int, before: str | None) -> str:
-        """Return memories: those that fit a question best, or without one the newest; and pinned facts."""
+        """Return up to `limit` memories and facts that match a query, best first; without one, all facts and the newest memories."""
         if query is None:
             return await self._newest(within, limit, before)
         if before is not None:
             raise InvalidError("before continues a list of the newest memories: leave out query, or before")
         facts = [*await self._pinned(within), *await self._true(within, or_about=query)]
-        fit = [facts[place] for place in fitting(query, (fact.text for fact in facts))[:FACTS_MAX]]
-        found = [*await self._searched(query, limit, within), *fit]
-        return joined([*map(self._line, found)]) if found else await self._nothing("fits")
+        hits = await self._searched(query, limit, within, relevant_only=True)
+        candidates = [*hits, *facts]
+        order = ranked(query, [hit.text for hit in hits], [fact.text for fact in facts])
+        matches = [candidates[index] for index in order[:limit]]
+        others: list[Found] = []
+        if within != EVER and len(matches) < limit:  # "what happened?" matches nothing, and asks for all of that time
+            nearest = [*await self._searched(query, limit, within), *reversed(facts)]
+            others = [each for each in nearest if each not in matches][: limit - len(matches)]
+        included = [*matches, *others]
+        if not included:
+            return await self._nothing("fits", hint=LIST_HINT)
+        note = _recall_note(len(others), sum(fact not in included for fact in facts))
+        return joined([*map(self._line, included)], note)
 
     async def read(self, told: str) -> str:
         """Return a memory or a fact whole; of a long one a part, and the id that continues it."""
@@ -253,12 +264,12 @@ class Memory:
         facts = await self._pinned() if ids else []
         return [(fact.place, fact.text) for fact in facts if fact.place.memory_id in ids]
 
-    async def _nothing(self, what: str) -> str:
-        """Say why nothing was found: the memory is empty, or nothing in it matches."""
+    async def _nothing(self, what: str, *, hint: str = "") -> str:
+        """Say why nothing was found: the memory is empty, or nothing in it matches; only then `hint` follows."""
         client = await self._home.client()
-        counts = [each.counts async for each in client.sessions(user_id=self._home.user_id)]
-        total = sum(each.messages + each.facts for each in counts)
-        return f"Nothing {what}, of {total} memories." if total else NOTHING_YET
+        total = sum([each.counts.messages async for each in client.sessions(user_id=self._home.user_id)])
+        total += len(await self._pinned()) + len(await self._true())
+        return f"Nothing {what}, of {total} memories. {hint}".rstrip() if total else NOTHING_YET
 
     async def _at(self, place: Place) -> Found:
         """Return the memory or pinned fact at a place.
@@ -301,10 +312,14 @@ class Memory:
         found = [*await self._pinned(), *await self._true(or_about=text), *await self._searched(text, SAME_TEXTS_MAX)]
         return [each for each in found if each.text.strip() == text]
 
-    async def _searched(self, query: str, count: int, within: Span = EVER) -> list[Found]:
+    async def _searched(
+        self, query: str, count: int, within: Span = EVER, *, relevant_only: bool = False
+    ) -> list[Found]:
         """Return the memories that fit a question best."""
         session = await self._session()
-        hits = await session.search(query, top_k=count, scope="user", filter=within.filter, now=now())
+        hits = await session.search(
+            query, top_k=count, scope="user", filter=within.filter, relevant_only=relevant_only, now=now()
+        )
         return [Found(Place(hit.session_id, hit.id), hit.timestamp, hit.role, hit.text) for hit in hits.results]
 
     async def _repin(self, fact: str, old: Place) -> str:
@@ -343,6 +358,16 @@ def _found(session_id: str, message: MessageView) -> Found:
 
 def _stated(edge: EdgeView) -> Found:
     return Found(Place(OF_USER, edge.id or ""), edge.valid_from, when_true(edge, now()), said_of(edge))
+
+
+def _recall_note(by_time_count: int, omitted_facts_count: int) -> str:
+    """Return the last line of `recall`. Facts are matched by words alone, so the model must learn that there are others."""
+    notes: list[str] = []
+    if by_time_count:
+        notes.append(f"Of that time, but no match for the query: the last {by_time_count}.")
+    if omitted_facts_count:
+        notes.append(f"Pinned or known facts not shown: {omitted_facts_count}. {LIST_HINT}")
+    return f"({' '.join(notes)})" if notes else ""
 
 
 def _dated(context: Context, room_tokens: int) -> str:

@@ -26,11 +26,15 @@ from engram_client import Engram
 from engram_client.mcp.arguments import moment, now
 from engram_client.mcp.home import Home
 from engram_client.mcp.listing import ANSWER_BYTES_MAX
-from engram_client.mcp.memory import NOTHING_YET, Memory
+from engram_client.mcp.memory import LIST_HINT, NOTHING_YET, Memory
 from engram_client.mcp.server import build
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 
 ERAS = ["auto", "legacy"]
+
+TODAY = r"Today:\n- \w+day, \d{4}-\d\d-\d\d\n\n"
+
+NOTES = ("The user is allergic to penicillin.", "The user lives in Leipzig.", "The user prefers tabs over spaces.")
 
 _users = itertools.count()
 
@@ -126,6 +130,10 @@ def id_in(answer: str) -> str:
     return answer.partition("[")[2].partition("]")[0]
 
 
+def texts_in(answer: str) -> list[str]:
+    return re.findall(r"^\[\S+\] [^:]+: (.*)", answer, re.MULTILINE)
+
+
 async def check_remembers(host: Client) -> None:
     """One walk through what a host does: list, write, read."""
     tools = await host.list_tools()
@@ -176,11 +184,85 @@ async def test_a_prefix_stands_before_every_tool(node: ServerProcess, user: str)
 
 async def test_an_empty_memory_is_not_a_question_that_finds_nothing(host: Client) -> None:
     assert await call(host, "recall", query="boats") == NOTHING_YET
-    assert await call(host, "load_context") == NOTHING_YET
+    assert re.fullmatch(TODAY + NOTHING_YET, await call(host, "load_context"))
 
     await call(host, "remember", text="The boat is called Otter.")
 
-    assert await call(host, "recall", query="boats", until="2001-01-01") == "Nothing fits, of 1 memories."
+    assert await call(host, "recall", query="boats", until="2001-01-01") == f"Nothing fits, of 1 memories. {LIST_HINT}"
+
+
+async def test_a_context_with_only_the_date_says_that_nothing_fits(host: Client, engram: Engram, user: str) -> None:
+    engram.session(f"other of {user}", user_id=user).add("The boat is called Otter.")
+
+    answer = await call(host, "load_context", about="How does photosynthesis work in desert plants?")
+
+    assert re.fullmatch(TODAY + "Nothing fits, of 1 memories.", answer)
+
+
+async def test_recall_returns_only_what_matches(host: Client) -> None:
+    for text in NOTES:
+        await call(host, "remember", text=text)
+    await call(host, "pin", fact="The user's name is Ann.")
+    await call(host, "know", what="car", value="Golf", replaces=True)
+
+    answer = await call(host, "recall", query="penicillin", limit=2)
+
+    assert texts_in(answer) == ["The user is allergic to penicillin."]
+    assert answer.endswith(f"(Pinned or known facts not shown: 2. {LIST_HINT})")
+    for query in ("zzqxv", "What is the user's shoe size?"):
+        assert await call(host, "recall", query=query) == f"Nothing fits, of 5 memories. {LIST_HINT}"
+
+
+async def test_the_best_comes_first_and_the_limit_counts_facts_too(host: Client) -> None:
+    await call(host, "remember", text="Ann's boat needs new sails.")
+    await call(host, "pin", fact="Ann's boat is moored in Kiel.")
+    await call(host, "know", what="boat", value="Otter", replaces=True)
+
+    sails = texts_in(await call(host, "recall", query="Does the boat need sails?", limit=2))
+    moored = texts_in(await call(host, "recall", query="Where is the boat moored?", limit=1))
+
+    assert sails == ["Ann's boat needs new sails.", "boat: Otter"]
+    assert moored == ["Ann's boat is moored in Kiel."]
+
+
+async def test_a_word_of_many_facts_does_not_crowd_out_messages(host: Client) -> None:
+    for text in ("Ann rows on Sundays.", "Ann rows with Ben."):
+        await call(host, "remember", text=text)
+    for number in range(5):
+        await call(host, "pin", fact=f"Ann owns part {number}.")
+
+    answer = await call(host, "recall", query="Ann rows", limit=2)
+
+    assert sorted(texts_in(answer)) == ["Ann rows on Sundays.", "Ann rows with Ben."]
+
+
+@pytest.mark.parametrize(("fact", "query"), [("用户对花生过敏。", "对什么过敏"), ("Ann moved to the UK.", "UK")])
+async def test_a_fact_is_found_by_a_short_word(host: Client, fact: str, query: str) -> None:
+    await call(host, "pin", fact=fact)
+
+    assert texts_in(await call(host, "recall", query=query)) == [fact]
+
+
+async def test_a_time_range_is_listed_whatever_the_query(host: Client) -> None:
+    for text in NOTES:
+        await call(host, "remember", text=text, about_time="2026-05-01")
+    await call(host, "remember", text="The boat is called Otter.", about_time="2026-06-01")
+
+    vague = await call(host, "recall", query="What happened?", since="2026-05", until="2026-05")
+    exact = await call(host, "recall", query="penicillin", until="2026-05", limit=2)
+
+    assert sorted(texts_in(vague)) == sorted(NOTES)
+    assert texts_in(exact)[:-1] == ["The user is allergic to penicillin."]
+    assert exact.endswith("(Of that time, but no match for the query: the last 1.)")
+
+
+@pytest.mark.parametrize("text", ["It is what it is.", "42", NOTES[0]])
+async def test_a_memory_is_found_and_forgotten_by_its_exact_text(host: Client, text: str) -> None:
+    for each in (text, *NOTES[1:]):
+        await call(host, "remember", text=each)
+
+    assert texts_in(await call(host, "recall", query=text))[0] == text
+    assert await call(host, "forget", id=text) == "Erased for good."
 
 
 async def test_what_other_agents_of_the_user_heard_is_known(host: Client, engram: Engram, user: str) -> None:
@@ -436,6 +518,7 @@ async def test_a_context_says_when_facts_were_pinned(host: Client) -> None:
     context = await call(host, "load_context")
 
     assert re.findall(r"^- \[\d{4}-\d\d-\d\d\] Ann's address is (\w+)", context, re.MULTILINE) == ["old", "new"]
+    assert re.match(TODAY + "Core memories:", context)
     assert "Ann rows." in context
 
     await call(host, "pin", fact="Ann likes:\n- tea\n- trains")
