@@ -21,6 +21,7 @@ export function stateOf({ query, index, now, parameters, session_id: session }) 
     q: query,
     at: index,
     now,
+    today: given.today,
     budget: given.max_tokens,
     format: given.format,
     top: given.long_term_top_k,

@@ -1,7 +1,7 @@
 // Why a piece is in a context: in a few words, in a sentence, and as bars.
 
 import { h } from "./dom.js";
-import { counted, date, number } from "./words.js";
+import { counted, date, number, short } from "./words.js";
 
 /** @import { Context, HitExplained, Item } from "./answers.d.ts" */
 /** @typedef {import("./answers.d.ts").CandidateExplained} Candidate */
@@ -36,8 +36,8 @@ const LIFTS = {
   dense: ["means something similar", "same meaning"],
   asked: ["answers a question like this", "answers such a question"],
   speaker: ["was said by the person asked about", "said by who is asked about"],
-  when: ["was said at the time asked about", "said at the time asked about"],
-  near: ["stands next to one that fits", "next to one that fits"],
+  when: ["mentions a time, as the question asks when", "mentions a time"],
+  near: ["was said around the time asked about", "said around that time"],
   assistant: ["was said by the assistant", "said by the assistant"],
   identifier: ["has the very identifier asked about", "same identifier"],
 };
@@ -58,6 +58,12 @@ export function why(found, section, item, at, count) {
   const cutOff = item.left_out_tokens ? ` Its middle, ${counted(item.left_out_tokens, "token")}, is left out.` : "";
   const isLast = at === count - 1;
   switch (section) {
+    case "today":
+      return {
+        short: "today's date",
+        whole:
+          "The request asked for it, or gave the time. A model needs it to understand “last Friday” and the dates of memories.",
+      };
     case "core":
       return {
         short: "facts are always there",
@@ -80,37 +86,109 @@ export function why(found, section, item, at, count) {
           : `Part of this conversation. It is there as long as the budget allows, the latest first.${cutOff}`,
       };
     default:
-      return whyFound(found, item, cutOff);
+      return whyRecalled(found, item);
   }
 }
 
 /**
- * @param {Context} found
+ * @param {Context} context
  * @param {Item} item
- * @param {string} cutOff
  */
-function whyFound(found, item, cutOff) {
-  const candidate = candidateOf(found, item);
-  const common = shared(found.explain?.query ?? "", item.excerpt ?? "");
-  const quoted = common.slice(0, 3).map((word) => `“${word}”`).join(", ");
-  const others = Object.entries(candidate?.search?.lifts ?? {})
-    .filter(([name, lift]) => lift > LIFT_MIN && name !== "lexical")
-    .sort(([, one], [, other]) => other - one)
-    .map(([name]) => LIFTS[name]?.[0] ?? name);
-  const reasons = [quoted ? `shares ${quoted} with the question` : "", ...others].filter(Boolean);
-  const rank = candidate?.search
-    ? ` ${nth(candidate.search.rank)} of ${number(found.explain?.candidates.length ?? 0)} that were looked at.`
-    : "";
-  const isBest = candidate !== undefined && candidate === bestOf(found);
+function whyRecalled(context, item) {
+  const candidate = candidateOf(context, item);
+  const reason = (candidate && whyIncluded(context, candidate)) ?? whyMatched(context, item, candidate);
+  if (!item.left_out_tokens) return reason;
   return {
-    short: (isBest ? "the best fit: " : "") + (quoted ? `shares ${quoted}` : others[0] ?? "next to one that fits"),
-    whole: `It ${reasons.join(", and ") || "belongs to one that fits"}.${rank}${cutOff}`,
+    short: `${reason.short}; cut to a passage`,
+    whole: `${reason.whole} It is cut to a passage, without ${counted(item.left_out_tokens, "token")} of the message.`,
   };
 }
 
 /**
- * @param {Context} found
+ * Say why a memory is there without being a match; undefined for a match.
+ *
+ * @param {Context} context
+ * @param {Candidate} candidate
+ */
+function whyIncluded(context, { reason, anchor: reference }) {
+  const anchor = reference ? candidateOf(context, reference) : undefined;
+  // Isolated as by `said`, so that a mark for the direction of writing in it does not turn the sentence.
+  const quote = anchor?.excerpt ? `“\u2068${short(anchor.excerpt)}\u2069”` : "another memory";
+  switch (reason) {
+    case "request":
+      return { short: "led to a match", whole: `It led to a message that matches the question: ${quote}` };
+    case "answer":
+      return anchor?.role === "user"
+        ? { short: "the answer that followed", whole: `It is part of the answer to ${quote}` }
+        : { short: "part of the same answer", whole: `It is part of the same answer as ${quote}` };
+    case "follow_up":
+      return { short: "what the user said next", whole: `It is the user's next message, and may correct ${quote}` };
+    case "later":
+      return {
+        short: "said later, may change a match",
+        whole: `The user said it later, and it may change the similar message ${quote}`,
+      };
+    case "time":
+      return { short: "from the time asked about", whole: "It was said at the time that the question names." };
+    case "previous_conversation":
+      return {
+        short: "end of the previous conversation",
+        whole:
+          "The question names hardly a subject, so it may continue the previous conversation, which ended with this.",
+      };
+    default:
+      return undefined;
+  }
+}
+
+/**
+ * @param {Context} context
  * @param {Item} item
+ * @param {Candidate | undefined} candidate
+ */
+function whyMatched(context, item, candidate) {
+  const withQuestion = quoted(shared(questionOf(context), item.excerpt ?? ""));
+  const withTurns = withQuestion ? "" : quoted(shared(context.explain?.query ?? "", item.excerpt ?? ""));
+  const lifts = Object.entries(candidate?.search?.lifts ?? {})
+    .filter(([name, lift]) => lift > LIFT_MIN && name !== "lexical")
+    .sort(([, one], [, other]) => other - one)
+    .map(([name]) => LIFTS[name]?.[0] ?? name);
+  const reasons = [
+    withQuestion && `shares ${withQuestion} with the question`,
+    withTurns && `shares ${withTurns} with earlier turns`,
+    ...lifts,
+  ].filter(Boolean);
+  if (!reasons.length) reasons.push("is among the nearest to the question");
+  const total = context.explain?.search?.messages;
+  const rank = candidate?.search && total
+    ? ` By score it is ${nth(candidate.search.rank)} of ${counted(total, "message")}.`
+    : "";
+  const isBest = candidate !== undefined && candidate === bestOf(context);
+  return {
+    short: (isBest ? "the best fit: " : "") + (withQuestion ? `shares ${withQuestion}` : reasons[0]),
+    whole: `It ${reasons.join(", and ")}.${rank}`,
+  };
+}
+
+/** @param {string[]} words */
+function quoted(words) {
+  return words.slice(0, 3).map((word) => `“${word}”`).join(", ");
+}
+
+/**
+ * Return the question of a context. A short reply is searched for with the turns before it, which `explain.query` has first.
+ *
+ * @param {Context} context
+ */
+export function questionOf({ explain, sections }) {
+  const query = explain?.query ?? "";
+  const messages = sections.find((part) => part.name === "conversation")?.items ?? [];
+  return messages.findLast((item) => item.role === "user" && query.endsWith(`\n${item.excerpt}`))?.excerpt ?? query;
+}
+
+/**
+ * @param {Context} found
+ * @param {{ id: string, session_id: string }} item
  */
 export function candidateOf(found, item) {
   return found.explain?.candidates.find((each) => each.id === item.id && each.session_id === item.session_id);
@@ -122,7 +200,8 @@ export function candidateOf(found, item) {
  * @param {Context} found
  */
 function bestOf(found) {
-  const memories = found.explain?.candidates.filter((each) => each.outcome === "memory" && each.search) ?? [];
+  const memories = found.explain?.candidates.filter((each) => each.outcome === "memory" && each.reason === "match") ??
+    [];
   return memories.sort((one, other) => (other.search?.total ?? 0) - (one.search?.total ?? 0))[0];
 }
 

@@ -129,6 +129,7 @@ function sectionOf(found, { name, heading, pieces }) {
 function pieceOf(found, { section, item, text }, short, whole) {
   const isMessage = section === "memories" || section === "conversation";
   const word = `${isMessage ? "said" : "kept"} on ${date(item.timestamp)}, ${minute(item.timestamp)}`;
+  const candidate = section === "memories" ? candidateOf(found, item) : undefined;
   const source = to(["sessions", item.session_id], { m: isMessage ? item.id : null, at: item.index });
   return h(
     "details",
@@ -138,12 +139,12 @@ function pieceOf(found, { section, item, text }, short, whole) {
       "div",
       { class: "reason" },
       h("p", {}, whole),
-      section === "memories" ? scores(candidateOf(found, item)?.search) : "",
+      candidate?.reason === "match" ? scores(candidate.search) : "",
       h(
         "p",
         { class: "sub" },
-        `${counted(item.tokens, "token")} · `,
-        item.session_id ? h("a", { href: source }, word) : word,
+        counted(item.tokens, "token"),
+        section === "today" ? "" : [" · ", item.session_id ? h("a", { href: source }, word) : word],
       ),
     ),
   );

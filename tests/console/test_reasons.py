@@ -1,0 +1,114 @@
+"""The console says why a line is in a context, and when a search finds nothing: `make console`."""
+
+import re
+from collections.abc import Iterator
+from urllib.parse import quote
+
+import pytest
+
+pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser; `make console` does, as CI does")
+
+from playwright.sync_api import Locator, Page, expect
+
+from tests.console.looking import ask, opened, rested
+from tests.console.stories import tell
+from tests.server_process import ServerProcess, find_free_port
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+    """A node that knows the stories."""
+    with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), {"ENGRAM_FRONTS": "0"}) as server:
+        tell(server.url)
+        yield server
+
+
+def add(node: ServerProcess, session_id: str, user_id: str, *texts: str) -> None:
+    """Add a conversation in which the user and the assistant take turns."""
+    messages = [{"role": ("user", "assistant")[number % 2], "content": text} for number, text in enumerate(texts)]
+    ask(node, "POST", f"/sessions/{session_id}/messages", {"messages": messages, "session": {"user_id": user_id}})
+
+
+def memory(page: Page, text: str) -> Locator:
+    return page.locator(".sheet .part.memories .piece").filter(has=page.locator("summary .text", has_text=text))
+
+
+def test_a_search_that_finds_nothing_says_so_and_offers_the_nearest(page: Page) -> None:
+    opened(page, "#/search?q=zzqxv")
+    expect(page.locator("main .empty")).to_contain_text("Nothing found.")
+    expect(page.locator("a.hit")).to_have_count(0)
+
+    page.get_by_role("link", name="Show the nearest messages anyway").click()
+
+    expect(page.get_by_role("heading", name="Nearest messages")).to_be_visible()
+    expect(page.locator("a.hit").first).to_be_visible()
+
+
+def test_a_search_shows_the_best_hit_first_and_no_unrelated_one(page: Page) -> None:
+    opened(page, "#/search?q=cracked lid")
+
+    expect(page.locator("a.hit").first).to_contain_text("came with a cracked lid")
+    expect(page.locator(".hits")).not_to_contain_text("Évora")
+
+
+@pytest.mark.parametrize("relevant_only", [False, True])
+def test_a_search_of_an_agent_is_repeated_with_its_hits(
+    page: Page, node: ServerProcess, *, relevant_only: bool
+) -> None:
+    body = {"query": "zzqxv", "top_k": 3, "relevant_only": relevant_only}
+    ask(node, "POST", "/sessions/weekend/search", body, request_id=f"search-{relevant_only}")
+
+    opened(page, f"#/recalls?request=search-{relevant_only}").locator("main a.recall").click()
+
+    expect(page.locator("main h1")).to_have_text("“zzqxv”")
+    expect(page.locator("a.hit")).to_have_count(0 if relevant_only else 3)
+
+
+def test_a_recall_is_repeated_with_its_date(page: Page, node: ServerProcess) -> None:
+    ask(node, "GET", "/sessions/job/context?now=2026-03-20T12:00:00Z", request_id="dated")
+
+    opened(page, "#/recalls?request=dated").locator("main a.recall").click()
+    rested(page)
+
+    today = page.locator(".sheet .part.today")
+    expect(today.locator("h3")).to_have_text("Today:")
+    expect(today.locator("summary")).to_have_text("- Friday, 2026-03-20today's date")
+    expect(today).not_to_contain_text("kept on")
+    expect(page.locator(".composition li").first).to_contain_text("date")
+
+
+@pytest.mark.parametrize(
+    ("question", "text", "reason"),
+    [
+        ("Which order had the cracked lid?", "To my home", r"next message, and may correct “.My order 88-20417"),
+        ("Which order had the cracked lid?", "A new lid is on its way", r"answer to “.My order"),
+        ("Where did we leave off?", "My order", "may continue the previous conversation"),
+        ("What did we talk about 4 days ago?", "My order", "at the time that the question names"),
+    ],
+)
+def test_a_memory_says_why_it_is_there(page: Page, question: str, text: str, reason: str) -> None:
+    opened(page, f"#/users/mei.tanaka/context?q={quote(question)}")
+
+    expect(memory(page, text).locator(".reason")).to_contain_text(re.compile(reason))
+
+
+def test_a_cut_memory_says_that_it_is_a_passage(page: Page, node: ServerProcess) -> None:
+    filler = "The weather stayed calm all day. " * 200
+    add(node, "log", "skipper", "Read me the log.", f"{filler}The spinnaker tore near Bornholm. {filler}")
+
+    opened(page, f"#/users/skipper/context?q={quote('Where did my spinnaker tear?')}")
+
+    expect(memory(page, "spinnaker tore").locator(".note")).to_contain_text("cut to a passage")
+    expect(memory(page, "spinnaker tore")).not_to_contain_text("middle")
+    expect(memory(page, "Read me the log").locator(".reason")).to_contain_text("It led to a message that matches")
+
+
+def test_words_of_earlier_turns_are_not_called_words_of_the_question(page: Page, node: ServerProcess) -> None:
+    add(node, "before", "kim", "My new manager at work is called Ingrid.")
+    add(node, "reply", "kim", "Help me write to my new manager at work.", "Shall I draft it now?", "Yes, please.")
+
+    opened(page, "#/sessions/reply/context")
+
+    expect(memory(page, "Ingrid").locator(".note")).to_contain_text("“manager”, “work” with earlier turns")
+    expect(memory(page, "Ingrid")).not_to_contain_text("with the question")
+    expect(page.get_by_label("When kim says")).to_have_attribute("placeholder", "Yes, please.")
