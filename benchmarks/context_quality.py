@@ -58,8 +58,9 @@ SHORT_TERM_COUNT = 20
 """The default of a node."""
 
 CACHE_BYTES = 64 * 1024 * 1024
-AIM = 0.95
+AIMS = {"LongMemEval": 0.88, "LoCoMo": 0.83, "BEAM": 0.74}
 AIM_TOKENS = 2_000
+"""The share of all evidence that a context of so many tokens should have."""
 
 
 class Told(PrimaryStore):
@@ -278,7 +279,7 @@ def main(arguments: Sequence[str]) -> int:
 def _table(lines: Sequence[Line]) -> Table:
     table = Table(
         title="How much of the evidence is in a context?",
-        caption=f"aim: {AIM:.0%} of what is found is shown at {AIM_TOKENS} tokens",
+        caption=f"aims for what is shown at {AIM_TOKENS} tokens: {', '.join(map(str, AIMS.values()))}",
         box=box.SIMPLE,
         padding=(0, 0, 0, 1),
         pad_edge=False,

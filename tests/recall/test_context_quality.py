@@ -1,6 +1,6 @@
-"""What a search finds gets into a context of 2 000 tokens, where the data is.
+"""The evidence for public questions gets into a context of 2 000 tokens, where the data is.
 
-LoCoMo's first conversation stands for its others: texts are so short there that all of what is found has room.
+LoCoMo's first conversation stands for its others.
 """
 
 import asyncio
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.context_quality import AIM, AIM_TOKENS, measure
+from benchmarks.context_quality import AIM_TOKENS, AIMS, measure
 from benchmarks.recall_data import FILES, load
 from benchmarks.recall_quality import DATA
 from engram.inference.builtin import BuiltinEmbedder
@@ -22,13 +22,11 @@ CONVERSATIONS_MAX = {"LoCoMo": 1}
     "name",
     ["LoCoMo", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("LongMemEval", "BEAM"))],
 )
-def test_the_evidence_that_is_found_is_shown(name: str) -> None:
+def test_the_evidence_is_shown(name: str) -> None:
     if not (DATA / FILES[name]).exists():
         pytest.skip(f"NOT CHECKED: no {FILES[name]} in {Path('..') / 'shared' / 'data'}")
     talks = load(name, DATA)[: CONVERSATIONS_MAX.get(name)]
 
     [line] = asyncio.run(measure(name, talks, BuiltinEmbedder(), TOKENS, [AIM_TOKENS]))
 
-    assert line.found > 0
-    assert line.found_shown >= AIM
-    assert line.found_whole == line.found_shown
+    assert line.shown >= AIMS[name]

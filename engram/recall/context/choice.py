@@ -7,7 +7,7 @@ from typing import NamedTuple
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.costs import Costs
 from engram.recall.context.listed import SectionName
-from engram.recall.context.material import Material, identity
+from engram.recall.context.material import Material, identity, near_enough
 from engram.recall.context.render import (
     CONVERSATION_HEADING,
     MEMORIES_HEADING,
@@ -59,7 +59,11 @@ class Choice:
         if hit.anchor is None or hit.anchor in self.memories:
             return False
         anchor = self.material.offered(hit.anchor)
-        return anchor is None or not self.shows(anchor.message)
+        if anchor is None or self.shows(anchor.message):
+            return anchor is None
+        # A mere yes waits for its question, so the question cannot wait for it.
+        is_awaited = hit.reason == "request" and only_agrees(anchor.message.text)
+        return not (is_awaited and near_enough(anchor, self.material.similarity_threshold))
 
     def lacks_question(self, message: MessageRow) -> bool:
         """Return whether a message is a mere yes or no, and the one that it answers is not among the memories."""

@@ -1,6 +1,6 @@
 """Packing: which facts, memories and messages go into a context, so that its text never exceeds the budget.
 
-Pure. Facts, summaries and memories are shown whole, or left out with a reason. So is the conversation, but for what an agent
+Pure. Facts, summaries and memories are shown as they are offered, or left out with a reason. So is the conversation, but for what an agent
 needs to go on: what the user said last is always there, and so is the newest message; where they have no room, they are
 shortened, and say by how much. What is worth more is placed first:
 

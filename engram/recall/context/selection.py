@@ -7,8 +7,9 @@
 """
 
 import math
+from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
-from itertools import chain
+from itertools import accumulate, chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -73,6 +74,10 @@ CHARACTERS_PER_TOKEN: Final = 3
 BEST_ANSWER_PART: Final = 5
 """The best answer gets a fifth of that, unless the question asks what the assistant said."""
 
+READ_TERMS_MAX: Final = 200_000
+READ_ROWS_MIN: Final = 30
+"""Beyond so many messages no more than so many terms are read, besides those that the budget has room for: some 2 MB of text."""
+
 
 class MemorySelector(NamedTuple):
     """Selects the memories of one context."""
@@ -116,7 +121,12 @@ class MemorySelector(NamedTuple):
             if each.row not in selected and (each.reason == "match" or each.row not in candidates.conversation):
                 selected[each.row] = _merged(each, matching.get(each.row))
         others = [Selected(each.row, None) for each in candidates.ranked if each.row not in selected]
-        return [*selected.values(), *others[: self.unrelated_max]]
+        return [*self._readable(list(selected.values()), candidates.timeline), *others[: self.unrelated_max]]
+
+    def _readable(self, selected: Sequence[Selected], timeline: Timeline) -> Sequence[Selected]:
+        """Return the first rows, as many as can be read quickly: each may be a whole document."""
+        terms = accumulate(timeline.terms(each.row) for each in selected)
+        return selected[: max(READ_ROWS_MIN, bisect_right(list(terms), READ_TERMS_MAX + self.max_tokens))]
 
     def _with_foreign_lowered(self, candidates: Candidates) -> Sequence[Candidate]:
         """Return the candidates with less fit for other users' messages: no question is personal for them."""
@@ -207,6 +217,8 @@ def _results(match: Match, exchange: Exchange, answer_characters: int) -> Iterat
 
 def _needs_follow_up(match: Match, surplus: float, follow_up: int, timeline: Timeline) -> bool:
     """Return whether a match brings the user's next message."""
+    if timeline.frame.turns.answers[follow_up]:  # another person's turn, which is ranked with this one already
+        return match.rank == 1 and surplus >= FOLLOW_UP_MARGIN
     if timeline.asks(follow_up):
         return surplus >= QUESTION_MARGIN
     if surplus >= FOLLOW_UP_MARGIN or (match.rank <= LEADING_RANKS and match.fit >= SUBJECT_FIT):
@@ -234,9 +246,9 @@ def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) ->
 
 def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
     """Yield later statements among the `own` rows that resemble a row."""
-    if candidates.baseline is None:
-        return
     timeline = candidates.timeline
+    if candidates.baseline is None or (candidates.names_speaker and timeline.frame.has_talk):
+        return  # a question about talk between people gets all that fits its budget anyway
     whens_ms = timeline.frame.whens_ms
     is_later = whens_ms > whens_ms[row]
     is_later[row + 1 :] |= whens_ms[row + 1 :] == whens_ms[row]

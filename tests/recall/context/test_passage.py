@@ -28,6 +28,14 @@ def test_a_passage_at_the_end_of_a_very_long_text_is_found() -> None:
     assert passage == "[…] The deposit is 900 euros."
 
 
+def test_after_very_much_text_only_the_beginning_of_further_ones_is_searched() -> None:
+    finder, text = PassageFinder("deposit"), f"{FILLER * 200}The deposit is 900 euros."
+
+    found = ["deposit" in finder.passage(text, 30) for _ in range(3)]
+
+    assert found == [True, False, False]
+
+
 def test_a_word_is_found_in_a_text_without_sentences() -> None:
     assert "deposit 900" in PassageFinder("deposit").passage(f"{'word ' * 500}deposit 900 {'word ' * 500}", 400)
 

@@ -35,6 +35,10 @@ def test_a_personal_question_also_gets_what_fits_little() -> None:
     assert rows(candidates(2.5, 1.4, 1.2, 0.5), is_personal=True) == [0, 1, 2]
 
 
+def test_a_message_that_is_further_from_the_question_than_usual_is_no_guess() -> None:
+    assert rows(candidates(-0.6, messages=1), is_personal=True) == []
+
+
 def test_in_a_small_memory_less_fit_is_enough() -> None:
     assert rows(candidates(1.5, 0.6, 0.4, messages=10), is_personal=True) == [0, 1, 2]
 

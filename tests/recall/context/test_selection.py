@@ -121,6 +121,23 @@ def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> No
     assert "Which seat do you prefer?" in user.context("aisle")["context"]
 
 
+def test_a_mere_yes_comes_with_its_question_and_what_followed(user: User) -> None:
+    user.say("02-02", "hello", "Shall I book the Casa do Largo?", "Yes, please.", "Booked: Casa do Largo, room 4.")
+
+    assert list(reasons(user.context("yes please")))[:3] == [
+        "Yes, please.",
+        "Shall I book the Casa do Largo?",
+        "Booked: Casa do Largo, room 4.",
+    ]
+
+
+def test_a_name_finds_the_only_message(user: User) -> None:
+    user.call("DELETE", f"/sessions/{user.user_id}-01-05")
+    user.say("02-02", "My sister Ana is allergic to nuts.")
+
+    assert len(memories(user.context("What can Ana eat?"))) == 1
+
+
 def test_a_short_statement_does_not_bring_an_open_question(user: User) -> None:
     user.say("02-02", "hi", "Hello! How can I help?", "theo hates cashews", "Noted.")
 
