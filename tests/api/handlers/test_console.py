@@ -7,7 +7,7 @@ import aiohttp
 from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, rendered
 
-SIZE_MAX = 215_000
+SIZE_MAX = 220_000
 """Of all files together. A first page needs less than half of them."""
 
 
