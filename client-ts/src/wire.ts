@@ -512,11 +512,11 @@ export interface CandidateExplained {
   outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
   /**
    * Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
-   * `anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles
-   * that; `time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's
-   * previous one.
+   * `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the
+   * user said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
+   * `previous_conversation`: it is the end of the user's previous one.
    */
-  reason?: "answer" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
   anchor?: MessageReference | null;
   /** What it costs as a memory, its line included. */
   tokens: number;

@@ -566,9 +566,9 @@ class CandidateExplained(Struct, frozen=True, kw_only=True, omit_defaults=True):
     (`fit`); `top_k`: there are as many memories as asked for; `budget`: it did not fit."""
     reason: str = "match"
     """Why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to
-    `anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles
-    that; `time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's
-    previous one."""
+    `anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user
+    said it after `anchor`, and it resembles that; `time`: it is of the time that the question names;
+    `previous_conversation`: it is the end of the user's previous one."""
     anchor: "MessageReference | None" = None
     tokens: int
     """What it costs as a memory, its line included."""

@@ -57,7 +57,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
         RecallReason,
         Meta(
             description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
-            "`anchor`, a result of it, or the user's next message; `later`: the user said it after `anchor`, and it resembles that; "
+            "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
             "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one"
         ),
     ] = "match"

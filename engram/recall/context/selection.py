@@ -55,6 +55,10 @@ LATER_MESSAGES: Final = 2
 LATER_SIMILARITY: Final = 0.1
 """A match brings up to so many later messages, which resemble it at least so much."""
 
+ENDING_MARGIN: Final = 2.5
+ENDING_ROWS_MAX: Final = 12
+"""With this margin the best match brings the end of its conversation, unless that went on for so long that it may have another subject."""
+
 STEPS_MAX: Final = 2
 """Results of tools that the best match brings, the last ones: an answer seldom repeats the booking code."""
 
@@ -196,6 +200,8 @@ class MemorySelector(NamedTuple):
             yield from _later(row, candidates, own)
         if match.margin - math.log(match.rank) >= ANSWER_MARGIN:
             yield from _results(match, exchange, answer_characters)
+        if own[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
+            yield from _ending(row, timeline, own)
 
     def _lengths(self, match: Match, candidates: Candidates) -> tuple[int, int]:
         """Return how many characters the request of a match may have, and its answer."""
@@ -213,6 +219,17 @@ def _results(match: Match, exchange: Exchange, answer_characters: int) -> Iterat
         yield Selected(exchange.answer, "answer", match.row, answer_characters)
     for step in exchange.steps[-STEPS_MAX:] if match.rank == 1 else ():
         yield Selected(step, "answer", match.row, SHORT_CHARACTERS)
+
+
+def _ending(row: int, timeline: Timeline, own: Booleans) -> Iterator[Selected]:
+    """Yield the last exchange of a row's episode, if that is near: it has the outcome, or says what is still to do."""
+    episodes = timeline.frame.episodes
+    later = [each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(own))) if episodes[each] == episodes[row]]
+    last = max((each for each in later if own[each]), default=None)
+    if last is not None and len(later) < ENDING_ROWS_MAX - 1:
+        yield Selected(last, "ending", row, SHORT_CHARACTERS)
+        if (answer := timeline.exchange(last).answer) is not None:
+            yield Selected(answer, "ending", row, SHORT_CHARACTERS)
 
 
 def _needs_follow_up(match: Match, surplus: float, follow_up: int, timeline: Timeline) -> bool:

@@ -7,7 +7,7 @@ from engram.recall.ranking.baseline import Baseline
 from engram.recall.ranking.frames import Booleans
 from engram.recall.ranking.timeline import Timeline
 
-RecallReason = Literal["match", "request", "answer", "follow_up", "later", "time", "previous_conversation"]
+RecallReason = Literal["match", "request", "answer", "follow_up", "ending", "later", "time", "previous_conversation"]
 
 
 class Candidate(NamedTuple):

@@ -27,6 +27,10 @@ def test_a_question_with_little_but_a_time_is_about_that_period(text: str) -> No
     assert (len(question.period), question.text, question.may_resume) == (1, text, False)
 
 
+def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> None:
+    assert len(asked("My diary has fallen behind badly. What did we discuss on 7. April?").period) == 1
+
+
 @pytest.mark.parametrize(
     "text",
     [
@@ -60,6 +64,7 @@ def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(tex
     [
         ("what is 20 + 20",),
         ("Explain quicksort.",),
+        ("morning!",),
         (*RICE, "go ahead"),
         (*RICE * (EARLY_MESSAGES // 2), "Where did we leave off?"),
     ],

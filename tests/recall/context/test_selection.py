@@ -115,6 +115,17 @@ def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_pre
     assert "cat Momo" in user.context("ok lets carry on")["context"]
 
 
+def test_the_best_match_brings_the_end_of_its_conversation(user: User) -> None:
+    middle = ["Begin with the bridge?", "Yes, that works.", "And then the tunnel?", "Good idea."]
+    user.say(
+        "02-02", "Help me outline my podcast on viaducts.", "Gladly.", *middle, "enough for now", "Part 3 is next."
+    )
+
+    found = reasons(user.context("back to my podcast on viaducts"))
+
+    assert [found[text] for text in ("enough for now", "Part 3 is next.")] == [("ending", "m0")] * 2
+
+
 def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> None:
     user.say("02-02", "hello", "Which seat do you prefer?", "aisle", "Noted.")
 

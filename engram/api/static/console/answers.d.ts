@@ -7,7 +7,7 @@ export interface CandidateExplained {
   index?: number | null;
   excerpt?: string;
   outcome: "asked" | "budget" | "conversation" | "memory" | "repeats" | "threshold" | "top_k" | "unrelated";
-  reason?: "answer" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
+  reason?: "answer" | "ending" | "follow_up" | "later" | "match" | "previous_conversation" | "request" | "time";
   anchor?: MessageReference | null;
   tokens: number;
   tokens_left: number;

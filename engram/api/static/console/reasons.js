@@ -123,6 +123,8 @@ function whyIncluded(context, { reason, anchor: reference }) {
         : { short: "part of the same answer", whole: `It is part of the same answer as ${quote}` };
     case "follow_up":
       return { short: "what the user said next", whole: `It is the user's next message, and may correct ${quote}` };
+    case "ending":
+      return { short: "how that conversation ended", whole: `It ends the conversation with ${quote}` };
     case "later":
       return {
         short: "said later, may change a match",
