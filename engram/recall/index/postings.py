@@ -70,8 +70,8 @@ TAIL_MIN = 4096
 TAIL_SHARE = 16
 """The tail may also grow to 1/16 of the sealed postings, so that sealing stays cheap per posting."""
 
-COMPARISONS_MAX = 65_536
-"""Of a query's terms with those of the tail in one step: the result stays in the CPU cache."""
+SHORT_TAIL = 2048
+"""A session with no more postings is compared with all terms in one step: a user has many such, and each step has its overhead."""
 
 COUNT_MAX = 255
 """Counts are bytes: BM25 cannot tell 255 repetitions from more."""
@@ -140,28 +140,25 @@ class Postings:
     def matches(self, query: Uint32s) -> Matches:
         """Return the postings of the terms of `query`, which are distinct."""
         tail_terms, tail_rows, tail_counts = self._tail_terms.array, self._tail_rows.array, self._tail_counts.array
-        # A short session has only a tail, and a user has many of those.
-        has_tail = len(tail_terms) and len(query)
-        found = [self._sealed_matches(query)] if len(self._sealed.terms) or not has_tail else []
-        step = max(1, COMPARISONS_MAX // max(len(tail_terms), 1))
-        for first in range(0, len(query) if has_tail else 0, step):
-            slots, places = np.divmod(np.flatnonzero(query[first : first + step, None] == tail_terms), len(tail_terms))
-            if len(places) or not found:
-                found.append(Matches(slots + first, tail_rows[places], tail_counts[places]))
-        if len(found) == 1:
-            return found[0]
-        slots, rows, counts = map(np.concatenate, zip(*found, strict=True))
-        order = slots.argsort(kind="stable")
-        return Matches(slots[order], rows[order], counts[order])
-
-    def _sealed_matches(self, query: Uint32s) -> Matches:
+        if not len(self._sealed.terms) and len(tail_terms) <= SHORT_TAIL:
+            slots, places = (query[:, None] == tail_terms).nonzero()
+            return Matches(slots, tail_rows[places], tail_counts[places])
         terms, offsets, rows, counts = self._sealed
         firsts, lasts = offsets[terms.searchsorted(query)], offsets[terms.searchsorted(query, side="right")]
         sizes = (lasts - firsts).astype(np.intp)
         ends = sizes.cumsum()
         slots = np.arange(len(query)).repeat(sizes)
         places = np.arange(len(slots)) + (lasts - ends).repeat(sizes)
-        return Matches(slots, rows[places], counts[places])
+        found = [Matches(slots, rows[places], counts[places])]
+        for slot, term in enumerate(query if len(tail_terms) else ()):
+            (places,) = (tail_terms == term).nonzero()
+            if len(places):
+                found.append(Matches(np.full(len(places), slot), tail_rows[places], tail_counts[places]))
+        if len(found) == 1:
+            return found[0]
+        slots, rows, counts = map(np.concatenate, zip(*found, strict=True))
+        order = slots.argsort(kind="stable")
+        return Matches(slots[order], rows[order], counts[order])
 
     def _open_tail(self) -> None:
         self._tail_terms = Column(np.empty(0, np.uint32))
