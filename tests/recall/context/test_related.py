@@ -2,7 +2,9 @@
 
 from collections.abc import Collection
 
+from engram.recall.context.question import Question
 from engram.recall.context.related import related
+from engram.recall.context.selection import READ_TERMS_MAX, MemorySelector
 from engram.recall.ranking.candidates import Candidate, Candidates
 from engram.recall.ranking.frames import frame
 from engram.recall.ranking.timeline import Timeline
@@ -11,10 +13,15 @@ from tests.recall.rows import session
 
 
 def candidates(
-    *fits: float, messages: int = 200, talk: bool = False, conversation: Collection[int] = (), repeats: int = 0
+    *fits: float,
+    messages: int = 200,
+    talk: bool = False,
+    conversation: Collection[int] = (),
+    repeats: int = 0,
+    text: str = "tea",
 ) -> Candidates:
     """Return candidates whose rows are their positions; the first `repeats` say what the query says."""
-    index = index_of([said(n, "tea", name=("Ann", "Ben")[n % 2] if talk else None) for n in range(messages)])
+    index = index_of([said(n, text, name=("Ann", "Ben")[n % 2] if talk else None) for n in range(messages)])
     timeline = Timeline([session()], [index], frame([index]))
     ranked = [Candidate(row, fit, is_query=row < repeats) for row, fit in enumerate(fits)]
     return Candidates(ranked, timeline, conversation, timeline.by_user, None, names_speaker=talk, asks_assistant=False)
@@ -60,3 +67,11 @@ def test_neither_the_conversation_nor_a_repeat_of_the_question_is_the_measure_fo
     matches = related(candidates(15.0, 14.0, 2.5, 1.0, repeats=1, conversation={1}), is_personal=True)
 
     assert [(match.row, match.rank) for match in matches] == [(0, 1), (1, 1), (2, 1), (3, 2)]
+
+
+def test_of_many_related_documents_only_the_first_are_read() -> None:
+    selector = MemorySelector(Question("tea", None, is_personal=True), None, (), (), 0, 0, 200, 0)
+
+    selected = selector.select(candidates(*[9.0] * 60, messages=60, text="tea " * (READ_TERMS_MAX // 40)))
+
+    assert len(selected) == 40

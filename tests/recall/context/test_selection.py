@@ -156,15 +156,13 @@ def test_a_short_statement_does_not_bring_an_open_question(user: User) -> None:
 
 
 def test_a_correction_gets_room_before_weaker_matches(user: User) -> None:
-    user.say("02-02", "My son is allergic to peanuts.", "Noted.", "Correction: it's cashews.", "Noted.")
-    user.say("02-03", "My son is nine.", "Noted.")
+    user.say("02-02", "My son is allergic to peanuts.", "Noted.", "No wait, I mixed that up completely.", "Noted.")
+    user.say("02-01", "My son is nine.", "Noted.")
 
-    context = user.context("What is my son allergic to?", long_term_top_k=2)
+    unlimited, limited = (user.context("What is my son allergic to?", max_tokens=tokens) for tokens in (2000, 58))
 
-    assert [item["excerpt"] for item in memories(context)] == [
-        "My son is allergic to peanuts.",
-        "Correction: it's cashews.",
-    ]
+    assert "My son is nine." in unlimited["context"]
+    assert list(reasons(limited)) == ["My son is allergic to peanuts.", "No wait, I mixed that up completely."]
 
 
 def test_a_similarity_threshold_does_not_part_a_memory_from_its_correction(user: User) -> None:
@@ -259,7 +257,7 @@ def test_an_exact_identifier_leaves_its_lookalikes_out(user: User) -> None:
     notes = [f"Release {version} {changes[n % 5]}" for n, version in enumerate(versions)]
     user.store("02-02", [{"role": "user", "content": note} for note in notes])
 
-    found = reasons(user.context("what changed in 2.4.1?"))
+    found = reasons(user.context("what did our release 2.4.1 change?"))
 
     assert [text for text, (reason, _) in found.items() if reason == "match"] == [notes[versions.index("2.4.1")]]
 
@@ -310,5 +308,9 @@ def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(us
     assert [hit["text"] for hit in hits] == ["My sister moved to Leipzig."]
 
 
-def test_a_search_for_relevant_hits_only_keeps_a_word_that_most_messages_have(user: User) -> None:
-    assert user.search("see", relevant_only=True)["results"][0]["text"] == "I see."
+def test_a_search_for_relevant_hits_only_keeps_a_word_that_all_messages_have(user: User) -> None:
+    user.call("DELETE", f"/sessions/{user.user_id}-01-05")
+    things = ("The hydrangea cuttings rooted", "Quarterly invoices went astray", "Ferry timetables changed in Gotland")
+    user.store("02-02", [{"role": "user", "content": f"{thing}, about time."} for thing in things])
+
+    assert len(user.search("time", relevant_only=True)["results"]) == len(things)
