@@ -52,14 +52,15 @@ class Listed(msgspec.Struct, frozen=True, kw_only=True):
 class _Date(NamedTuple):
     text: str
     tokens: int
-    log_index: int
+    log_index: int = 0
+    """It comes from no entry."""
 
 
-def today(now_ms: int, ahead_min: int, log_index: int, count: Callable[[str], int]) -> Listed:
+def today(now_ms: int, ahead_min: int, count: Callable[[str], int]) -> Listed:
     """Return the section with today's weekday and date: a model needs them to read "last Friday" and the dates of memories."""
     text = dated_weekday(now_ms, ahead_min)
-    rows = [_Date(text, count(text), log_index)]
-    item = Item(id="today", tokens=rows[0].tokens, session_id="", index=log_index, timestamp=timestamp(now_ms))
+    rows = [_Date(text, count(text))]
+    item = Item(id="today", tokens=rows[0].tokens, session_id="", index=0, timestamp=timestamp(now_ms))
     return Listed(
         name="today", heading=TODAY_HEADING, rows=rows, by_worth=rows, id_of=lambda _: item.id, item=lambda *_: item
     )

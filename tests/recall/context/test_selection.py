@@ -290,6 +290,7 @@ def test_a_recall_with_the_date_can_be_repeated(user: User) -> None:
         "toaster", as_of=recall["index"], now=recall["now"], today=json.dumps(recall["parameters"]["today"])
     )
     assert repeated["context"] == first["context"]
+    assert [(item["id"], item["index"]) for item in first["sections"][0]["items"]] == [("today", 0)]
 
 
 def test_a_search_for_relevant_hits_only_can_return_nothing(user: User) -> None:
