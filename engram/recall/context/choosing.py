@@ -67,6 +67,7 @@ STEPS: Final = 64
 FIRST_HITS: Final = 10
 
 SHORT_TOKENS: Final = 50
+"""A message of up to so many tokens gets room right after the hit that brings it along."""
 
 NOTHING_SPOKEN: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
 

@@ -16,7 +16,7 @@ from engram.recall.ranking.frames import Booleans, Numbers
 from engram.recall.ranking.timeline import Timeline
 
 LATEST_ROWS: Final = 1_024
-"""Messages of users that make the baseline: the work does not grow with the scope."""
+"""Messages of users that make the baseline: only their vectors are copied, however large the scope is."""
 
 PRIOR_ROWS: Final = 8
 """The mean of a few messages may be the answer itself, so it is computed as if there were so many zero vectors more."""
