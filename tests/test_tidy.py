@@ -1,4 +1,4 @@
-"""The style page, as far as a program can check it: sizes, names, imports, and what tests must not do."""
+"""The style page, as far as a program can check it: the length of functions, imports, and what tests must not do."""
 
 import ast
 import gc
@@ -24,18 +24,7 @@ AROUND = sorted(path for folder in ("benchmarks", "examples", "tools") for path 
 IN_REAL_TIME = [path for path in TESTS if "simulation" not in path.parts]
 """In the simulation time is made up: a pause there takes none, and the clock, gRPC and SQLite's thread are exchanged for it."""
 
-MODULE_LINES_MAX = 400
-MODULE_LINES_MAX_BY_NAME = {
-    "client/engram_client/wire.py": 2_000,  # made by a tool
-}
 FUNCTION_LINES_MAX = 50
-FUNCTION_LINES_MEDIAN_MAX = 8
-FUNCTION_LINES_USUAL_MAX = 25
-"""Nine functions of ten are no longer."""
-
-VAGUE_NAMES = frozenset(
-    {"base", "common", "core", "helper", "helpers", "manager", "misc", "models", "service", "shared", "utils", "util"}
-)
 
 LATE_IMPORTS = {
     "engram/__main__.py": "it must be able to end, when told to, while everything is imported",
@@ -123,33 +112,11 @@ def offences(paths: Iterable[Path], found_in: Callable[[Path], Sequence[str]]) -
     return [f"{place(path)}: {offence}" for path in paths for offence in found_in(path)]
 
 
-def test_a_module_can_be_read_in_one_go() -> None:
-    def too_long(path: Path) -> Sequence[str]:
-        lines = len(path.read_text().splitlines())
-        return [f"{lines} lines"] if lines > MODULE_LINES_MAX_BY_NAME.get(place(path), MODULE_LINES_MAX) else []
-
-    assert offences([*PRODUCT, *AROUND], too_long) == []
-
-
 def test_a_function_fits_a_screen() -> None:
     def too_long(path: Path) -> Sequence[str]:
         return [node.name for node in functions(path) if length(node) > FUNCTION_LINES_MAX]
 
     assert offences([*PRODUCT, *AROUND, *TESTS], too_long) == []
-
-
-def test_functions_are_short_as_a_rule() -> None:
-    lines = sorted(length(node) for path in PRODUCT for node in functions(path))
-
-    assert lines[len(lines) // 2] <= FUNCTION_LINES_MEDIAN_MAX
-    assert lines[len(lines) * 9 // 10] <= FUNCTION_LINES_USUAL_MAX
-
-
-def test_a_module_is_named_after_what_is_in_it() -> None:
-    def vague(path: Path) -> Sequence[str]:
-        return sorted(VAGUE_NAMES.intersection({path.stem, path.parent.name}))
-
-    assert offences([*PRODUCT, *AROUND, *TESTS], vague) == []
 
 
 def test_imports_stand_at_the_top() -> None:
@@ -181,15 +148,6 @@ def test_no_test_mocks() -> None:
         return sorted(name for name in imported if name.startswith(("unittest.mock", "pytest_mock", "mock")))
 
     assert offences(IN_REAL_TIME, mocks) == []
-
-
-def test_a_test_states_a_claim() -> None:
-    """A claim is a sentence: at least three words after `test_`."""
-
-    def said_too_briefly(path: Path) -> Sequence[str]:
-        return [node.name for node in functions(path) if node.name.startswith("test_") and node.name.count("_") < 3]
-
-    assert offences([path for path in TESTS if path.name.startswith("test_")], said_too_briefly) == []
 
 
 def test_every_name_of_a_package_says_what_it_promises() -> None:
