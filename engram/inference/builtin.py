@@ -8,7 +8,6 @@ of a node share.
 The vectors know English. A text in another language is embedded by what its words mean in English (`lexicon`).
 """
 
-import json
 import re
 import sys
 from array import array
@@ -26,6 +25,7 @@ from engram.errors import ConfigError
 from engram.inference.chunking import split
 from engram.inference.embedder import normalized
 from engram.inference.lexicon import SHARES, own_lexicon
+from engram.inference.pretrained.tensors import Tensors
 from engram.inference.prose import prose_of
 from engram.inference.subwords import encoder
 from engram.processes.memory import new_memory
@@ -37,6 +37,9 @@ TOKENIZER = HERE / "wordllama_l2_supercat_tokenizer.json"
 MODEL = "wordllama-l2-supercat-256"
 DIMENSION = 256
 """Also the number of columns of the matrix in the file."""
+
+TOKEN_COUNT = 32_000
+"""Its number of rows."""
 
 TOKENS_PER_SUM = 255
 """Tokens whose vectors are gathered at once: 255 KiB fit into the CPU cache. Sixteen times as many take up to a fifth longer."""
@@ -246,21 +249,13 @@ def _words(text: str) -> Sequence[str]:
     return _between_words.split(text) if "  " in text or text[:1] == " " else text.split(" ")
 
 
-def read_matrix(path: Path) -> Vectors:
-    """Return the one matrix of a safetensors file: eight bytes of header length, JSON, then float16 row by row.
+def read_matrix(path: Path, rows: int = TOKEN_COUNT) -> Vectors:
+    """Return the token vectors in a safetensors file.
 
     Raises:
         ConfigError: The file cannot be read, or holds something else.
     """
     try:
-        with path.open("rb") as file:
-            header_bytes = int.from_bytes(file.read(8), "little")
-            entry = json.loads(file.read(header_bytes))["embedding.weight"]
-    except (OSError, ValueError, KeyError) as error:
-        raise ConfigError(f"cannot read the built-in embedder's vectors in {path.name}: {error}") from error
-    rows, columns = entry["shape"]
-    if entry["dtype"] != "F16" or columns != DIMENSION:
-        raise ConfigError(f"{path.name} holds {entry['dtype']} vectors of {columns} numbers, not F16 of {DIMENSION}")
-    offset = 8 + header_bytes + entry["data_offsets"][0]
-    # A plain array: every small sum over a memmap's subclass costs several microseconds more.
-    return np.array(np.memmap(path, np.float16, "r", offset=offset, shape=(rows, columns)), np.float32, subok=False)
+        return Tensors(path).find("embedding.weight", rows, DIMENSION).all()
+    except ConfigError as error:
+        raise ConfigError(f"cannot read the built-in embedder's vectors: {error}") from error

@@ -190,7 +190,7 @@ def safetensors(path: Path, header: bytes) -> Path:
 @pytest.mark.parametrize(
     "header",
     [
-        b'{"embedding.weight":{"dtype":"F32","shape":[1,256],"data_offsets":[0,1024]}}',
+        b'{"embedding.weight":{"dtype":"I32","shape":[1,256],"data_offsets":[0,1024]}}',
         b'{"embedding.weight":{"dtype":"F16","shape":[1,64],"data_offsets":[0,128]}}',
         b'{"other":{}}',
         b"not json",
@@ -198,7 +198,7 @@ def safetensors(path: Path, header: bytes) -> Path:
 )
 def test_other_vectors_are_a_configuration_error(tmp_path: Path, header: bytes) -> None:
     with pytest.raises(ConfigError, match="vectors"):
-        builtin.read_matrix(safetensors(tmp_path / "x.safetensors", header))
+        builtin.read_matrix(safetensors(tmp_path / "x.safetensors", header), 1)
 
 
 def test_a_missing_file_is_a_configuration_error(tmp_path: Path) -> None:
@@ -212,4 +212,4 @@ def test_the_matrix_is_read_row_by_row(tmp_path: Path) -> None:
     rows = np.arange(512, dtype=np.float16).reshape(2, 256)
     path.write_bytes(len(header).to_bytes(8, "little") + header + rows.tobytes())
 
-    np.testing.assert_array_equal(builtin.read_matrix(path), rows.astype(np.float32))
+    np.testing.assert_array_equal(builtin.read_matrix(path, 2), rows.astype(np.float32))
