@@ -36,9 +36,18 @@ def main() -> None:
         _add(_environment(folder), ["uv"])
         for name, pins in sets.items():
             hashes = _hashes(Path(folder) / "bin" / "uv", pins)
-            lines = [" \\\n    ".join([pin, *hashes[_canonical(pin)]]) for pin in pins]
+            lines = [" \\\n    ".join([_with_marker(pin), *hashes[_canonical(pin)]]) for pin in pins]
             (HERE / f"{name}.txt").write_text(HEADER + "".join(f"{line}\n" for line in lines))
             print(f"requirements/{name}.txt: {len(lines)} packages")
+
+
+def _with_marker(pin: str) -> str:
+    """Return a pin with the versions of Python that pyproject.toml limits its package to, if it does."""
+    for dependency in tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]["dependencies"]:
+        limited = re.fullmatch(r"([\w.-]+)[^;]*; (python_version .+)", dependency)
+        if limited and _canonical(limited[1]) == _canonical(pin):
+            return f"{pin} ; {limited[2]}"
+    return pin
 
 
 def _kept() -> Mapping[str, Sequence[str]]:
@@ -51,7 +60,7 @@ def _resolved() -> Mapping[str, Sequence[str]]:
     client = tomllib.loads((PROJECT / "client" / "pyproject.toml").read_text())["project"]
     groups, extras = project["dependency-groups"], project["project"]["optional-dependencies"]
     adapters = client["optional-dependencies"]
-    strands = adapters.pop("strands")  # wants an older mcp than `engram-mcp`, though it works with that one
+    strands = adapters.pop("strands")  # excludes the newest mcp, though it works with it
     with tempfile.TemporaryDirectory() as folder:
         python = _environment(folder)
         runtime = _add(python, project["project"]["dependencies"])
@@ -71,7 +80,7 @@ def _resolved() -> Mapping[str, Sequence[str]]:
     with tempfile.TemporaryDirectory() as folder:
         there = {_canonical(pin) for pin in frameworks}
         frameworks += [pin for pin in _add(_environment(folder), strands) if _canonical(pin) not in there]
-    with tempfile.TemporaryDirectory() as folder:  # one of them cannot have the project's protobuf
+    with tempfile.TemporaryDirectory() as folder:  # one of them cannot have the newest protobuf
         peers = _add(_environment(folder), groups["peers"])
     with tempfile.TemporaryDirectory() as folder:  # nothing of these needs anything of the project
         python = _environment(folder)

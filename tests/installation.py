@@ -10,7 +10,9 @@ import sys
 import tempfile
 import time
 import venv
+import zipfile
 from collections.abc import Mapping, Sequence
+from email import message_from_bytes
 from pathlib import Path
 
 from tests.client.test_pages import FIRST_PAGE
@@ -21,12 +23,25 @@ from tests.test_readme import walk
 
 PINS = PROJECT / "requirements" / "runtime.txt"
 
+LICENCES = {
+    "MIT": "Permission is hereby granted, free of charge",
+    "Apache-2.0": "Grant of Patent License",
+    "BSD-3-Clause": "Neither the name of the copyright holder",
+    "CC-BY-SA-4.0": "Section 3 -- License Conditions.",
+    "LicenseRef-Llama-2-Community": "LLAMA 2 COMMUNITY LICENSE AGREEMENT",
+}
+"""Each with words that only its full text has."""
+
+BUNDLED = ("cl100k_base.tiktoken", "lexicon.npy", "swagger-ui.css", "wordllama_l2_supercat_256.safetensors")
+"""Files of others, which a notice must name."""
+
 
 def main() -> None:
     """Say each step, and end with an error where one fails."""
     with tempfile.TemporaryDirectory(prefix="engram-package-") as name:
         folder = Path(name)
         python = install(folder / "engram", PROJECT)
+        check_licences(*(folder / "engram").glob("*.whl"))
         client = install(folder / "client", PROJECT / "client")
         [wheel] = (folder / "client").glob("*.whl")
         pip(python, "install", "--no-compile", str(wheel))  # beside the node, as the README has it
@@ -45,6 +60,19 @@ def build(folder: Path, source: Path) -> Path:
     [wheel] = folder.glob("*.whl")
     say(f"built {wheel.name}, {wheel.stat().st_size / 1e6:.2f} MB")
     return wheel
+
+
+def check_licences(wheel: Path) -> None:
+    """Check that the wheel declares the licence of each file that it bundles, and has its text."""
+    with zipfile.ZipFile(wheel) as archive:
+        [path] = [name for name in archive.namelist() if name.endswith(".dist-info/METADATA")]
+        metadata = message_from_bytes(archive.read(path))
+        folder = path.replace("METADATA", "licenses")
+        texts = b"".join(archive.read(f"{folder}/{name}") for name in metadata.get_all("License-File", [])).decode()
+    assert set(metadata["License-Expression"].split(" AND ")) == set(LICENCES), metadata["License-Expression"]
+    assert [name for name, words in LICENCES.items() if words not in texts] == []
+    assert [name for name in BUNDLED if name not in texts] == []
+    say("its licences are declared, and their texts are in it")
 
 
 def install(folder: Path, source: Path) -> Path:

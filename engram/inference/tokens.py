@@ -1,4 +1,4 @@
-"""Counting tokens the way the budgets are written: cl100k_base, from a file in an installed package."""
+"""Counting tokens the way the budgets are written: cl100k_base, from a file next to this module (its source and licence: `cl100k_base.NOTICE`)."""
 
 import hashlib
 import re
@@ -11,8 +11,23 @@ from typing import NamedTuple
 
 import numpy as np
 import tiktoken
-from tiktoken_ext import offline_encodings  # type: ignore[import-untyped]
-from tiktoken_ext.offline_encodings import ENDOFTEXT  # type: ignore[import-untyped]
+
+from engram.errors import ConfigError
+
+VOCABULARY = Path(__file__).parent / "cl100k_base.tiktoken"
+VOCABULARY_SHA256 = "223921b76ee99bde995b7ff738513eef100fb51d18c93597a113bcffe865b2a7"
+
+PATTERN = r"""'(?i:[sdmt]|ll|ve|re)|[^\r\n\p{L}\p{N}]?+\p{L}++|\p{N}{1,3}+| ?[^\s\p{L}\p{N}]++[\r\n]*+|\s++$|\s*[\r\n]|\s+(?!\S)|\s"""
+"""How cl100k_base splits a text before it looks for tokens."""
+
+ENDOFTEXT = "<|endoftext|>"
+SPECIAL_TOKENS = {
+    ENDOFTEXT: 100257,
+    "<|fim_prefix|>": 100258,
+    "<|fim_middle|>": 100259,
+    "<|fim_suffix|>": 100260,
+    "<|endofprompt|>": 100276,
+}
 
 SHORT_TEXTS_MAX = 32_768
 """Beginnings and ends of texts whose token counts are cached, some 150 bytes each."""
@@ -63,17 +78,27 @@ def last_part(text: str) -> str:
 @cache
 def load_encoding() -> tiktoken.Encoding:
     """Return cl100k_base, which is read once: that takes about 0.3 s and 50 MB."""
-    return tiktoken.Encoding(**offline_encodings.cl100k_base_offline())
+    return tiktoken.Encoding(
+        "cl100k_base", pat_str=PATTERN, mergeable_ranks=read_ranks(VOCABULARY), special_tokens=SPECIAL_TOKENS
+    )
 
 
-def _ranks(path: str, expected_hash: str) -> dict[bytes, int]:  # noqa: ARG001 - tiktoken's, for what it downloads
-    """Return the tokens in an installed file, and their ranks."""
-    return {b64decode(token): int(rank) for token, rank in map(bytes.split, Path(path).read_bytes().splitlines())}
+def read_ranks(path: Path) -> dict[bytes, int]:
+    """Return the tokens of cl100k_base, and their ranks.
 
+    tiktoken's own loader copies the file to a folder that all users of a machine share, and fails where one cannot read what another wrote.
 
-# Instead of tiktoken's own, which copies the file to a folder that all users of a machine share, and fails where one cannot
-# read what another wrote. A variable turns that off, but no thread may set one while others run: C code reads them unlocked.
-offline_encodings.load_tiktoken_bpe = _ranks
+    Raises:
+        ConfigError: The file is missing or was changed.
+    """
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise ConfigError(f"cannot read {path} ({error.strerror}): install engram again") from error
+    digest = hashlib.sha256(data).hexdigest()
+    if digest != VOCABULARY_SHA256:
+        raise ConfigError(f"{path} has the SHA-256 {digest}, not {VOCABULARY_SHA256}: install engram again")
+    return {b64decode(token): int(rank) for token, rank in map(bytes.split, data.splitlines())}
 
 
 class LineCounts(NamedTuple):

@@ -1,4 +1,7 @@
-"""Write the generated code of engram/log/wire/raft.proto: `python -m tests.log.generate`; it needs grpcio-tools."""
+"""Write the generated code of engram/log/wire/raft.proto: `python -m tests.log.generate`; it needs grpcio-tools 1.80.
+
+The code runs with no older protobuf than the one that wrote it. Later versions of grpcio-tools have protobuf 7, which mem0ai excludes.
+"""
 
 import subprocess
 import sys

@@ -17,10 +17,13 @@ from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
-from Stemmer import Stemmer  # type: ignore[import-not-found]
-
 from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH, PARTICLES, SMALL_WORDS, language_of, stemmer_of
 from engram.recall.text.letters import plain_letters
+
+try:
+    from Stemmer import Stemmer  # type: ignore[import-not-found]
+except ImportError:  # it has no wheel for Python 3.15
+    from engram.recall.text.python_stemmer import Stemmer
 
 _STOP_WORDS = (
     "a an the and or of to in on at for with is are was were be been it its this that i you he she they we my your his "

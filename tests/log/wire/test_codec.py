@@ -226,6 +226,14 @@ def test_the_generated_code_is_that_of_the_proto_file(tmp_path: Path) -> None:
         assert unversioned((tmp_path / name).read_text()) == unversioned((PROJECT / name).read_text())
 
 
+def test_the_generated_code_runs_with_protobuf_6() -> None:
+    """Else engram cannot share an environment with mem0ai."""
+    generated = re.findall(r"Protobuf Python Version: (\d+)\.(\d+)", (PROJECT / GENERATED[0]).read_text())
+    declared = re.findall(r'"protobuf>=(\d+)\.(\d+)', (PROJECT / "pyproject.toml").read_text())
+
+    assert tuple(map(int, generated[0])) <= tuple(map(int, declared[0])) < (7, 0)
+
+
 def unversioned(code: str) -> str:
     """Return generated code without the version of what generated it: `make pins` may bring another."""
-    return re.sub(r"(?m)^# Protobuf Python Version: .*$|^    \d+,$", "", code)
+    return re.sub(r"(?m)^# Protobuf Python Version: .*$|^    \d+,$", "", code).replace("_Optional[bool]", "bool")
