@@ -27,7 +27,9 @@ class Memory(Memories):
 
     def __init__(self, config: Any = None, *, client: Engram | None = None) -> None:
         refuse_twin(Engram, client)
-        super().__init__(client or Engram(), _collection(config), owns_client=client is None)
+        super().__init__(
+            client or Engram(), _collection(config), owns_client=client is None, has_graph=_has_graph(config)
+        )
 
     @classmethod
     def from_config(cls, config_dict: Mapping[str, Any], *, client: Engram | None = None) -> Self:
@@ -40,7 +42,9 @@ class AsyncMemory(AsyncMemories):
 
     def __init__(self, config: Any = None, *, client: AsyncEngram | None = None) -> None:
         refuse_twin(AsyncEngram, client)
-        super().__init__(client or AsyncEngram(), _collection(config), owns_client=client is None)
+        super().__init__(
+            client or AsyncEngram(), _collection(config), owns_client=client is None, has_graph=_has_graph(config)
+        )
 
     @classmethod
     def from_config(cls, config_dict: Mapping[str, Any], *, client: AsyncEngram | None = None) -> Self:
@@ -69,7 +73,12 @@ class MemoryClient(Platform):
     ) -> None:
         refuse_twin(Engram, client)
         super().__init__(
-            Memories(client or Engram(_url(host), key=_key(api_key)), COLLECTION, owns_client=client is None)
+            Memories(
+                client or Engram(_url(host), key=_key(api_key)),
+                COLLECTION,
+                owns_client=client is None,
+                of_platform=True,
+            )
         )
 
 
@@ -87,7 +96,12 @@ class AsyncMemoryClient(AsyncPlatform):
     ) -> None:
         refuse_twin(AsyncEngram, client)
         super().__init__(
-            AsyncMemories(client or AsyncEngram(_url(host), key=_key(api_key)), COLLECTION, owns_client=client is None)
+            AsyncMemories(
+                client or AsyncEngram(_url(host), key=_key(api_key)),
+                COLLECTION,
+                owns_client=client is None,
+                of_platform=True,
+            )
         )
 
 
@@ -103,6 +117,10 @@ def _collection(config: Any) -> str:
         settings.get("collection_name") if isinstance(settings, Mapping) else getattr(settings, "collection_name", None)
     )
     return str(named or COLLECTION).replace(".", "_")
+
+
+def _has_graph(config: Any) -> bool:
+    return bool(config.get("graph_store")) if isinstance(config, Mapping) else "graph_store" in _set(config)
 
 
 def _set(config: Any) -> set[str]:

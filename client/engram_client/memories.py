@@ -1,4 +1,4 @@
-"""Memories as mem0 has them, as documents: what is stored, what filters mean, and what is returned. Pure.
+"""Memories as mem0 has them, as documents: what is stored, and what is returned. Pure.
 
 The value of a document is mem0's payload, flat: the text as `data`, its owners, its role, and the metadata beside them.
 """
@@ -7,21 +7,26 @@ import hashlib
 import re
 import warnings
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, date, datetime
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, date, datetime, time
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 from uuid import NAMESPACE_OID, uuid5
 
 from engram_client.clock import unix_ms
-from engram_client.identifiers import is_new_id, new_id
-from engram_client.operations import field_path
+from engram_client.identifiers import is_new_id
+from engram_client.long_texts import document_texts
 from engram_client.wire import DocumentHitView, DocumentView
 
 Payload = Mapping[str, Any]
 Item = dict[str, Any]
 
 OWNERS: Final = ("user_id", "agent_id", "run_id")
+APP: Final = "app_id"
+"""An owner that only the platform knows; it is kept among the metadata."""
+PIECE: Final = "text_piece"
+"""In the metadata of a piece of a long text: its number, from 1."""
 SHOWN: Final = (*OWNERS, "actor_id", "role", "expiration_date")
 """Fields that stand beside the metadata of a memory, where it has them."""
 OWN: Final = frozenset({*SHOWN, "data", "hash", "created_at", "updated_at"})
@@ -32,8 +37,6 @@ NOBODY: Final = "%"
 ID_LENGTH: Final = 36
 
 FOUND, FOUND_OF_FIRST_VERSION = 20, 100
-
-OPERATORS: Final = ("eq", "ne", "gt", "gte", "lt", "lte", "in", "nin", "contains", "icontains")
 
 UNSET: Final[Any] = object()
 
@@ -52,13 +55,18 @@ def owners_of(**ids: object) -> dict[str, str]:
     Raises:
         ValueError: None is, or one has spaces in it.
     """
-    owners = {name: _owner(name, value) for name, value in ids.items() if value is not None}
+    owners = {name: owner_id(name, value) for name, value in ids.items() if value is not None}
     if not owners:
         raise ValueError(f"At least one of {', '.join(OWNERS)} must be provided.")
     return owners
 
 
-def _owner(name: str, value: object) -> str:
+def owner_id(name: str, value: object) -> str:
+    """Return the id of an owner as a text.
+
+    Raises:
+        ValueError: It is empty, or has spaces in it.
+    """
     text = str(value).strip()
     if not text or re.search(r"\s", text):
         raise ValueError(f"Invalid {name}: {text!r}; it takes a text without spaces")
@@ -98,8 +106,8 @@ def place_of(memory_id: object) -> Place | None:
         return None
 
 
-def payloads_of(messages: object, about: Payload) -> dict[str, Payload]:
-    """Return the memories in what was said, each with its new key: every message with a text, but for those of the system.
+def payloads_of(messages: object, about: Payload) -> list[Payload]:
+    """Return the memories in what was said: every message with a text, but for those of the system.
 
     Raises:
         ValueError: It is neither a text nor a message, nor a list of these.
@@ -111,7 +119,34 @@ def payloads_of(messages: object, about: Payload) -> dict[str, Payload]:
     if not isinstance(messages, Sequence):
         raise ValueError(f"messages is {messages!r:.200}; it takes a text, a message or a list of messages")  # noqa: TRY004 - as mem0
     said = [_said(message) for message in messages]
-    return {new_id(): written({**about, **each}) for each in said if each is not None}
+    return [piece for each in said if each is not None for piece in _pieces(written({**about, **each}))]
+
+
+def _pieces(payload: Payload) -> Iterator[Payload]:
+    texts = document_texts(payload, "data")
+    if texts == [payload["data"]]:
+        yield payload
+    else:
+        yield from (written({**payload, "data": text, PIECE: number}) for number, text in enumerate(texts, 1))
+
+
+def identity_of(payload: Payload) -> str:
+    """Return what two memories share if they are one: text, owners and speaker."""
+    return repr([payload.get(name) for name in ("data", PIECE, *OWNERS, APP, "actor_id")])
+
+
+def derived_key(payload: Payload, attempt: int) -> str:
+    """Return a key that is the same for all who add this memory at the same time, so that only one of them creates it."""
+    return str(uuid5(NAMESPACE_OID, f"{attempt} {identity_of(payload)}"))
+
+
+def merged(stored: Payload, repeated: Payload) -> Payload:
+    """Return a memory after it was added again: with the new metadata over the old, and the later of the two last days."""
+    added = {name: value for name, value in repeated.items() if name not in OWN}
+    last_days = stored.get("expiration_date"), repeated.get("expiration_date")
+    if last_days[0] is not None:
+        added["expiration_date"] = None if last_days[1] is None else max(map(str, last_days))
+    return {**stored, **added}
 
 
 def _said(message: object) -> Payload | None:
@@ -151,15 +186,19 @@ def time_of(timestamp: object) -> str:
     Raises:
         ValueError: It is no time.
     """
-    match timestamp:
-        case int() | float():
-            return datetime.fromtimestamp(timestamp, UTC).isoformat()
-        case datetime():
-            return timestamp.replace(tzinfo=timestamp.tzinfo or UTC).astimezone(UTC).isoformat()
-        case str():
-            return time_of(datetime.fromisoformat(timestamp))
-        case _:
-            raise ValueError(f"timestamp is {timestamp!r:.200}; it takes seconds since 1970")
+    with suppress(ValueError, OverflowError, OSError):
+        match timestamp:
+            case int() | float():
+                return datetime.fromtimestamp(timestamp, UTC).isoformat()
+            case datetime():
+                return timestamp.replace(tzinfo=timestamp.tzinfo or UTC).astimezone(UTC).isoformat()
+            case date():
+                return time_of(datetime.combine(timestamp, time.min))
+            case str():
+                return time_of(datetime.fromisoformat(timestamp))
+            case _:
+                pass
+    raise ValueError(f"timestamp is {timestamp!r:.200}; it takes seconds since 1970, or a time in ISO 8601")
 
 
 def day_of(expiration_date: object) -> str | None:
@@ -168,17 +207,19 @@ def day_of(expiration_date: object) -> str | None:
     Raises:
         ValueError: It is no day.
     """
-    match expiration_date:
-        case None:
-            return None
-        case datetime():
-            return expiration_date.date().isoformat()
-        case date():
-            return expiration_date.isoformat()
-        case str():
-            return date.fromisoformat(expiration_date).isoformat()
-        case _:
-            raise ValueError(f"expiration_date is {expiration_date!r:.200}; it takes a day such as '2026-05-01'")
+    with suppress(ValueError):
+        match expiration_date:
+            case None:
+                return None
+            case datetime():
+                return expiration_date.date().isoformat()
+            case date():
+                return expiration_date.isoformat()
+            case str():
+                return day_of(datetime.fromisoformat(expiration_date))
+            case _:
+                pass
+    raise ValueError(f"expiration_date is {expiration_date!r:.200}; it takes a day such as '2026-05-01'")
 
 
 def item_of(document: DocumentView | DocumentHitView, score: float | None = UNSET) -> Item:
@@ -196,6 +237,14 @@ def item_of(document: DocumentView | DocumentHitView, score: float | None = UNSE
         "updated_at": payload.get("updated_at"),
     }
     return item | {name: payload[name] for name in SHOWN if payload.get(name) is not None}
+
+
+def platform_item(item: Item) -> Item:
+    """Return a memory with the fields that only the platform has. Its categories are those in its metadata."""
+    metadata = item["metadata"] or {}
+    categories = metadata.get("categories") or []
+    app = {APP: metadata[APP]} if APP in metadata else {}
+    return {**item, "categories": categories if isinstance(categories, list) else [categories], **app}
 
 
 def change_of(memory_id: str, before: DocumentView | None, after: DocumentView) -> Item:
@@ -240,99 +289,3 @@ def check_limits(top_k: object, threshold: object = None) -> None:
         raise ValueError(f"top_k is {top_k!r:.200}; it takes a whole number of at least 0")
     if threshold is not None and not (isinstance(threshold, int | float) and 0 <= threshold <= 1):
         raise ValueError(f"threshold is {threshold!r:.200}; it takes a number from 0 to 1")
-
-
-def label_in(filters: Payload) -> str | None:
-    """Return the namespace that a filter is about; None: any.
-
-    Raises:
-        ValueError: It names no user, agent or run.
-    """
-    named = dict(_named(filters))
-    if not named:
-        raise ValueError(
-            f"filters must contain at least one of: {', '.join(OWNERS)}. Example: filters={{'user_id': 'u1'}}"
-        )
-    user_id = filters.get("user_id", next((each["user_id"] for each in _all_of(filters) if "user_id" in each), None))
-    if isinstance(user_id, Mapping) and "eq" in user_id:
-        return label_of(_owner("user_id", user_id["eq"]))
-    is_open = user_id is None or user_id == "*" or isinstance(user_id, Mapping | list)
-    return None if is_open else label_of(_owner("user_id", user_id))
-
-
-def _all_of(filters: Payload) -> Sequence[Payload]:
-    parts = filters.get("AND", ())
-    return [part for part in parts if isinstance(part, Mapping)] if isinstance(parts, list) else []
-
-
-def _named(filters: Payload) -> Iterator[tuple[str, Any]]:
-    for name, value in filters.items():
-        if name in OWNERS:
-            yield name, value
-        elif name in {"AND", "OR"} and isinstance(value, list):
-            for part in value:
-                yield from _named(part)
-
-
-def condition_of(filters: Payload, *, show_expired: bool) -> Payload:
-    """Return a filter of mem0 as the node has it.
-
-    Raises:
-        ValueError: It has an operator that is none.
-    """
-    condition = _condition(filters)
-    if show_expired:
-        return condition
-    today = datetime.fromtimestamp(unix_ms() / 1000, UTC).date().isoformat()
-    lasts = {"or": [{"eq": {"expiration_date": None}}, {"gte": {"expiration_date": today}}]}
-    return {"and": [condition, lasts]}
-
-
-def _condition(filters: object) -> Payload:
-    if not isinstance(filters, Mapping):
-        raise ValueError(f"a filter is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
-    parts = list(_conditions(filters))
-    return parts[0] if len(parts) == 1 else {"and": parts}
-
-
-def _conditions(filters: Payload) -> Iterator[Payload]:
-    for name, wanted in filters.items():
-        if name in {"AND", "OR", "NOT"}:
-            if not isinstance(wanted, list):
-                raise ValueError(f"{name} is {wanted!r:.200}; it takes a list of filters")
-            parts = [_condition(part) for part in wanted]
-            yield {"not": {"or": parts}} if name == "NOT" else {name.lower(): parts}
-        elif isinstance(wanted, Mapping):
-            yield from _compared(name, wanted)
-        elif wanted == "*":
-            yield {"ne": {field_path(name): None}}
-        else:
-            yield from _compared(name, {"in" if isinstance(wanted, list) else "eq": wanted})
-
-
-def _compared(name: str, wanted: Payload) -> Iterator[Payload]:
-    path = field_path(name)
-    for operator, value in wanted.items():
-        if operator not in OPERATORS:
-            raise ValueError(f"Unsupported metadata filter operator: {operator}; it takes {', '.join(OPERATORS)}")
-        if operator in {"eq", "ne", "in", "nin"}:
-            among = _among(name, [value] if operator in {"eq", "ne"} else value)
-            yield among if operator in {"eq", "in"} else {"not": among}
-        else:
-            yield {operator: {path: value}}
-
-
-def _among(name: str, values: object) -> Payload:
-    """Return the condition that a field is one of some values; as in mem0's default store, a list fits if one of its items does."""
-    if not isinstance(values, list | tuple | set):
-        raise ValueError(f"{name} is compared with {values!r:.200}; `in` and `nin` take a list")  # noqa: TRY004 - as mem0
-    path = field_path(name)
-    if name in OWNERS:
-        return {"in": {path: [_owner(name, value) for value in values]}}
-    absent = [{"eq": {path: None}}] if None in values else []
-    return {"or": [{"in": {path: list(values)}}, {"in": {f"{path}[*]": list(values)}}, *absent]}
-
-
-def best(hits: Iterable[DocumentHitView], threshold: float | None) -> list[Item]:
-    """Return what was found as mem0 returns it, without what fits less than `threshold`."""
-    return [item_of(hit, hit.score) for hit in hits if threshold is None or (hit.score or 0) >= threshold]

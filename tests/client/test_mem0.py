@@ -3,12 +3,12 @@
 import asyncio
 import warnings
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
 import pytest
 
-from engram_client import AsyncEngram, Engram
+from engram_client import AsyncEngram, Engram, NotFoundError
 from engram_client.clock import unix_ms
 from engram_client.mem0 import AsyncMemory, AsyncMemoryClient, Memory, MemoryClient
 from tests.server_process import ServerProcess
@@ -283,3 +283,238 @@ class TestThePlatformsClient:
         ):
             platform.get_webhooks("p1")
         assert not hasattr(platform, "nothing")
+
+
+class TestAConversation:
+    @pytest.mark.parametrize(
+        ("fact", "questions"),
+        [
+            (
+                "I am allergic to walnuts.",
+                ["What am I allergic to?", "what am i allergic to", "Tell me what I am allergic to."],
+            ),
+            ("Ich bin allergisch gegen Walnüsse.", ["Wogegen bin ich allergisch?", "bin ich gegen etwas allergisch"]),
+            ("我对核桃过敏。", ["我对什么过敏", "你知道我对什么过敏吗"]),
+        ],
+    )
+    def test_twenty_turns_of_mem0s_loop_still_find_the_answer(
+        self, memory: Memory, fact: str, questions: list[str]
+    ) -> None:
+        def chat(text: str, user_id: str) -> list[str]:
+            prompt = texts(memory.search(text, filters={"user_id": user_id}, top_k=3))
+            memory.add(
+                [{"role": "user", "content": text}, {"role": "assistant", "content": "All right."}], user_id=user_id
+            )
+            return prompt
+
+        chat("I am allergic to shellfish.", "ben")
+        turns = [fact, *(f"I packed box {number}." for number in range(9)), *(questions * 5)[:10]]
+        prompt = [chat(text, "ann") for text in turns][-1]
+
+        assert prompt[0] == fact
+        assert "I am allergic to shellfish." not in prompt
+        assert len(memory.get_all(user_id="ann")["results"]) == len(set(turns)) + 1
+
+    def test_more_questions_than_a_page_do_not_hide_the_answer(self, memory: Memory) -> None:
+        memory.add(["Bees make me swell up: an allergy.", *["What is my allergy?"] * 60], user_id="ann", infer=False)
+
+        results = memory.search("What is my allergy?", user_id="ann", limit=2)["results"]
+
+        assert [each["memory"] for each in results] == ["Bees make me swell up: an allergy.", "What is my allergy?"]
+        assert results[0]["score"] >= results[1]["score"]
+
+    def test_a_question_that_tells_something_is_still_found(self, memory: Memory) -> None:
+        question = "Can you find a kennel for my beagle Rex?"
+        memory.add([question, *(f"I packed box {number}." for number in range(9))], user_id="ann")
+
+        assert question in texts(memory.search("What is my beagle called?", user_id="ann", limit=2))
+
+    def test_a_repeated_text_is_one_memory_of_its_owners(self, memory: Memory) -> None:
+        [first] = memory.add("I row.", user_id="ann", metadata={"a": 1}, expiration_date="2001-01-01")["results"]
+        [second] = memory.add("I row.", user_id="ann", metadata={"b": 2})["results"]
+        [third] = memory.add("I row.", user_id="ann")["results"]
+
+        assert [(each["id"], each["event"]) for each in (second, third)] == [
+            (first["id"], "UPDATE"),
+            (first["id"], "NONE"),
+        ]
+        assert [each["metadata"] for each in memory.get_all(user_id="ann")["results"]] == [{"a": 1, "b": 2}]
+        memory.add("I row.", user_id="ann", run_id="r1")
+        memory.add({"content": "I row.", "name": "Ben"}, user_id="ann")
+        memory.add("I row.", user_id="ann", infer=False)
+        assert texts(memory.get_all(user_id="ann")) == ["I row."] * 4
+
+    def test_repeats_are_compared_with_the_text_after_an_update(self, memory: Memory) -> None:
+        [added] = memory.add("I row.", user_id="ann")["results"]
+        memory.update(added["id"], "I sail.")
+
+        memory.add(["I row.", "I sail.", "I row."], user_id="ann")
+
+        assert sorted(texts(memory.get_all(user_id="ann"))) == ["I row.", "I sail."]
+
+    async def test_concurrent_adds_of_a_text_make_one_memory(self, node: ServerProcess, session_id: str) -> None:
+        user_id = session_id.replace(" ", "-")
+        async with AsyncEngram(node.url) as client:
+            platform = AsyncMemoryClient(client=client)
+            await asyncio.gather(*(platform.add("I row.", user_id=user_id) for _ in range(5)))
+
+            assert texts(await platform.search("Who rows?", user_id=user_id)) == ["I row."]
+            await platform.delete_users(user_id=user_id)
+
+    def test_a_long_text_is_stored_in_pieces_beside_its_neighbours(self, memory: Memory) -> None:
+        long = "log line " * 30_000
+
+        added = texts(memory.add(["I row.", long], user_id="ann"))
+
+        assert (added[0], "".join(added[1:])) == ("I row.", long)
+        assert len(memory.search(long, user_id="ann")["results"]) == len(added)
+
+
+class TestThePlatformsFilters:
+    @pytest.fixture(autouse=True)
+    def _memories(self, platform: MemoryClient) -> None:
+        bill = {"source": "email", "categories": ["Finance"], "due": "2024-03-01T01:00:00+09:00"}
+        memories: dict[str, dict[str, Any]] = {
+            "a: Invoice": {
+                "user_id": "ann",
+                "app_id": "shop",
+                "metadata": bill,
+                "timestamp": "2024-01-15T12:00:00Z",
+            },
+            "b: oboe": {"user_id": "ann", "run_id": "r1", "metadata": {"created_at": "2024-01-15T08:00:00-07:00"}},
+            "c: hive": {"user_id": "ann", "metadata": {"source": "chat"}, "expiration_date": "2999-01-01T10:30:00"},
+            "d: Invoice": {"user_id": "ben", "metadata": bill},
+        }
+        self.ids = [platform.add(text, **arguments)["results"][0]["id"] for text, arguments in memories.items()]
+
+    @pytest.mark.parametrize(
+        ("part", "expected"),
+        [
+            ({"metadata": {"source": "email"}}, "a"),
+            ({"metadata": {"source": {"ne": "email"}}}, "bc"),
+            ({"metadata": {"contains": {"source": "ha"}}}, "c"),
+            ({"keywords": {"icontains": "INVOICE"}}, "a"),
+            ({"keywords": {"contains": "invoice"}}, ""),
+            ({"text": "b: oboe"}, "b"),
+            ({"NOT": {"run_id": "r1"}}, "ac"),
+            ({"app_id": "*"}, "a"),
+            ({"categories": {"in": ["Finance", "health"]}}, "a"),
+            ({"categories": {"contains": "fin"}}, "a"),
+            ({"NOT": {"OR": [{"categories": {"in": ["Finance"]}}, {"run_id": "*"}]}}, "c"),
+            ({"created_at": {"lt": "2024-01-15T22:00:00+09:00"}}, "a"),
+            ({"created_at": {"gte": "2024-01-15T15:00:00Z", "lt": "2024-02-01"}}, "b"),
+            ({"created_at": "2024-01-15T15:00:00.000Z"}, "b"),
+            ({"created_at": {"in": ["2024-01-15"]}}, "ab"),
+            ({"created_at": {"ne": "2024-01-15T12:00:00Z"}}, "bc"),
+            ({"updated_at": {"gt": datetime(2025, 1, 1, tzinfo=timezone(timedelta(hours=9)))}}, "abc"),
+            ({"timestamp": {"lte": 1_705_320_000}}, "a"),
+            ({"timestamp": {"gt": "2024-02-01"}}, "c"),
+            ({"expiration_date": {"gte": "2999-01-01T09:00:00"}}, "c"),
+            ({"due": {"lt": "2024-02-29T17:00:00Z"}}, "a"),
+            ({"source": {"in": [*map(str, range(250)), "chat"]}}, "c"),
+            ({"OR": [{"source": source} for source in [*map(str, range(70)), "chat"]]}, "c"),
+        ],
+    )
+    def test_each_field_works_in_lists_searches_and_deletions(
+        self, platform: MemoryClient, part: dict[str, Any], expected: str
+    ) -> None:
+        filters = {"AND": [{"user_id": "ann"}, part]}
+
+        assert self.letters(platform.get_all(filters=filters)) == expected
+        assert self.letters(platform.search("invoice", filters=filters)) == expected
+        platform.delete_all(filters=filters)
+        assert set(self.letters(platform.get_all(filters={"user_id": "*"}))) == set("abcd") - set(expected)
+
+    def letters(self, response: dict[str, Any]) -> str:
+        return "".join(sorted(text[0] for text in texts(response)))
+
+    def test_ids_work_under_any_operator(self, platform: MemoryClient) -> None:
+        ids = {"memory_ids": [self.ids[0], self.ids[3], "unknown"]}
+
+        assert self.letters(platform.get_all(filters={"user_id": "ann", **ids})) == "a"
+        assert self.letters(platform.get_all(filters={"user_id": "ann", "NOT": ids})) == "bc"
+        assert self.letters(platform.get_all(filters={"OR": [{"run_id": "r1"}, ids]})) == "abd"
+
+    def test_an_app_is_an_owner(self, platform: MemoryClient) -> None:
+        platform.add("e: opening hours", app_id="shop")
+
+        assert self.letters(platform.get_all(filters={"app_id": "shop"})) == "ae"
+        platform.delete_users(app_id="shop")
+        assert self.letters(platform.get_all(filters={"OR": [{"user_id": "*"}, {"app_id": "*"}]})) == "bcd"
+
+    def test_arguments_beside_the_filters_narrow_them(self, platform: MemoryClient) -> None:
+        assert self.letters(platform.get_all(user_id="ann", start_date="2024-01-15", end_date="2024-01-15")) == "ab"
+        assert self.letters(platform.search("oboe", user_id="ann", categories=["Finance"])) == "a"
+        assert [(platform.get(each) or {})["categories"] for each in self.ids[:2]] == [["Finance"], []]
+
+    def test_metadata_with_the_name_of_a_field_still_counts(self, platform: MemoryClient) -> None:
+        platform.add("e: tagged", user_id="eve", metadata={"keywords": ["bees"], "timestamp": 5})
+
+        assert (
+            self.letters(platform.get_all(filters={"user_id": "eve", "keywords": "bees", "timestamp": {"lt": 9}}))
+            == "e"
+        )
+
+    @pytest.mark.parametrize(
+        ("arguments", "name"),
+        [
+            ({"before": "2024-01-01"}, "before"),
+            ({"app_id": ""}, "app_id"),
+            ({"filters": {"run_id": None}}, "run_id"),
+            ({"filters": {"source": {}}}, "source"),
+            ({"filters": {"metadata": {}}}, "metadata"),
+            ({"filters": {"NOT": []}}, "NOT"),
+            ({"filters": {"OR": [{}]}}, "a filter"),
+            ({"filters": []}, "a filter"),
+            ({"filters": {"NOT": {"keywords": "oboe"}}}, "keywords"),
+            ({"filters": {"keywords_search": {"ne": "oboe"}}}, "keywords_search"),
+            ({"filters": {"created_at": {"lt": "last week"}}}, "created_at"),
+            ({"filters": {"memory_ids": {"gt": "0"}}}, "memory_ids"),
+        ],
+    )
+    def test_a_deletion_refuses_what_it_does_not_understand(
+        self, platform: MemoryClient, arguments: dict[str, Any], name: str
+    ) -> None:
+        with pytest.raises(ValueError, match=name):
+            platform.delete_all(user_id="ann", **arguments)
+        assert self.letters(platform.get_all(user_id="ann")) == "abc"
+
+    def test_a_batch_with_an_unknown_field_deletes_nothing(self, platform: MemoryClient) -> None:
+        with pytest.raises(ValueError, match="user_id"):
+            platform.batch_delete([{"memory_id": self.ids[0]}, {"memory_id": self.ids[3], "user_id": "ann"}])
+        assert self.letters(platform.get_all(filters={"user_id": "*"})) == "abcd"
+
+
+def test_categories_are_refused_while_no_memory_has_any(memory: Memory) -> None:
+    memory.add("The invoice came.", user_id="ann")
+
+    with pytest.raises(ValueError, match="categories, which no memory has"):
+        memory.get_all(filters={"user_id": "ann", "categories": {"in": ["finance"]}})
+
+
+def test_a_deleted_user_is_gone_unless_other_programs_have_data(platform: MemoryClient, engram: Engram) -> None:
+    for user_id in ("only-mem0", "has-session", "has-knowledge"):
+        platform.add("I row.", user_id=user_id)
+    engram.session("kept by delete_users", user_id="has-session").add("Hello.")
+    engram.user("has-knowledge").knowledge.state("lives in", "Oslo")
+
+    for user_id in ("only-mem0", "has-session", "has-knowledge", "unknown"):
+        platform.delete_users(user_id=user_id)
+
+    with pytest.raises(NotFoundError):
+        engram.user("only-mem0").view()
+    assert engram.user("has-session").view().counts.messages == 1
+    assert len(engram.user("has-knowledge").knowledge.history()) == 1
+
+
+def test_results_have_relations_if_a_graph_store_is_configured(engram: Engram) -> None:
+    with pytest.warns(UserWarning, match="graph_store"):
+        memory = Memory({"graph_store": {"provider": "neo4j"}}, client=engram)
+
+    responses = (
+        memory.add([], user_id="nobody"),
+        memory.search("Hi", user_id="nobody"),
+        memory.get_all(user_id="nobody"),
+    )
+
+    assert responses == ({"results": [], "relations": []},) * 3

@@ -91,8 +91,8 @@ MUTANTS = (
         "client-documents-written-over",
         "two who change a document at the same time lose one of the changes",
         f"{_PACKAGE}/asynchronous/memories.py",
-        ", if_index=document.index)",
-        ")",
+        "index=INDEXED, if_index=document.index)",
+        "index=INDEXED)",
         (_MEM0,),
     ),
     Mutant(
@@ -106,9 +106,9 @@ MUTANTS = (
     Mutant(
         "client-memories-of-everybody",
         "a filter without an owner finds the memories of all users",
-        f"{_PACKAGE}/memories.py",
-        "    if not named:\n        raise ",
-        "    if named is None:\n        raise ",
+        f"{_PACKAGE}/memory_filters.py",
+        "if not _names_owner(filters, owners):",
+        "if not owners:",
         (_MEM0,),
     ),
 )

@@ -1,25 +1,31 @@
 # Made from asynchronous/memories.py by tools/client_twin.py: change it there.
 """Memories with the methods of mem0's classes."""
 
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
-from engram_client.errors import ConflictError
+from engram_client.errors import ConflictError, DeniedError
+from engram_client.identifiers import new_id
+from engram_client.long_texts import fit_query
 from engram_client.memories import (
+    APP,
+    OWNERS,
     UNSET,
     Item,
     Payload,
     Place,
-    best,
     change_of,
     check_limits,
-    condition_of,
     day_of,
+    derived_key,
     id_of,
+    identity_of,
     item_of,
-    label_in,
     label_of,
     limit_of,
+    merged,
     metadata_of,
     owners_of,
     payloads_of,
@@ -28,7 +34,9 @@ from engram_client.memories import (
     wanted_of,
     written,
 )
-from engram_client.operations import PART_OPS_MAX, checked, pages
+from engram_client.memory_filters import NODE_VALUES_MAX, NOT_SET_HERE, MemoryFilter
+from engram_client.operations import OFFSET_MAX, PAGE, PART_OPS_MAX, checked, field_path
+from engram_client.questions import EXTRA_HITS, has_enough, statements_first
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.wire import DocumentHitView, DocumentView
@@ -39,11 +47,24 @@ INDEXED = ["data"]
 class Memories:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
 
-    def __init__(self, client: Engram, collection: str, *, owns_client: bool = True) -> None:
-        """`collection`: the namespace that all of them are in. `owns_client`: closing this closes the client."""
+    def __init__(
+        self,
+        client: Engram,
+        collection: str,
+        *,
+        owns_client: bool = True,
+        of_platform: bool = False,
+        has_graph: bool = False,
+    ) -> None:
+        """`collection`: the namespace that all of them are in. `owns_client`: closing this closes the client.
+
+        `of_platform`: `app_id` is an owner. `has_graph`: results have `relations`, as with mem0's `graph_store`.
+        """
         self.client = client
         self._collection = collection
         self._owns_client = owns_client
+        self._of_platform = of_platform
+        self._has_graph = has_graph
 
     def __enter__(self) -> Self:
         return self
@@ -66,15 +87,17 @@ class Memories:
         metadata: Payload | None = None,
         timestamp: object = None,
         expiration_date: object = None,
-        infer: bool = True,  # noqa: ARG002 - mem0's programs give it
+        infer: bool = True,
         memory_type: str | None = None,
-        prompt: str | None = None,  # noqa: ARG002 - likewise
+        prompt: str | None = None,  # noqa: ARG002 - mem0's programs give it
     ) -> Item:
         """Store messages word for word, each as a memory; those of the system are left out.
 
-        No facts are extracted: `infer` and `prompt` have no effect. `timestamp` is when it was said, in seconds since 1970.
+        No facts are extracted, and `prompt` has no effect. With `infer` a text that these owners have already stays one memory.
+        `timestamp` is when it was said, in seconds since 1970.
         """
-        owners = owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
+        is_of_app = self._of_platform and metadata_of(metadata).get(APP) and user_id is agent_id is run_id is None
+        owners = {} if is_of_app else owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
         about: dict[str, Any] = {**metadata_of(metadata), **owners}
         if timestamp is not None:
             about["created_at"] = time_of(timestamp)
@@ -84,20 +107,20 @@ class Memories:
             about["memory_type"] = memory_type
         payloads = payloads_of(messages, about)
         label, user = label_of(owners.get("user_id")), owners.get("user_id")
-        writes = [{"put": {"key": key, "value": each, "index": INDEXED}} for key, each in payloads.items()]
-        checked(self.client.documents(self._collection, label, user_id=user).batch(writes))
-        return {
-            "results": [
+        documents = self.client.documents(self._collection, label, user_id=user)
+        stored = (_add_once if infer else _add_all)(documents, payloads)
+        return self._results(
+            [
                 {
                     "id": id_of(Place(label, key)),
-                    "memory": each["data"],
-                    "event": "ADD",
-                    "actor_id": each.get("actor_id"),
-                    "role": each["role"],
+                    "memory": payload["data"],
+                    "event": event,
+                    "actor_id": payload.get("actor_id"),
+                    "role": payload["role"],
                 }
-                for key, each in payloads.items()
+                for (key, event), payload in zip(stored, payloads, strict=True)
             ]
-        }
+        )
 
     def search(
         self,
@@ -110,22 +133,26 @@ class Memories:
         limit: int | None = None,
         **given: object,
     ) -> Item:
-        """Return the memories that fit a question best, best first.
+        """Return the memories that fit a question best, best first; stored questions come after statements.
 
         The owners are in `filters`, or given as `user_id`, `agent_id` and `run_id`. `limit` is the older name of `top_k`.
 
         Raises:
             ValueError: There is no owner, no question, or a filter with an operator that is none.
         """
-        question = str(query or "").strip()
+        question = fit_query(str(query or "").strip())
         if not question:
             raise ValueError(f"query is {query!r:.200}; it takes a question")
         top_k = limit_of(top_k, limit, given)
         check_limits(top_k, threshold)
-        wanted = wanted_of(filters, given)
-        where = condition_of(wanted, show_expired=show_expired)
-        hits = self._found(label_in(wanted), where, top_k, question)
-        return {"results": best(hits, threshold)}
+        where = self._filter(wanted_of(filters, given), show_expired=show_expired)
+        hits: list[DocumentHitView] = []
+        for page in self._pages(where, top_k + EXTRA_HITS, question):
+            fitting = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
+            hits += fitting
+            if len(fitting) < len(page) or has_enough(question, hits, "data", top_k):
+                break
+        return self._results([item_of(hit, hit.score) for hit in statements_first(question, hits, "data")[:top_k]])
 
     def get_all(
         self,
@@ -139,10 +166,8 @@ class Memories:
         """Return the memories that changed last. The owners are given as for `search`."""
         top_k = limit_of(top_k, limit, given)
         check_limits(top_k)
-        wanted = wanted_of(filters, given)
-        where = condition_of(wanted, show_expired=show_expired)
-        hits = self._found(label_in(wanted), where, top_k)
-        return {"results": [item_of(hit) for hit in hits]}
+        where = self._filter(wanted_of(filters, given), show_expired=show_expired)
+        return self._results([item_of(hit) for hit in self._latest(where, top_k)])
 
     def get(self, memory_id: str) -> Item | None:
         """Return a memory; None if there is none."""
@@ -167,7 +192,7 @@ class Memories:
             raise ValueError("At least one of text, metadata, or expiration_date must be provided.")
         changes: dict[str, Any] = dict(metadata_of(metadata))
         if text is not None:
-            if not isinstance(text, str) or not text.strip():
+            if not isinstance(text, str) or not text.strip():  # type: ignore[redundant-expr]
                 raise ValueError(f"text is {text!r:.200}; it takes a text that is not blank")
             changes["data"] = text
         if expiration_date is not UNSET:
@@ -202,15 +227,17 @@ class Memories:
         """Erase all memories that fit a filter.
 
         Raises:
-            ValueError: It names no owner.
+            ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
-        where = condition_of(filters, show_expired=True)
-        self._erase(label_in(filters), where)
+        where = self._filter(filters, show_expired=True, deletes=True)
+        while hits := self._latest(where, PART_OPS_MAX):
+            self._erase(hits)
         return {"message": "Memories deleted successfully!"}
 
     def reset(self) -> None:
         """Erase all memories."""
-        self._erase(None, {})
+        while hits := (self.client.documents(self._collection).search(top_k=PART_OPS_MAX)).results:
+            self._erase(hits)
 
     def history(self, memory_id: str) -> list[Item]:
         """Return the versions of a memory, oldest first, as far back as the node keeps them; none once it is deleted."""
@@ -247,20 +274,104 @@ class Memories:
             return False
         return True
 
-    def _found(self, label: str | None, where: Payload, limit: int, query: str | None = None) -> list[DocumentHitView]:
-        documents = self.client.documents(self._collection, *([] if label is None else [label]))
-        found: list[DocumentHitView] = []
-        for page in pages(limit):
-            hits = (documents.search(query, filter=where, top_k=page["limit"], offset=page["offset"])).results
-            found += hits
-            if len(hits) < page["limit"]:
-                break
-        return found
+    def _results(self, items: list[Item]) -> Item:
+        return {"results": items, **({"relations": []} if self._has_graph else {})}
 
-    def _erase(self, label: str | None, where: Payload) -> None:
-        while hits := self._found(label, where, PART_OPS_MAX):
-            gone = [{"delete": {"namespace": hit.namespace, "key": hit.key}} for hit in hits]
-            checked(self.client.documents().batch(gone))
+    def _filter(self, filters: Payload, *, show_expired: bool, deletes: bool = False) -> MemoryFilter:
+        """Return a filter, unless it needs a field that mem0's platform would have set and that no memory has here."""
+        where = MemoryFilter(filters, show_expired=show_expired, of_platform=self._of_platform, deletes=deletes)
+        documents = self.client.documents(self._collection)
+        for name in sorted(where.metadata_fields):
+            is_used = (documents.search(filter={"ne": {field_path(name): None}}, top_k=1)).results
+            if not is_used and (documents.search(top_k=1)).results:
+                raise ValueError(f"the filter has {name}, which no memory has in its metadata: {NOT_SET_HERE[name]}")
+        return where
+
+    def _latest(self, where: MemoryFilter, limit: int) -> list[DocumentHitView]:
+        hits: list[DocumentHitView] = []
+        for page in self._pages(where, max(limit, 1)):
+            hits += page
+            if len(hits) >= limit:
+                break
+        return hits[:limit]
+
+    def _pages(self, where: MemoryFilter, first_size: int, query: str | None = None) -> Iterator[list[DocumentHitView]]:
+        """Yield the memories that match, some at a time."""
+        documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
+        seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
+        offset, size = 0, min(first_size, PAGE)
+        while offset <= OFFSET_MAX:
+            hits = (documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
+            yield [hit for hit in hits if (*hit.namespace, hit.key) not in seen and where.matches(hit)]
+            if len(hits) < size:
+                return
+            seen.update((*hit.namespace, hit.key) for hit in hits)
+            offset, size = offset + size, min(4 * size, PAGE)
+        raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
+
+    def _erase(self, hits: Sequence[DocumentHitView]) -> None:
+        deletions = [{"delete": {"namespace": hit.namespace, "key": hit.key}} for hit in hits]
+        checked(self.client.documents().batch(deletions))
+
+
+def _add_all(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[str, str]]:
+    """Store each payload as a new memory; return their keys and mem0's events."""
+    keys = [new_id() for _ in payloads]
+    checked(documents.batch([_put(key, payload) for key, payload in zip(keys, payloads, strict=True)]))
+    return [(key, "ADD") for key in keys]
+
+
+def _add_once(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[str, str]]:
+    """Store the payloads that are new, and merge the others into the memories that they repeat."""
+    for attempt in count():
+        try:
+            existing = _with_same_text(documents, payloads)
+        except DeniedError:  # a key that only writes
+            break
+        stored, writes = _plan(payloads, existing, attempt)
+        try:
+            checked(documents.batch(writes))
+        except ConflictError as error:  # another writer was faster, or the memory with this key has a new text
+            if error.code != "document_changed":
+                raise
+        else:
+            return stored
+    return _add_all(documents, payloads)
+
+
+def _plan(
+    payloads: Sequence[Payload], existing: Mapping[str, DocumentHitView], attempt: int
+) -> tuple[list[tuple[str, str]], list[Payload]]:
+    """Return the key and the event of each payload, and the writes."""
+    stored: list[tuple[str, str]] = []
+    writes: dict[str, Payload] = {}
+    for payload in payloads:
+        document = existing.get(identity_of(payload))
+        key = derived_key(payload, attempt) if document is None else document.key
+        if document is None and key not in writes:
+            writes[key] = _put(key, payload, if_index=0)
+            stored.append((key, "ADD"))
+        elif document is not None and (value := merged(document.value, payload)) != document.value:
+            writes[key] = _put(key, written(value), if_index=document.index)
+            stored.append((key, "UPDATE"))
+        else:
+            stored.append((key, "NONE"))
+    return stored, list(writes.values())
+
+
+def _with_same_text(documents: Documents, payloads: Sequence[Payload]) -> Mapping[str, DocumentHitView]:
+    """Return the memories that the payloads, which have the same owners, may repeat; by their identity."""
+    hashes = sorted({payload["hash"] for payload in payloads})
+    existing: dict[str, DocumentHitView] = {}
+    for start in range(0, len(hashes), NODE_VALUES_MAX):
+        owners = {name: payloads[0].get(name) for name in (*OWNERS, APP)}
+        where = {"in": {"hash": hashes[start : start + NODE_VALUES_MAX]}, "eq": owners}
+        existing |= {identity_of(hit.value): hit for hit in (documents.search(filter=where, top_k=PAGE)).results}
+    return existing
+
+
+def _put(key: str, payload: Payload, if_index: int | None = None) -> Payload:
+    return {"put": {"key": key, "value": payload, "index": INDEXED, "if_index": if_index}}
 
 
 def _unknown(memory_id: object) -> ValueError:

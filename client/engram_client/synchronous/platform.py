@@ -1,17 +1,19 @@
 # Made from asynchronous/platform.py by tools/client_twin.py: change it there.
 """Memories with the methods of mem0's clients for its platform."""
 
+import warnings
 from types import TracebackType
 from typing import Any, Protocol, Self
 
-from engram_client.memories import OWNERS, Item, Payload, metadata_of, user_of
+from engram_client.errors import DeniedError, NotFoundError
+from engram_client.memories import APP, OWNERS, Item, Payload, metadata_of, owner_id, platform_item, time_of, user_of
+from engram_client.memory_filters import last_moment
 from engram_client.operations import OFFSET_MAX
 from engram_client.synchronous.memories import Memories
 
 PAGE_SIZE = 100
 
-APP = "app_id"
-"""An owner that only the platform knows; it is kept among the metadata."""
+DELETE_ARGUMENTS = (*OWNERS, APP, "filters", "metadata")
 
 INSTEAD = {
     "chat": "a model of your own, with what `search` returns",
@@ -65,13 +67,14 @@ class Platform:
         asked = _asked(options, given)
         named = {**(asked.get("filters") or {}), **asked}
         owners: dict[str, Any] = {name: named.get(name) for name in OWNERS}
-        rest = {name: asked[name] for name in ("timestamp", "expiration_date") if name in asked}
+        rest = {name: asked[name] for name in ("timestamp", "expiration_date", "infer") if asked.get(name) is not None}
         about = {**metadata_of(asked.get("metadata")), **({APP: named[APP]} if named.get(APP) else {})}
         return self.memories.add(messages, metadata=about, **owners, **rest)
 
     def search(self, query: str, options: Options | None = None, **given: Any) -> Item:
         """Return the memories that fit a question best, best first."""
-        return self.memories.search(query, **_narrowed(_asked(options, given)))
+        response = self.memories.search(query, **_narrowed(_asked(options, given)))
+        return {"results": [platform_item(item) for item in response["results"]]}
 
     def get_all(self, options: Options | None = None, **given: Any) -> Item:
         """Return a page of the memories, those that changed last first, and how many there are."""
@@ -83,12 +86,13 @@ class Platform:
             "count": len(found),
             "next": str(page + 1) if end < len(found) else None,
             "previous": str(page - 1) if page > 1 else None,
-            "results": found[end - size : end],
+            "results": [platform_item(item) for item in found[end - size : end]],
         }
 
     def get(self, memory_id: str) -> Item | None:
         """Return a memory; None if there is none."""
-        return self.memories.get(memory_id)
+        item = self.memories.get(memory_id)
+        return None if item is None else platform_item(item)
 
     def update(
         self, memory_id: str, options: Options | str | None = None, metadata: Payload | None = None, **given: Any
@@ -96,17 +100,30 @@ class Platform:
         """Replace the text of a memory, its last day, or some of its metadata. mem0 1.x gives the text where 2.x gives options."""
         asked = {"text": options, **given} if isinstance(options, str) else _asked(options, given)
         rest = {name: asked[name] for name in ("text", "expiration_date", "data") if name in asked}
-        return self.memories.update(memory_id, metadata=asked.get("metadata", metadata), **rest)
+        metadata = asked.get("metadata", metadata)
+        if asked.get("timestamp") is not None:
+            metadata = {**metadata_of(metadata), "created_at": time_of(asked["timestamp"])}
+        return self.memories.update(memory_id, metadata=metadata, **rest)
 
     def delete(self, memory_id: str, delete_linked: bool = False) -> Item:  # noqa: ARG002, FBT001, FBT002 - mem0's programs give it
         """Erase a memory with its history; no others are linked to it."""
         return self.memories.delete(memory_id)
 
     def delete_all(self, options: Options | None = None, **given: Any) -> Item:
-        """Erase all memories that have these owners, and fit `filters`."""
-        asked = _narrowed(_asked(options, given))
-        owners = {name: {"eq": asked[name]} for name in OWNERS if asked.get(name) is not None}
-        return self.memories.delete_where({"AND": [owners, asked.get("filters") or {}]})
+        """Erase all memories that have these owners, and fit `filters` and `metadata`.
+
+        Raises:
+            ValueError: There is no owner, or another argument: ignoring it would delete more than was meant.
+        """
+        arguments = {name: value for name, value in _asked(options, given).items() if value is not None}
+        if unknown := sorted(arguments.keys() - DELETE_ARGUMENTS):
+            raise ValueError(f"delete_all does not know {', '.join(unknown)}; it takes {', '.join(DELETE_ARGUMENTS)}")
+        parts: list[Payload] = [{name: {"eq": arguments[name]}} for name in (*OWNERS, APP) if name in arguments]
+        if arguments.get("filters", {}) != {}:
+            parts.append(arguments["filters"])
+        if arguments.get("metadata", {}) != {}:
+            parts.append({"metadata": arguments["metadata"]})
+        return self.memories.delete_where({"AND": parts} if parts else {})
 
     def history(self, memory_id: str) -> list[Item]:
         """Return the versions of a memory, oldest first."""
@@ -125,8 +142,11 @@ class Platform:
         app_id: str | None = None,
         run_id: str | None = None,
     ) -> Item:
-        """Erase all memories of a user, agent or run."""
-        return self.delete_all(user_id=user_id, agent_id=agent_id, app_id=app_id, run_id=run_id)
+        """Erase all memories of a user, agent, app or run. A user of whom the node then has nothing is deleted, too."""
+        response = self.delete_all(user_id=user_id, agent_id=agent_id, app_id=app_id, run_id=run_id)
+        if user_id is not None:
+            self._forget_if_empty(owner_id("user_id", user_id))
+        return response
 
     def batch_update(self, memories: list[Payload]) -> Item:
         """Update several memories, each given as `memory_id`, and `text` or `metadata`."""
@@ -135,15 +155,37 @@ class Platform:
         return {"message": f"Successfully updated {len(memories)} memories"}
 
     def batch_delete(self, memories: list[Payload]) -> Item:
-        """Erase several memories, each given as `memory_id`."""
+        """Erase several memories, each given as `memory_id`.
+
+        Raises:
+            ValueError: An entry has other fields; then nothing is erased.
+        """
+        for each in memories:
+            if set(each) != {"memory_id"}:
+                raise ValueError(f"an entry of batch_delete is {each!r:.200}; it takes only {{'memory_id': ...}}")
         for each in memories:
             self.memories.delete(each["memory_id"])
         return {"message": f"Successfully deleted {len(memories)} memories"}
 
     def reset(self) -> Item:
         """Erase all memories."""
+        users = (self.users())["results"]
         self.memories.reset()
+        for user in users:
+            self._forget_if_empty(user["name"])
         return {"message": "Client reset successful. All users and memories deleted."}
+
+    def _forget_if_empty(self, user_id: str) -> None:
+        """Delete a user, whose id the emptied namespace still has, unless that would erase what other programs wrote."""
+        user = self.memories.client.user(user_id)
+        try:
+            counts = (user.view()).counts
+            if not (counts.sessions or counts.facts or counts.documents or user.knowledge.history()):
+                user.forget()
+        except NotFoundError:
+            return
+        except DeniedError as error:
+            warnings.warn(f"the memories are erased, but the id of the user stays: {error}", stacklevel=3)
 
 
 def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
@@ -151,7 +193,11 @@ def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
 
 
 def _narrowed(asked: Payload) -> dict[str, Any]:
-    """Return arguments with `app_id` and `metadata` among the filters: the platform takes them beside those, too."""
-    rest = {name: value for name, value in asked.items() if name not in {APP, "metadata"}}
-    more = {**(asked.get("metadata") or {}), **({APP: asked[APP]} if asked.get(APP) else {})}
-    return {**rest, "filters": {**more, **(asked.get("filters") or {})}}
+    """Return arguments with those among the filters that the platform takes beside them, too."""
+    parts: list[Payload] = [{name: asked[name]} for name in (APP, "metadata", "categories") if asked.get(name)]
+    if asked.get("start_date"):
+        parts.append({"created_at": {"gte": asked["start_date"]}})
+    if asked.get("end_date"):
+        parts.append({"created_at": {"lte": last_moment(asked["end_date"])}})
+    rest = {name: asked[name] for name in asked.keys() - {APP, "metadata", "categories", "start_date", "end_date"}}
+    return {**rest, "filters": {"AND": [asked.get("filters") or {}, *parts]}} if parts else rest

@@ -1,0 +1,178 @@
+"""Ranks stored questions below statements, for adapters that store each message as a document. Pure.
+
+The text that is most like a question is that question, asked before. Documents have no speakers and no turns, and a program may well
+store questions on purpose, so the node's ranking leaves this to the adapters.
+"""
+
+import re
+import unicodedata
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Final
+
+import msgspec
+
+from engram_client.wire import DocumentHitView
+
+EXTRA_HITS: Final = 30
+"""Hits to fetch beyond those that are returned: some will be questions."""
+EXTRA_HITS_MAX: Final = 1000
+
+CHARACTERS_MAX: Final = 4000
+"""A longer text is taken for a statement: it has more in it than a question."""
+
+STATEMENT_WORDS_MIN: Final = 3
+"""A shorter clause beside a question is a greeting or the like."""
+
+NEW_TERMS_MIN: Final = 2
+QUESTION_WEIGHT: Final = 0.5
+"""The best question with `NEW_TERMS_MIN` words beyond the query may tell something in passing. It competes with this share of its score."""
+
+STEM_LETTERS: Final = 4
+
+_QUESTION_MARKS: Final = frozenset("?¿؟՞፧")
+_FULL_STOPS: Final = frozenset(".!。।۔")  # noqa: RUF001 - of other scripts
+
+_UNSPACED: Final = "\u0e01-\u0eff\u1000-\u109f\u1780-\u17ff\u3041-\u30ff\u3400-\u9fff"
+_WORD: Final = re.compile(rf"[{_UNSPACED}]|(?:(?![{_UNSPACED}])[\w\u0900-\u0963\u0970-\u0dff])+")
+"""Scripts without spaces count by the character. Indic vowel signs are no letters to `re`."""
+_CLAUSE_END: Final = re.compile(r"(?<=[.!?;,])\s|(?<=[。؟،、।\n])|(?<=[!?,])(?=[^\x00-\u0dff])")
+_GREEK: Final = re.compile("[\u0391-\u03c9]")
+
+
+def _phrases(*languages: str) -> frozenset[tuple[str, ...]]:
+    return frozenset(tuple(_words(phrase)) for language in languages for phrase in language.split("|"))
+
+
+def _words(text: str) -> list[str]:
+    return _WORD.findall(text.casefold())
+
+
+_OPENINGS: Final = _phrases(
+    "what|whats|which|who|whom|whose|where|when|why|how|any idea|anything",
+    "wer|wen|wem|wessen|wo|wann|warum|wieso|weshalb|wie|welche|welcher|welches|welchen|welchem|wogegen|worauf|wofür|womit|wovon"
+    "|woran|worüber|wohin|woher|was ist|was sind|was bin|was war|was habe|was hab|was kann|was darf|was mag|was soll|was weißt"
+    "|gegen was|auf was|bin ich|habe ich|hab ich|kann ich|darf ich|weißt du|kannst du|kennst du|hast du",
+    "quoi|quel|quelle|quels|quelles|qui|où|quand|comment|pourquoi|combien|est-ce|suis-je|ai-je|puis-je|sais-tu|peux-tu|savez-vous",
+    "qué|cuál|cuáles|quién|dónde|adónde|cuándo|cómo|cuánto|cuánta|cuántos|cuántas|a que|de que|cual|donde|sabes|recuerdas",
+    "o que|do que|qual|quais|quem|onde|quando|quanto|quantos|por que|como se|como é",
+    "cosa|che cosa|quale|quali|chi|perché|quanti|come si|come mi|dove",
+    "wat|welk|welke|waar|waarom|waarvoor|waartegen|wanneer|hoe|hoeveel|ben ik|heb ik|weet je",
+    "vad|vem|vilken|vilket|vilka|när|hur|varför|var bor|var är|hvad|hva|hvem|hvor|hvornår|hvordan|hvorfor|hvilken|hvilke|är jag|er jeg",
+    "mikä|mitä|mille|mihin|missä|mistä|kuka|milloin|miksi|miten|kuinka|olenko|onko",
+    "na co|co to|co jest|czy|czego|kto|gdzie|kiedy|dlaczego|jak|jaki|jaka|jakie|który|która|ile|kde|kdo|kdy|proč|jaký|jaká|jaké",
+    "что|чего|чем|кто|где|куда|когда|почему|зачем|как|какой|какая|какие|какое|какую|сколько|есть ли|що|хто|коли|чому|як|який|яка|які|чи",
+    "la ce|ce este|unde|când|cine|mire|hol|mikor|miért|hogyan|melyik|milyen|τι|ποιος|ποια|ποιο|πού|πότε|γιατί|πώς",
+    "ما|ماذا|مم|مما|هل|أين|متى|كيف|لماذا|كم|מה|למה|מי|איפה|מתי|איך|האם|איזה",
+)
+"""Question words of languages that put them first, or after a preposition. Words that often begin a statement, too, are left out."""
+
+_ANYWHERE: Final = _phrases(
+    "什么|什麼|哪|谁|誰|怎么|怎麼|多少|是否|是不是|有没有|何|どこ|どれ|どの|どんな|なに|なぜ",
+    "뭐|뭐야|뭐지|뭐에|무엇|무엇에|무슨|어디|어디에|어디야|언제|누구|왜|어떤|어떻게",
+    "neye|neyi|nedir|nerede|nereye|hangi|nasıl|neden|kaç|mı|mıyım|miyim|muyum|apa|apakah|siapa|kapan|mana|berapa|bagaimana",  # noqa: RUF001
+    "क्या|किस|किससे|कौन|कहाँ|कहां|कब|क्यों|कैसे|gì|đâu|อะไร|ที่ไหน|ไหม|چه|چی|کجا|چرا|آیا",
+)
+"""Question words of languages that leave them where the answer would be."""
+
+_ENDINGS: Final = ("吗", "嗎", "すか", "のか", "たか", "んか", "っけ", "니까", "나요", "까요", "인가요", "教えて", "教えてください", "알려줘")  # fmt: skip
+"""Particles that make a sentence a question or a request, whatever its punctuation."""
+
+_REQUESTS: Final = _phrases(
+    "tell me|remind me what|remind me which|remind me where|remind me who|remind me of|show me|list my|list all|list the"
+    "|i wonder|i forgot what|i forget what|i want to know|i d like to know|i would like to know",
+    "sag mir|sage mir|nenne mir|nenn mir|zeig mir|dis-moi|dites-moi|rappelle-moi|dime|recuérdame|diga-me|me diga|dimmi|ricordami"
+    "|vertel me|скажи|напомни|расскажи|нагадай|powiedz mi|告诉我|请告诉我",
+)
+"""Requests for information. They end with a full stop as often as not."""
+
+_ENGLISH_QUESTION_WORDS: Final = frozenset({"what", "which", "who", "where", "when", "why", "how"})
+_AUXILIARIES: Final = frozenset("am is are was were do does did can could should would will have has".split())  # noqa: SIM905
+_SUBJECTS: Final = frozenset("i we you he she they it my our there".split())  # noqa: SIM905
+
+
+def has_enough(query: str, hits: Sequence[DocumentHitView], field: str, count: int) -> bool:
+    """Return whether further hits would not change the best `count`, or are not worth fetching."""
+    statements = sum(not is_question(str(hit.value.get(field, "")), query) for hit in hits)
+    return statements >= count or len(hits) >= count + EXTRA_HITS_MAX
+
+
+def statements_first(query: str, hits: Sequence[DocumentHitView], field: str) -> list[DocumentHitView]:
+    """Return hits with the questions after the statements; `field` has their text. No score is higher than the one before it."""
+    ranked: list[DocumentHitView] = []
+    questions: list[DocumentHitView] = []
+    for hit in hits:
+        (questions if is_question(str(hit.value.get(field, "")), query) else ranked).append(hit)
+    query_terms = terms(query)
+    informative = [hit for hit in questions if len(terms(str(hit.value[field])) - query_terms) >= NEW_TERMS_MIN]
+    if ranked and informative:
+        questions.remove(informative[0])
+        score = QUESTION_WEIGHT * (informative[0].score or 0)
+        ranked.insert(max(1, sum((hit.score or 0) >= score for hit in ranked)), informative[0])
+    ranked += questions
+    for index in range(1, len(ranked)):
+        if (ranked[index].score or 0) > (ranked[index - 1].score or 0):
+            ranked[index] = msgspec.structs.replace(ranked[index], score=ranked[index - 1].score)
+    return ranked
+
+
+def is_question(text: str, query: str) -> bool:
+    """Return whether a text only asks, as far as it concerns the query: "I am vegan, what can I cook?" also tells what I am."""
+    if len(text) > CHARACTERS_MAX:
+        return False
+    asking: list[str] = []
+    telling: list[str] = []
+    for clause in _clauses(text):
+        (asking if _asks(clause) else telling).append(clause)
+    if not asking:
+        # A question in a language that is not listed above is still recognized when it is asked with a question mark.
+        return _words(text) == _words(query[:CHARACTERS_MAX]) and any(map(_asks, _clauses(query[:CHARACTERS_MAX])))
+    statements = " ".join(clause for clause in telling if len(_words(clause)) >= STATEMENT_WORDS_MIN)
+    query_terms = terms(query)
+    return not statements or (query_terms.isdisjoint(terms(statements)) and not query_terms.isdisjoint(terms(text)))
+
+
+def terms(text: str) -> set[str]:
+    """Return the beginnings of the longer words of a text, so that inflected forms match, and its characters of scripts without spaces."""
+    words = _words(unicodedata.normalize("NFKC", text[:CHARACTERS_MAX]))
+    longer = (word for word in words if len(word) >= STEM_LETTERS or word >= "\u0e01")
+    return {word[:STEM_LETTERS] for word in longer if (word,) not in _OPENINGS}
+
+
+def _clauses(text: str) -> Iterator[str]:
+    for clause in _CLAUSE_END.split(unicodedata.normalize("NFKC", text)):
+        if _WORD.search(clause):
+            yield clause.strip()
+
+
+def _asks(clause: str) -> bool:
+    words = _words(clause)
+    end = clause.rstrip("\"')]»”’*_ ")  # noqa: RUF001
+    if not _QUESTION_MARKS.isdisjoint(clause[0] + clause[_last_word_start(clause) :]):
+        return True
+    if end.endswith(";") and _GREEK.search(end):
+        return True
+    if end.rstrip("".join(_FULL_STOPS)).endswith(_ENDINGS) or _has(words, _REQUESTS, range(2)):
+        return True
+    first, second, *_ = (*words, "")
+    if first in _ENGLISH_QUESTION_WORDS and second in _SUBJECTS:
+        return False  # "when I was young"
+    if end[-1] in _FULL_STOPS:
+        return first in _ENGLISH_QUESTION_WORDS and second in _AUXILIARIES
+    is_inverted = any(verb in _AUXILIARIES and subject in _SUBJECTS for verb, subject in pairwise(words[:3]))
+    starts = range(1 if first in _SUBJECTS else 2)
+    return (
+        (is_inverted and first not in _SUBJECTS)
+        or _has(words, _OPENINGS, starts)
+        or _has(words, _ANYWHERE, range(len(words)))
+    )
+
+
+def _last_word_start(clause: str) -> int:
+    """Return where the last word begins: a question mark before it is part of an address or of code."""
+    return max(match.start() for match in _WORD.finditer(clause))
+
+
+def _has(words: Sequence[str], phrases: frozenset[tuple[str, ...]], starts: range) -> bool:
+    """Return whether one of the phrases, of up to six words or characters, begins at one of the positions."""
+    return any(tuple(words[start : start + length]) in phrases for start in starts for length in range(1, 7))
