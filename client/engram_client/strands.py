@@ -8,12 +8,22 @@ from typing import Any, Final
 from strands.memory import AddMessagesContext, ExtractionConfig, MemoryEntry, MemoryStore, SearchOptions
 from strands.types.content import Message
 
-from engram_client.operations import checked
+from engram_client.errors import ConflictError, DeniedError
+from engram_client.long_texts import document_texts, fit_query
+from engram_client.operations import PAGE, checked
+from engram_client.questions import EXTRA_HITS, has_enough, statements_first, terms
 from engram_client.synchronous.documents import Documents
 from engram_client.twins import refuse_twin
+from engram_client.wire import DocumentHitView, DocumentView
 
 FOUND: Final = 10
 INDEXED: Final = ["text"]
+
+MIN_SCORE: Final = 0.3
+"""Most unrelated documents score less. The framework puts every result into the model's prompt."""
+
+SHARED_WORD_SHARE: Final = 2 / 3
+"""Of the least score, for a memory that has a word of the query: a long query lowers all scores."""
 
 
 class EngramMemoryStore(MemoryStore):
@@ -31,10 +41,12 @@ class EngramMemoryStore(MemoryStore):
         max_search_results: int | None = None,
         writable: bool = True,
         extraction: ExtractionConfig | bool | None = None,
+        min_score: float = MIN_SCORE,
     ) -> None:
         """`documents`: those of a user, `engram.documents("memories", "ann", user_id="ann")`.
 
-        With `extraction=True` what is said is stored every few turns, without a call of a model.
+        With `extraction=True` what is said is stored every few turns, without a call of a model. A search leaves out what
+        scores less than `min_score`; 0 keeps everything.
         """
         refuse_twin(Documents, documents)
         self.name = name
@@ -43,32 +55,73 @@ class EngramMemoryStore(MemoryStore):
         self.writable = writable
         self.extraction = extraction
         self._documents = documents
+        self._min_score = min_score
 
     async def search(self, query: str, options: SearchOptions | None = None) -> list[MemoryEntry]:
-        """Return the memories that fit a question best, best first; `score` in their metadata is between 0 and 1."""
+        """Return the memories that are related to a question, statements first; `score` in their metadata is between 0 and 1."""
         if not query.strip():
             return []
         most = (options or {}).get("max_search_results") or self.max_search_results or FOUND
-        found = await asyncio.to_thread(self._documents.search, query, top_k=most)
+        hits = await asyncio.to_thread(self._search, fit_query(query), most)
         return [
             MemoryEntry(
                 content=str(hit.value.get("text", "")),
                 metadata={**(hit.value.get("metadata") or {}), "score": hit.score},
             )
-            for hit in found.results
+            for hit in hits
         ]
 
     async def add(self, content: str, metadata: Mapping[str, Any] | None = None) -> None:
-        """Store a memory."""
-        await self._write([{"text": content, "metadata": metadata or {}}])
+        """Store a memory. If the text is there already, the metadata is added to what it has."""
+        await asyncio.to_thread(self._write, [(content, metadata or {})])
 
     async def add_messages(self, messages: Sequence[Message], context: AddMessagesContext | None = None) -> None:  # noqa: ARG002 - its base asks for it
         """Store the texts of messages, word for word."""
-        await self._write([{"text": text, "metadata": {"role": role}} for role, text in _said(messages)])
+        await asyncio.to_thread(self._write, [(text, {"role": role}) for role, text in _said(messages)])
 
-    async def _write(self, values: Sequence[Mapping[str, Any]]) -> None:
-        writes = [{"put": {"key": _key(value["text"]), "value": value, "index": INDEXED}} for value in values]
-        checked(await asyncio.to_thread(self._documents.batch, writes))
+    def _search(self, query: str, count: int) -> list[DocumentHitView]:
+        query_terms, least = terms(query), SHARED_WORD_SHARE * self._min_score
+        hits: list[DocumentHitView] = []
+        offset, size = 0, min(count + EXTRA_HITS, PAGE)
+        while True:
+            page = self._documents.search(query, top_k=size, offset=offset).results
+            for hit in page:
+                shares_word = not query_terms.isdisjoint(terms(str(hit.value.get("text", ""))))
+                if (hit.score or 0) >= (least if shares_word else self._min_score):
+                    hits.append(hit)
+            if len(page) < size or (page[-1].score or 0) < least or has_enough(query, hits, "text", count):
+                return statements_first(query, hits, "text")[:count]
+            offset, size = offset + size, min(4 * size, PAGE)
+
+    def _write(self, memories: Sequence[tuple[str, Mapping[str, Any]]]) -> None:
+        values: dict[str, dict[str, Any]] = {}
+        for text, metadata in memories:
+            for number, piece in enumerate(document_texts({"text": text, "metadata": metadata}, "text")):
+                values[_key(text) + (f"-{number}" if number else "")] = {"text": piece, "metadata": metadata}
+        while not self._merge(values):
+            pass
+
+    def _merge(self, values: Mapping[str, Mapping[str, Any]]) -> bool:
+        """Write documents over those with the same text; return whether nobody else has changed one meanwhile."""
+        try:
+            results = checked(self._documents.batch([{"get": {"key": key}} for key in values]))
+            writes = [_merged(key, values[key], result.document) for key, result in zip(values, results, strict=True)]
+        except DeniedError:  # a key that only writes
+            writes = [{"key": key, "value": value} for key, value in values.items()]
+        try:
+            checked(self._documents.batch([{"put": {**write, "index": INDEXED}} for write in writes]))
+        except ConflictError as error:
+            if error.code != "document_changed":
+                raise
+            return False
+        return True
+
+
+def _merged(key: str, value: Mapping[str, Any], existing: DocumentView | None) -> dict[str, Any]:
+    if existing is None:
+        return {"key": key, "value": value, "if_index": 0}
+    metadata = {**(existing.value.get("metadata") or {}), **value["metadata"]}
+    return {"key": key, "value": {**value, "metadata": metadata}, "if_index": existing.index}
 
 
 def _said(messages: Sequence[Message]) -> Iterator[tuple[str, str]]:

@@ -14,6 +14,7 @@ from strands.models import Model
 
 from engram_client import AsyncEngram, Documents, Engram
 from engram_client.strands import EngramMemoryStore
+from tests.client.frameworks.conversation import FACT, FOREIGN, REPLY, TURNS
 
 
 @pytest.fixture
@@ -51,7 +52,7 @@ async def test_a_memory_is_found_with_what_belongs_to_it(documents: Documents) -
     [entry] = await store.search("What is the boat called?")
     assert entry.content == "Ann's boat is called Otter."
     assert (entry.metadata or {})["source"] == {"page": 3}
-    assert len(await store.search("Otter", {"max_search_results": 5})) == 2
+    assert len(await store.search("Otter and trains", {"max_search_results": 5})) == 2
     assert await store.search(" ") == []
 
 
@@ -64,6 +65,58 @@ def test_an_agent_is_given_what_it_was_told_before(documents: Documents) -> None
         asyncio.run(manager.flush())
 
     assert "My boat is called Otter." in answers[1]
+
+
+async def test_what_is_unrelated_is_left_out(documents: Documents) -> None:
+    store = EngramMemoryStore(documents)
+    await store.add("My passport number is X123.")
+
+    assert await store.search("Hello!") == []
+    assert len(await store.search("Which travel document do I have?")) == 1
+    assert len(await EngramMemoryStore(documents, min_score=0).search("Hello!")) == 1
+
+
+async def test_the_same_text_again_keeps_its_metadata(documents: Documents) -> None:
+    store = EngramMemoryStore(documents)
+    await store.add("My boat is called Otter.", {"source": "form"})
+    await store.add_messages([{"role": "user", "content": [{"text": "My boat is called Otter."}]}])
+
+    assert [hit.value["metadata"] for hit in documents.search().results] == [{"source": "form", "role": "user"}]
+
+
+async def test_a_long_message_is_stored_in_pieces_beside_its_neighbour(documents: Documents) -> None:
+    store, long = EngramMemoryStore(documents), "log line " * 30_000 + "The reactor overheated."
+    await store.add_messages([{"role": "user", "content": [{"text": text}]} for text in ("I row.", long)])
+
+    assert sum(len(hit.value["text"]) for hit in documents.search(top_k=100).results) == len("I row.") + len(long)
+    assert (await store.search("reactor overheated"))[0].content.endswith("The reactor overheated.")
+    assert await store.search(long)
+
+
+async def test_twenty_turns_beyond_the_agents_window(engram: Engram, session_id: str) -> None:
+    prompts: list[Any] = []
+
+    class Recording(Repeating):
+        def stream(self, messages: Any, *_arguments: Any, **_named: Any) -> AsyncIterator[Any]:  # type: ignore[override]
+            prompts.append(str(messages))
+            return super().stream([{"content": [{"text": REPLY}]}])
+
+    stores = {
+        user_id: EngramMemoryStore(engram.documents(session_id, user_id, user_id=user_id), extraction=True)
+        for user_id in ("ben", "ann")
+    }
+    for user_id, turns in (("ben", [FOREIGN]), ("ann", TURNS)):
+        manager = MemoryManager(stores=[stores[user_id]])
+        agent = Agent(Recording(), memory_manager=manager, callback_handler=None)
+        for text in turns:
+            await agent.invoke_async(text)
+            await manager.flush()
+            del agent.messages[:-4]  # as a sliding window does
+
+    assert FACT in prompts[-1]
+    assert FOREIGN not in prompts[-1]
+    assert TURNS[1] not in prompts[-1]
+    assert (await stores["ann"].search(TURNS[-1]))[0].content == FACT
 
 
 def test_documents_of_the_other_client_are_refused() -> None:
