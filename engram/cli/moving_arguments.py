@@ -127,7 +127,16 @@ def _add_foreign(imported: argparse.ArgumentParser) -> None:
         choices=tuple(FORMATS),
         help="the files, folders or archives are exports of this program; default: found out from what is in them",
     )
-    imported.add_argument("--user", dest="user_id", metavar="ID", help="whose the conversations of that program are")
+    imported.add_argument("--user", dest="user_id", metavar="ID", help="the user of the records that name none")
+    imported.add_argument(
+        "--rename-user",
+        dest="renamed_users",
+        nargs=2,
+        action="append",
+        default=[],
+        metavar=("OLD", "NEW"),
+        help="the records that name the user OLD belong to NEW; may be repeated",
+    )
     imported.add_argument(
         "--dry-run", dest="is_dry_run", action="store_true", help="only tell what of that program would be imported"
     )

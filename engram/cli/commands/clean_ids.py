@@ -19,7 +19,7 @@ from engram.cli.stopped import StoppedLog, open_clean_log
 from engram.disk.files import remove, remove_all, write_durably
 from engram.events import Event, encode
 from engram.moving.foreign.conversation import ForeignConversation
-from engram.moving.foreign.conversion import name_of
+from engram.moving.foreign.sessions import name_of
 from engram.projections.entries import decoded
 from engram.projections.lance.place import is_inside
 from engram.projections.primary.store import PrimaryStore

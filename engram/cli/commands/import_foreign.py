@@ -16,6 +16,7 @@ import msgspec
 from engram.cli.commands import import_
 from engram.cli.files import CHUNK_BYTES, STANDARD
 from engram.cli.foreign_files import ByteLimit, Found, files_in, size_of
+from engram.cli.import_target import open_target
 from engram.cli.progress import ShownProgress
 from engram.cli.remote import RemoteError
 from engram.cli.stopped import check_empty
@@ -26,6 +27,7 @@ from engram.limits import check_id
 from engram.moving.foreign.conversion import Conversion, ConversionOptions
 from engram.moving.foreign.formats import FORMATS, kind_of
 from engram.moving.foreign.json_text import Record, is_json, is_list, records
+from engram.moving.foreign.sessions import TargetNode
 from engram.moving.lines import told
 from engram.settings.config import Config
 
@@ -35,6 +37,8 @@ RECORDS_TRIED: Final = 20
 REASONS_MAX: Final = 20
 """Reasons that are printed one by one; the others are counted together."""
 
+_FORMAT_BYTES: Final = 64
+"""An export of engram names its format this early."""
 
 _PLAIN: Final = 'messages of your own are taken as {"role": "user", "content": "..."}, in a list or a line each'
 
@@ -46,6 +50,8 @@ class Wanted(import_.Wanted, frozen=True, kw_only=True):
     """The program that wrote it; None: detected from the content."""
     user_id: str | None
     is_dry_run: bool
+    renamed_users: Sequence[tuple[str, str]] = ()
+    """Pairs of a user's id in the files, and the id here."""
 
 
 class _Step(NamedTuple):
@@ -63,17 +69,22 @@ async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
         StorageError, RemoteError: As `import_.run`.
     """
     if wanted.kind is None and not await asyncio.to_thread(_are_foreign, wanted.files):
-        if wanted.user_id is not None or wanted.is_dry_run:
+        if wanted.user_id is not None or wanted.renamed_users or wanted.is_dry_run:
             raise ConfigError(
-                f"--user and --dry-run are for exports of other programs, and {', '.join(wanted.files)} is none of "
-                f"{', '.join(FORMATS)}; --from says why"
+                f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(wanted.files)} "
+                f"is none of {', '.join(FORMATS)}; --from says why"
             )
         return await import_.run(config, wanted, progress)
     if wanted.user_id is not None:
-        _check_user(wanted.user_id)
+        _check_user("--user", wanted.user_id)
+    for _, user_id in wanted.renamed_users:
+        _check_user("--rename-user", user_id)
     if wanted.url is None and not wanted.is_dry_run:
         await asyncio.to_thread(check_empty, config, import_.INTO_A_NODE)
-    async with _converted(wanted, progress) as file:
+    async with (
+        open_target(None if wanted.is_dry_run else wanted.url) as node,
+        _converted(wanted, node, progress) as file,
+    ):
         if wanted.is_dry_run:
             progress.say("nothing was imported: this was a dry run")
             return 0
@@ -86,9 +97,9 @@ async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
             raise type(error)(str(error).replace(str(file), name)) from None
 
 
-def _check_user(user_id: str) -> None:
+def _check_user(option: str, user_id: str) -> None:
     try:
-        check_id("--user", user_id)
+        check_id(option, user_id)
     except InvalidError as error:
         raise ConfigError(str(error)) from None
 
@@ -115,17 +126,31 @@ def _are_foreign(names: Sequence[str]) -> bool:
     room = ByteLimit()
     try:
         files = files_in([name for name in names if name != STANDARD and Path(name).is_file()], room)
-        return any(is_list(found.beginning) or _opened(found, room, None) is not None for found in files)
+        return any(is_list(found.beginning) or _is_foreign(found, room) for found in files)
     except (ConfigError, CorruptionError):
         return False
 
 
+def _is_foreign(found: Found, room: ByteLimit) -> bool:
+    try:
+        return _opened(found, room, None) is not None
+    except CorruptionError:  # the conversion reports it, unless the file is a damaged export of engram
+        return b'"format"' not in found.beginning.replace(b"\0", b"")[:_FORMAT_BYTES]
+
+
 @asynccontextmanager
-async def _converted(wanted: Wanted, progress: ShownProgress) -> AsyncIterator[Path]:
+async def _converted(wanted: Wanted, node: TargetNode | None, progress: ShownProgress) -> AsyncIterator[Path]:
     """Yield a temporary file, an export of engram made from the wanted files; it is deleted on exit."""
     counter = None if wanted.url or wanted.is_dry_run else await asyncio.to_thread(TokenCounter)
     count = (lambda _: 0) if counter is None else counter.count  # a running node counts tokens itself
-    made = ConversionOptions(SystemClock().now_ms(), wanted.user_id, count, may_be_there=wanted.url is not None)
+    made = ConversionOptions(
+        SystemClock().now_ms(),
+        wanted.user_id,
+        count,
+        node,
+        wanted.on_conflict == "skip",
+        dict(wanted.renamed_users),
+    )
     conversion = Conversion(made)
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="engram-import-")
     try:
@@ -195,10 +220,12 @@ def _opened(found: Found, room: ByteLimit, wanted: str | None) -> tuple[str, Ite
     if not is_json(found.beginning):
         return None
     content = records(room.pieces(found))
-    for tried in islice(content, RECORDS_TRIED):
-        kind = kind_of(tried)
+    tried: list[Record] = []
+    for record in islice(content, RECORDS_TRIED):
+        tried.append(record)
+        kind = kind_of(record)
         if kind is not None:
-            return (kind, chain([tried], content)) if wanted in {None, kind} else None
+            return (kind, chain(tried, content)) if wanted in {None, kind} else None
     return None
 
 

@@ -177,6 +177,7 @@ def _project(record: Record) -> ForeignConversation:
     for document in map(fields, record["docs"]):
         title = f"[{sound(document.get('filename'))}]\n\n"
         told.append((title, sound(document.get("content")), time_ms(document.get("created_at"))))
+    empty = sum(not text.strip() for title, text, _ in told if title)
     messages = [
         ForeignMessage(message_id=named("", title, text), role="user", text=title + text, at_ms=said_ms)
         for title, text, said_ms in told
@@ -187,5 +188,5 @@ def _project(record: Record) -> ForeignConversation:
         at_ms=at_ms,
         title=sound(record.get("name")),
         messages=[*{message.message_id: message for message in messages}.values()],
-        left_out={} if messages else {"projects without documents": 1},
+        left_out=+Counter({"projects without documents": int(not messages), "documents without text": empty}),
     )

@@ -9,8 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
+from engram.errors import InvalidError
 from engram.events import Label, Role
-from engram.limits import ID_CHARACTERS_MAX
+from engram.limits import ID_CHARACTERS_MAX, check_id
 
 PICTURE: Final = "[image]"
 _PICTURES: Final = frozenset({".png", ".jpg", ".jpeg", ".gif", ".webp", ".heic"})
@@ -30,6 +31,8 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     metadata: Mapping[str, Label] = {}
     original: str | None = None
     """The message of a chat API, in the form that `engram.originals.taking` stores."""
+    former_id: str = ""
+    """Its id in earlier versions, if it was another."""
 
 
 class Fact(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,6 +61,9 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     user_id: str | None = None
     user_uuid: str | None = None
     """The other program's internal id of the user, for want of an id that its users gave."""
+    agent_id: str | None = None
+    previous: "ForeignConversation | None" = None
+    """The conversation as earlier versions read it, if they gave it other owners or another session."""
     messages: Sequence[ForeignMessage] = ()
     facts: Sequence[Fact] = ()
     left_out: Mapping[str, int] = Counter()
@@ -66,8 +72,17 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     """Something to tell the user."""
 
 
+def is_id(text: str) -> bool:
+    """Return whether the API takes a text as an id or a name."""
+    try:
+        check_id("id", text)
+    except InvalidError:
+        return False
+    return True
+
+
 def named(value: object, *instead: object) -> str:
-    """Return `value` if it is a valid id; else a hash of it and `instead`.
+    """Return `value` if it is a printable id; else a hash of it and `instead`.
 
     The same arguments give the same id, so that an import can be repeated.
     """
@@ -90,6 +105,8 @@ def facts_in(text: object) -> Sequence[Fact]:
         else:
             facts.append(Fact(fact_id=named("", heading, paragraph), text=heading + paragraph))
             heading = ""
+    if heading:  # it heads nothing: a note in bold
+        facts.append(Fact(fact_id=named("", heading), text=heading.strip()))
     return facts
 
 

@@ -4,13 +4,17 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+import msgspec
+
 from engram import __version__
 from engram.errors import RequestError
 from engram.events import Event, FactPinned, Items, Label, MessageAppended, Scalar, SessionCreated
 from engram.moving.export_format import FOREIGN, ExportHead, ExportWriter
 from engram.moving.foreign.conversation import Fact, ForeignConversation, ForeignMessage, named
 from engram.moving.foreign.formats import FORMATS
-from engram.moving.foreign.json_text import Record
+from engram.moving.foreign.json_text import Record, Remainder
+from engram.moving.foreign.owners import snake_case
+from engram.moving.foreign.sessions import SessionResolver, TargetNode, TargetSession
 from engram.moving.foreign.times import UNREADABLE
 from engram.moving.import_sorting import check_event
 
@@ -27,24 +31,27 @@ _UNDATED: Final = (
     "times that are not certain (01/02 is a day in January, or in February): those of what was said before are taken"
 )
 
+_IMPORTED: Final = "messages that an earlier version imported"
+_MISFILED: Final = "messages that an earlier version imported with other owners"
+_OTHER_USERS: Final = "--user is only for records that name no user; the others stay with theirs. --rename-user OLD NEW changes a user's id"
+
+_IDS_REMEMBERED: Final = 100_000
+"""Messages among which a reused id is noticed; about 10 MB."""
+
 
 class ConversionOptions(NamedTuple):
     """Parameters of a conversion."""
 
     now_ms: int
     user_id: str | None
-    """Whose conversations they are; None: as the source says, if it does."""
+    """The user of the conversations that name none."""
     count_tokens: Callable[[str], int]
-    may_be_there: bool = False
-    """Whether some of it may have been imported before, by any version."""
-
-
-class _Session(NamedTuple):
-    """What the conversations of one session have in common."""
-
-    created: SessionCreated
-    formerly: str
-    """Its id in earlier versions; empty if that was the same, or if nothing was imported before."""
+    node: TargetNode | None = None
+    """The running node that gets it, and may have some of it already; None: a new one."""
+    may_skip_lines: bool = False
+    """Whether the import goes on after a conflict."""
+    renamed_users: Mapping[str, str] = {}
+    """Ids of users here, by their ids in the source."""
 
 
 class Conversion:
@@ -60,6 +67,12 @@ class Conversion:
         self._made = made
         self._writer = ExportWriter()
         self._line = 0
+        self._sessions = SessionResolver(made.user_id, made.renamed_users, made.node)
+        self._created: set[str] = set()
+        self._texts: dict[int, int] = {}
+        """Hashes of the recent messages, by hashes of their sessions and ids."""
+        self._versions: set[tuple[str, str]] = set()
+        """Sessions and ids of the facts of which only the latest count."""
         self._latest: dict[str, tuple[str, ForeignConversation, int]] = {}
         """By session of which only the latest conversation counts: its kind, the conversation, and the default time."""
 
@@ -88,24 +101,28 @@ class Conversion:
 
     def end(self) -> bytes:
         """Return the last lines."""
+        current = sum(len(conversation.facts) for _, conversation, _ in self._latest.values())
+        self.left_out["instructions that the user has changed since"] += len(self._versions) - current
         latest = [line for each in self._latest.values() for line in self._lines(*each)]
         return b"".join(latest) + self._writer.end(self._line)
 
     def _known(self, kind: str, found: Iterable[Record], file: str) -> Iterator[Record]:
         for record in found:
-            if FORMATS[kind].knows(record):
-                yield record
-            elif record.keys().isdisjoint(_NEXT):
-                self.left_out[f"records that are none of {kind}"] += not record.keys() <= _PAGING
-            elif further := next((key for key in _NEXT if record.get(key)), None):
+            if further := next((key for key in _NEXT if snake_case(record).get(key)), None):
                 self.hints[
                     f"{file} is one page of several: {further!r} in it leads to the next, which is to be saved, too"
                 ] = None
+            if FORMATS[kind].knows(record):
+                yield record
+            else:
+                self.left_out[f"records that are none of {kind}"] += _record_count(record)
 
     def _keep_latest(self, kind: str, conversation: ForeignConversation, at_ms: int) -> None:
-        known = self._latest.get(conversation.session_id)
-        if known is None or (known[1].at_ms or 0) <= (conversation.at_ms or 0):
-            self._latest[conversation.session_id] = (kind, conversation, at_ms)
+        key = self._sessions.resolve(conversation).session_id
+        existing = self._latest.get(key)
+        if existing is None or (existing[1].at_ms or 0) <= (conversation.at_ms or 0):
+            self._latest[key] = (kind, conversation, at_ms)
+        self._versions.update((key, fact.fact_id) for fact in conversation.facts)
 
     def _lines(self, kind: str, conversation: ForeignConversation, at_ms: int) -> Iterator[bytes]:
         sayings: list[ForeignMessage | Fact] = [*conversation.messages, *conversation.facts]
@@ -116,16 +133,36 @@ class Conversion:
         first_ms = next((each for each in times if each is not None), at_ms)
         begun_ms = self._time(conversation.at_ms)
         last_ms = min(first_ms if begun_ms is None else begun_ms, self._made.now_ms)
-        session = self._session(kind, conversation, last_ms)
-        session_id = session.created.session_id
-        if session_id not in self.conversations:
-            self.conversations.add(session_id)
-            if not session.formerly:
-                yield self._write([session.created])
+        session = self._sessions.resolve(conversation)
+        if self._made.user_id not in {None, session.owners.user_id}:
+            self.hints[_OTHER_USERS] = None
+        created = SessionCreated(
+            session_id=session.session_id, at_ms=last_ms, metadata={"source": kind}, **session.owners._asdict()
+        )
         metadata = {"title": conversation.title[:TITLE_CHARACTERS_MAX]} if conversation.title else {}
         for each, said_ms in zip(sayings, times, strict=True):
             last_ms = min(last_ms if said_ms is None else said_ms, self._made.now_ms)
-            yield self._said(session, each, last_ms, metadata)
+            if isinstance(each, ForeignMessage) and (earlier := self._sessions.earlier_copy(session, each)):
+                self.left_out[_MISFILED if session.misfiled_in else _IMPORTED] += 1
+                if session.misfiled_in:
+                    self.hints[
+                        f"to give the messages in session {earlier!r} their owners, delete it and import again"
+                    ] = None
+            elif (event := self._event(session.session_id, each, last_ms, metadata)) is not None:
+                yield from self._entries(created, event, session)
+
+    def _entries(self, created: SessionCreated, event: Event, session: TargetSession) -> Iterator[bytes]:
+        formerly = session.formerly or (session.misfiled_in if isinstance(event, FactPinned) else "")
+        self.conversations.add(session.session_id)
+        if formerly or self._made.may_skip_lines:
+            # Each line makes the session if it is needed: none is made if everything exists under the earlier id,
+            # and a line that is skipped for a conflict of owners takes its message with it.
+            yield self._write([msgspec.structs.replace(created, at_ms=event.at_ms), event], formerly)
+            return
+        if session.session_id not in self._created:
+            self._created.add(session.session_id)
+            yield self._write([created])
+        yield self._write([event])
 
     def _time(self, at_ms: int | None) -> int | None:
         if at_ms != UNREADABLE:
@@ -133,18 +170,10 @@ class Conversion:
         self.left_out[_UNDATED] += 1
         return None
 
-    def _session(self, kind: str, conversation: ForeignConversation, at_ms: int) -> _Session:
-        known_user = self._made.user_id or conversation.user_id
-        user_id = known_user or conversation.user_uuid
-        created = SessionCreated(
-            session_id=name_of(conversation, user_id), at_ms=at_ms, user_id=user_id, metadata={"source": kind}
-        )
-        earlier = _earlier_name(conversation, known_user) if self._made.may_be_there else ""
-        return _Session(created, "" if earlier == created.session_id else earlier)
-
-    def _said(self, session: _Session, each: ForeignMessage | Fact, at_ms: int, metadata: Mapping[str, Label]) -> bytes:
+    def _event(
+        self, session_id: str, each: ForeignMessage | Fact, at_ms: int, metadata: Mapping[str, Label]
+    ) -> Event | None:
         tokens = self._made.count_tokens(each.text)
-        session_id = session.created.session_id
         event: MessageAppended | FactPinned
         if isinstance(each, Fact):
             event = FactPinned(session_id=session_id, at_ms=at_ms, fact_id=each.fact_id, text=each.text, tokens=tokens)
@@ -153,7 +182,7 @@ class Conversion:
             event = MessageAppended(
                 session_id=session_id,
                 at_ms=at_ms,
-                message_id=each.message_id,
+                message_id=self._distinct_id(session_id, each),
                 role=each.role,
                 text=each.text,
                 name=each.name,
@@ -166,38 +195,30 @@ class Conversion:
             check_event(event, now_ms=self._made.now_ms)
         except RequestError as error:
             self.left_out[f"refused, as {error}"] += 1
-            return b""
+            return None
         self.messages += isinstance(each, ForeignMessage)
         self.facts += isinstance(each, Fact)
-        if not session.formerly:
-            return self._write([event])
-        # If everything exists under the earlier id, no session may be made: so each line makes the session if it is needed.
-        created = SessionCreated(
-            session_id=session_id, at_ms=at_ms, user_id=session.created.user_id, metadata=session.created.metadata
-        )
-        return self._write([created, event], session.formerly)
+        return event
+
+    def _distinct_id(self, session_id: str, message: ForeignMessage) -> str:
+        """Return the id of a message, or another if the session has that for a different text: the node would drop it."""
+        if len(self._texts) >= _IDS_REMEMBERED:
+            self._texts.clear()
+        text = hash((message.role, message.text))
+        is_free = self._texts.setdefault(hash((session_id, message.message_id)), text) == text
+        return message.message_id if is_free else named("", message.message_id, message.role, message.text)
 
     def _write(self, events: Sequence[Event], formerly: str = "") -> bytes:
         self._line += 1
         return self._writer.add(self._line, events, formerly)
 
 
-def name_of(conversation: ForeignConversation, user_id: str | None) -> str:
-    """Return the id of the session. Ids are never erased, so it contains only a hash of its owners."""
-    whose = [conversation.owner, user_id]
-    if not conversation.is_of_user or not any(whose):
-        return conversation.session_id
-    return named(f"{conversation.session_id}-{named('', conversation.session_id, *whose)}")
-
-
-def _earlier_name(conversation: ForeignConversation, user_id: str | None) -> str:
-    """Return the session id in versions in which it contained the user's id."""
-    if conversation.formerly:
-        return named(f"{conversation.formerly}-{user_id}") if user_id else conversation.formerly
-    if not conversation.is_of_user:
-        return conversation.session_id
-    name = named(f"{conversation.session_id}-{conversation.owner}") if conversation.owner else conversation.session_id
-    return named(f"{name}-{user_id}") if user_id else name
+def _record_count(record: Record) -> int:
+    """Return how many records an unknown object stands for: none if it only describes a page, or the list in it."""
+    if record and not isinstance(record, Remainder):
+        return int(not snake_case(record).keys() <= _PAGING)
+    lists = (value for value in record.values() if isinstance(value, list))
+    return sum(isinstance(each, dict) for value in lists for each in value) if record else 1
 
 
 def _parted(metadata: Mapping[str, Label]) -> tuple[Mapping[str, Scalar], Mapping[str, Items]]:

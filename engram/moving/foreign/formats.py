@@ -1,11 +1,13 @@
 """The formats that can be read, and the detection of a record's format."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import chain
 from typing import Final, NamedTuple
 
 from engram.moving.foreign import chatgpt, claude, letta, mcp_memory, mem0, messages, zep
 from engram.moving.foreign.conversation import ForeignConversation
 from engram.moving.foreign.json_text import Record
+from engram.moving.foreign.owners import owners_of, reassigned
 
 
 class ForeignFormat(NamedTuple):
@@ -19,17 +21,17 @@ class ForeignFormat(NamedTuple):
 def _each(
     read: Callable[[Record], Iterator[ForeignConversation]],
 ) -> Callable[[Iterable[Record], str], Iterator[ForeignConversation]]:
-    """Return a function that reads the records of a file one by one."""
-    return lambda found, _: (conversation for record in found for conversation in read(record))
+    """Return a function that reads the records of a file one by one, and gives them the owners that they name."""
+    return lambda found, _: (reassigned(each, owners_of(record)) for record in found for each in read(record))
 
 
 FORMATS: Final[Mapping[str, ForeignFormat]] = {
     "chatgpt": ForeignFormat(chatgpt.knows, _each(chatgpt.read)),
     "claude": ForeignFormat(claude.knows, _each(claude.read)),
     "mem0": ForeignFormat(mem0.knows, lambda found, _: mem0.read_all(found)),
-    "zep": ForeignFormat(zep.knows, _each(zep.read)),
-    "letta": ForeignFormat(letta.knows, _each(letta.read)),
-    "mcp-memory": ForeignFormat(mcp_memory.knows, _each(mcp_memory.read)),
+    "zep": ForeignFormat(zep.knows, lambda found, _: zep.read_all(found)),
+    "letta": ForeignFormat(letta.knows, lambda found, _: chain.from_iterable(map(letta.read, found))),
+    "mcp-memory": ForeignFormat(mcp_memory.knows, lambda found, _: chain.from_iterable(map(mcp_memory.read, found))),
     "messages": ForeignFormat(messages.knows, messages.read_all),
 }
 

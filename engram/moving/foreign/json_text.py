@@ -4,10 +4,11 @@ import codecs
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
+from itertools import chain, islice
 from typing import Any, Final
 
 from engram.errors import CorruptionError
+from engram.moving.foreign.owners import ENVELOPE, Owners, json_object, owners_of, session_of
 
 RECORD_CHARACTERS_MAX: Final = 256 * 1024 * 1024
 """One conversation, with all that tools answered in it. The longest that people have are a tenth of that."""
@@ -21,6 +22,9 @@ _SPEAKERS: Final = frozenset({"role", "from"})
 OWNERS: Final = frozenset({"user_id", "session_id", "thread_id"})
 """Members of the outermost object that are added to the records of the lists after them."""
 
+LOOKAHEAD_CHARACTERS: Final = 8 * 1024 * 1024
+"""Records are held back for this much text, as the object around them may name their owner after the list."""
+
 _BEGINNING_BYTES: Final = 4
 """Bytes that are enough to detect the encoding of JSON, with or without a byte-order mark."""
 
@@ -33,12 +37,20 @@ _decoder: Final = json.JSONDecoder(strict=False)
 
 _BEFORE_JSON: Final = codecs.BOM_UTF8 + codecs.BOM_UTF16 + b"\0 \t\r\n"
 
+_ENCODED: Final = re.compile(r'"(?: |\\[nrt"\\]|\\ufeff)*[\[{]')
+"""The beginning of a string that contains JSON."""
+
 Record = Mapping[str, Any]
 
 
+class Remainder(dict[str, Any]):
+    """The members of an object besides its lists of records."""
+
+
 def is_json(beginning: bytes) -> bool:
-    """Return whether a file that begins like this has a list or an object of JSON, in any Unicode encoding."""
-    return beginning.lstrip(_BEFORE_JSON)[:1] in {b"[", b"{"}
+    """Return whether a file that begins like this has a list or an object of JSON, also inside a string, in any Unicode encoding."""
+    text = beginning.lstrip(_BEFORE_JSON).replace(b"\0", b"").decode("latin-1")
+    return text.startswith(("[", "{")) or _ENCODED.match(text) is not None
 
 
 def is_list(beginning: bytes) -> bool:
@@ -49,7 +61,8 @@ def is_list(beginning: bytes) -> bool:
 def records(parts: Iterable[bytes]) -> Iterator[Record]:
     """Yield the objects in a JSON text: those of its list, of the lists of its object, or one a line.
 
-    An object with such a list is yielded last, without it, if anything else is in it.
+    An object with such a list is yielded last, without it, if anything else is in it. JSON that is encoded in a string is
+    decoded. Any other value in a list becomes an empty record, so that it can be counted.
 
     Raises:
         CorruptionError: It is no JSON, or ends too early.
@@ -57,20 +70,30 @@ def records(parts: Iterable[bytes]) -> Iterator[Record]:
     text = _Text(_decoded(parts))
     while first := text.next_character():
         if first == "[":
-            yield from _only_objects(text.elements())
+            yield from map(_as_record, text.elements())
         elif first == "{":
-            yield from _only_objects(text.parts_of_object())
+            yield from text.parts_of_object()
+        elif first == '"':
+            yield from records([text.encoded_json().encode(errors="replace")])
         else:
             raise text.wrong()
 
 
-def _only_objects(values: Iterable[object]) -> Iterator[Record]:
-    """Yield objects; a list of objects becomes one object with `messages`."""
-    for value in values:
-        if isinstance(value, dict):
-            yield value
-        elif isinstance(value, list) and value and isinstance(value[0], dict):
-            yield {"messages": value}
+def _as_record(value: object) -> Record:
+    """Return an object; a list of objects becomes one object with `messages`."""
+    if isinstance(value, list) and any(isinstance(each, dict) for each in value):
+        return {"messages": value}
+    return json_object(value)
+
+
+def _owned(elements: Iterable[Record], envelope: Record) -> Iterator[Record]:
+    """Yield records with the object around them, if that names an owner or a session."""
+    is_naming = _named_by(envelope) != (Owners(), None)
+    return ({**record, ENVELOPE: envelope} if is_naming else record for record in elements)
+
+
+def _named_by(envelope: Record) -> tuple[Owners, str | None]:
+    return owners_of(envelope), session_of(envelope)
 
 
 def _decoded(parts: Iterable[bytes]) -> Iterator[str]:
@@ -121,31 +144,58 @@ class _Text:
             if self._take(",]") == "]":
                 return
 
-    def parts_of_object(self) -> Iterator[object]:
+    def parts_of_object(self) -> Iterator[Record]:
         """Take an object, and yield what is in its lists of records, then the rest of it."""
         self._take("{")
         others: dict[str, object] = {}
+        pending: list[Record] = []
+        released: tuple[Owners, str | None] | None = None
+        has_records, start = False, self._before + self._at
         separator = "," if self.next_character() != "}" else self._take("}")
         while separator == ",":
-            name = self._value()
-            if not isinstance(name, str):
-                raise self.wrong()
-            self._take(":")
-            if name in LISTS and self.next_character() == "[":
-                elements = self.elements()
-                first = next(elements, None)
-                if name == "conversations" and isinstance(first, dict) and not first.keys().isdisjoint(_SPEAKERS):
-                    others[name] = [first, *elements]
-                else:
-                    owners = {key: others[key] for key in OWNERS & others.keys()}
-                    yield from (
-                        {**owners, **each} if isinstance(each, dict) else each for each in chain([first], elements)
-                    )
-            else:
-                others[name] = self._value()
+            for record in self._member(others):
+                has_records = True
+                pending.append(record)
+                if self._before + self._at - start > LOOKAHEAD_CHARACTERS:
+                    released = released or _named_by(others)
+                    yield from _owned(pending, dict(others))
+                    pending.clear()
             separator = self._take(",}")
+        if released is not None and released != _named_by(others):
+            raise CorruptionError(
+                f"it names the user, agent or session of its records after more than {LOOKAHEAD_CHARACTERS} characters "
+                "of them: move that before the list"
+            )
+        if pending:
+            yield from _owned(pending, others)
         if others:
-            yield others
+            yield Remainder(others) if has_records else others
+
+    def _member(self, others: dict[str, object]) -> Iterator[Record]:
+        """Take a member of an object. Yield its records if it is a list of them, else add it to `others`."""
+        name = self._value()
+        if not isinstance(name, str):
+            raise self.wrong()
+        self._take(":")
+        if name not in LISTS or self.next_character() != "[":
+            others[name] = self._value()
+            return
+        elements = self.elements()
+        first = [*islice(elements, 1)]
+        if name == "conversations" and first and isinstance(first[0], dict) and _SPEAKERS & first[0].keys():
+            others[name] = [*first, *elements]
+            return
+        owners = {key: others[key] for key in OWNERS & others.keys()}
+        for each in chain(first, elements):
+            yield {**owners, **each} if isinstance(each, dict) else _as_record(each)
+
+    def encoded_json(self) -> str:
+        """Take a string that contains JSON, and return its content."""
+        error = _wrong(self._before + self._at, self._text[self._at : self._at + _CUT_CHARACTERS])
+        content = str(self._value()).lstrip("\ufeff \t\r\n")
+        if not content.startswith(("[", "{", '"')):
+            raise error
+        return content
 
     def wrong(self) -> CorruptionError:
         """Return the error for text at this position that is no JSON."""

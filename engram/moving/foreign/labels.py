@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from engram.events import Label
 from engram.limits import METADATA_BYTES_MAX, METADATA_KEYS_MAX
-from engram.moving.foreign.conversation import named, sound
+from engram.moving.foreign.conversation import is_id, sound
 
 LOST: Final = "values of metadata that are neither texts nor numbers, nor lists of them, or too much"
 
@@ -33,7 +33,7 @@ def labels(values: Mapping[str, object]) -> ForeignLabels:
     for key, value in said.items():
         label = _label(value)
         size_bytes = len(key) + len(str(label).encode())
-        if label is not None and key == named(key) and len(kept) < _ROOM_KEYS and size_bytes <= room_bytes:
+        if label is not None and is_id(key) and len(kept) < _ROOM_KEYS and size_bytes <= room_bytes:
             kept[key] = label
             room_bytes -= size_bytes
     return ForeignLabels(kept, len(said) - len(kept))

@@ -4,7 +4,6 @@ Ids count from 0 in each file, so new ones are made from the agent's name and th
 one agent, with its blocks in `core_memory`.
 """
 
-import json
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -15,11 +14,13 @@ from engram.moving.foreign.conversation import (
     ForeignMessage,
     facts_in,
     fields,
+    is_id,
     items,
     named,
     sound,
 )
 from engram.moving.foreign.json_text import Record
+from engram.moving.foreign.owners import json_object, owners_of, reassigned
 from engram.moving.foreign.times import time_ms
 
 _OTHERS: Final = "instructions, events, calls of tools, and what they answered"
@@ -34,12 +35,30 @@ def knows(record: Record) -> bool:
 def read(record: Record) -> Iterator[ForeignConversation]:
     """Yield a session for each agent."""
     if _is_agent(record):
-        yield _conversation(record, record["core_memory"], record)
+        yield _owned(_conversation(record, record["core_memory"], record), record, record)
         return
     blocks = {sound(block.get("id")): block for block in map(fields, record["blocks"])}
-    for agent in map(fields, record["agents"]):
-        wanted = [blocks[name] for name in items(agent.get("block_ids")) if isinstance(name, str) and name in blocks]
-        yield _conversation(agent, wanted, record)
+    agents = [fields(each) for each in record["agents"]]
+    used_blocks: set[str] = set()
+    for agent in agents:
+        names = [name for name in items(agent.get("block_ids")) if isinstance(name, str) and name in blocks]
+        used_blocks.update(names)
+        yield _owned(_conversation(agent, [blocks[name] for name in names], record), agent, record)
+    used_files = {file.message_id for agent in agents for file in _files(agent, record)}
+    left_out = +Counter(
+        {
+            "blocks that no agent has": len(record["blocks"]) - len(used_blocks),
+            "files without text, or that no agent has": len(items(record.get("files"))) - len(used_files),
+        }
+    )
+    if left_out:
+        yield ForeignConversation(session_id="", left_out=left_out)
+
+
+def _owned(conversation: ForeignConversation, agent: Record, file: Record) -> ForeignConversation:
+    owners = owners_of(agent, file)
+    name = sound(agent.get("name"))
+    return reassigned(conversation, owners._replace(agent_id=owners.agent_id or (name if is_id(name) else None)))
 
 
 def _is_agent(record: Record) -> bool:
@@ -108,7 +127,7 @@ def _text(said: Mapping[str, Any]) -> str:
 
 def _of_user(text: str) -> tuple[str, object]:
     """Return what the user said, and when: Letta wraps that in JSON, and its own events, too."""
-    wrapped = _object(text)
+    wrapped = json_object(text)
     if "type" not in wrapped:
         return text, None
     return sound(wrapped.get("message")) if wrapped["type"] == "user_message" else "", wrapped.get("time")
@@ -119,12 +138,5 @@ def _of_agent(said: Mapping[str, Any]) -> str:
     calls = [fields(fields(call).get("function")) for call in items(said.get("tool_calls"))]
     if not calls:
         return _text(said)
-    spoken = [_object(call.get("arguments")).get("message") for call in calls if call.get("name") == "send_message"]
+    spoken = [json_object(call.get("arguments")).get("message") for call in calls if call.get("name") == "send_message"]
     return "\n".join(filter(None, map(sound, spoken)))
-
-
-def _object(text: object) -> Mapping[str, Any]:
-    try:
-        return fields(json.loads(text)) if isinstance(text, str) and text.lstrip().startswith("{") else {}
-    except (ValueError, RecursionError):
-        return {}

@@ -4,11 +4,14 @@ Every observation and relation is a message that can be understood by itself. Th
 of the texts, so what exists already is not recorded again.
 """
 
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
+from engram.events import Label
 from engram.moving.foreign.conversation import ForeignConversation, ForeignMessage, fields, items, named, sound
 from engram.moving.foreign.json_text import Record
 from engram.moving.foreign.labels import labels
+from engram.moving.foreign.owners import Owners, owners_of, reassigned
 
 
 def knows(record: Record) -> bool:
@@ -22,17 +25,33 @@ def knows(record: Record) -> bool:
 
 
 def read(record: Record) -> Iterator[ForeignConversation]:
-    """Yield the session of the graph, with what a record says."""
-    parts = [fields(part) for part in (record, *items(record.get("entities")), *items(record.get("relations")))]
-    kinds = {text: labels({"entity_type": part.get("entityType")}).kept for part in parts for text in _told(part)}
-    yield ForeignConversation(
+    """Yield the session of the graph for each of its owners, with what a record says."""
+    is_graph = isinstance(record.get("entities"), list)
+    parts = [*record["entities"], *items(record.get("relations"))] if is_graph else [record]
+    by_owners: defaultdict[Owners, list[Record]] = defaultdict(list)
+    for part in map(fields, parts):
+        by_owners[owners_of(part, record)].append(part)
+    for owners, owned in by_owners.items():
+        yield reassigned(_conversation(owned), owners)
+
+
+def _conversation(parts: Sequence[Record]) -> ForeignConversation:
+    metadata: dict[str, Mapping[str, Label]] = {}
+    left_out: Counter[str] = Counter()
+    for part in parts:
+        texts = [*_told(part)]
+        metadata |= dict.fromkeys(texts, labels({"entity_type": part.get("entityType")}).kept)
+        observations = len(items(part.get("observations")))
+        left_out["entities without observations"] += not (texts or observations)
+        left_out["observations without text"] += observations + ("relationType" in part) - len(texts)
+    return ForeignConversation(
         session_id="mcp-memory",
         is_of_user=True,
         messages=[
             ForeignMessage(message_id=named("", text), role="user", text=text, metadata=kind)
-            for text, kind in kinds.items()
+            for text, kind in metadata.items()
         ],
-        left_out={} if kinds else {"entities without observations": 1},
+        left_out=+left_out,
     )
 
 

@@ -3,9 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+import msgspec
+
 from engram.moving.foreign.conversation import ForeignConversation, ForeignMessage, fields, items, named, sound
 from engram.moving.foreign.json_text import Record
 from engram.moving.foreign.labels import LOST, labels
+from engram.moving.foreign.owners import Owners, json_object, owners_of, reassigned, snake_case
 from engram.moving.foreign.times import time_ms
 
 PAGE: Final = 20
@@ -15,6 +18,7 @@ _FILED: Final = ("categories", "agent_id", "run_id", "actor_id", "expiration_dat
 """Fields of a memory that are stored as metadata, besides its `metadata`."""
 
 _OWNERS: Final = ("user_id", "agent_id", "run_id")
+_NOBODY: Final = Owners()
 
 
 def knows(record: Record) -> bool:
@@ -23,33 +27,60 @@ def knows(record: Record) -> bool:
     return is_graph or (isinstance(record.get("memory"), str) and "id" in record)
 
 
-def read(record: Record) -> Iterator[ForeignConversation]:
-    """Yield the session of the memory's owner, with this memory."""
+def read(record: Record, default: Owners = _NOBODY) -> Iterator[ForeignConversation]:
+    """Yield the session of the memory's owners, with this memory; `default` owns relations that name nobody."""
     if "memory" not in record:
-        relations = dict.fromkeys(_related(fields(each)) for each in items(record["relations"]))
-        messages = [ForeignMessage(message_id=named("", text), role="user", text=text) for text in relations if text]
-        yield ForeignConversation(session_id="mem0", is_of_user=True, messages=messages)
+        for relation in map(fields, items(record.get("relations"))):
+            yield _relation(relation, record, default)
         return
-    owner = next((key for key in _OWNERS if record.get(key)), "")
+    memory, owners = snake_case(record), owners_of(record)
+    owner = next((key for key in _OWNERS if memory.get(key)), "")
     text = sound(record["memory"])
-    filed = labels({**{key: record.get(key) for key in _FILED if key != owner}, **fields(record.get("metadata"))})
+    filed = labels({**{key: memory.get(key) for key in _FILED if key != owner}, **json_object(memory.get("metadata"))})
     left_out = {LOST: filed.lost} if filed.lost else {}
-    yield ForeignConversation(
+    previous = _session(record)
+    conversation = msgspec.structs.replace(
+        _session(memory),
+        messages=[_message(record, text, filed.kept)] if text.strip() else [],
+        left_out=left_out if text.strip() else {"without text": 1},
+        previous=None if previous == _session(memory) else previous,
+    )
+    yield reassigned(conversation, owners)
+
+
+def _session(record: Record) -> ForeignConversation:
+    owner = next((key for key in _OWNERS if record.get(key)), "")
+    return ForeignConversation(
         session_id="mem0",
         is_of_user=True,
         owner="" if owner in {"", "user_id"} else str(record[owner]),
         user_id=named(record["user_id"]) if record.get("user_id") else None,
-        messages=[_message(record, text, filed.kept)] if text.strip() else [],
-        left_out=left_out if text.strip() else {"without text": 1},
     )
+
+
+def _relation(relation: Record, graph: Record, default: Owners) -> ForeignConversation:
+    text, owners = _related(relation), owners_of(relation, graph)
+    conversation = ForeignConversation(
+        session_id="mem0",
+        is_of_user=True,
+        messages=[ForeignMessage(message_id=named("", text), role="user", text=text)] if text else [],
+        left_out={} if text else {"without text": 1},
+    )
+    return reassigned(conversation, default if owners == _NOBODY else owners)
 
 
 def read_all(found: Iterable[Record]) -> Iterator[ForeignConversation]:
     """Yield the sessions of all memories in a file, and a hint if the file is probably only the first page."""
     memories = 0
+    users: set[str | None] = set()
     for record in found:
-        memories += "memory" in record
-        yield from read(record)
+        if "memory" in record:
+            memories += 1
+            users.add(owners_of(record).user_id)
+            yield from read(record)
+        else:  # the relations of an answer follow its memories, and are about the same user
+            yield from read(record, Owners(users.pop()) if len(users) == 1 else _NOBODY)
+            users.clear()
     if memories == PAGE:
         yield ForeignConversation(
             session_id="",
@@ -64,13 +95,20 @@ def _related(relation: Mapping[str, Any]) -> str:
 
 
 def _message(record: Record, text: str, metadata: Mapping[str, Any]) -> ForeignMessage:
+    memory = snake_case(record)
+    message_id, former_id = _message_id(memory), _message_id(record)
+    return ForeignMessage(
+        message_id=message_id,
+        former_id="" if former_id == message_id else former_id,
+        role="assistant" if memory.get("role") == "assistant" else "user",
+        text=text,
+        at_ms=time_ms(memory.get("updated_at"), memory.get("created_at")),
+        metadata=metadata,
+    )
+
+
+def _message_id(record: Record) -> str:
     created_ms, updated_ms = time_ms(record.get("created_at")), time_ms(record.get("updated_at"))
     # A memory keeps its id when its text changes; a message never changes.
     changed = [updated_ms] if updated_ms not in {None, created_ms} else []
-    return ForeignMessage(
-        message_id=named("-".join(map(str, [record["id"], *changed]))),
-        role="assistant" if record.get("role") == "assistant" else "user",
-        text=text,
-        at_ms=time_ms(record.get("updated_at"), record.get("created_at")),
-        metadata=metadata,
-    )
+    return named("-".join(map(str, [record.get("id"), *changed])))

@@ -4,12 +4,14 @@ A graph has thousands of facts, so they are messages, which searches find. They 
 summaries of people and things.
 """
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from engram.moving.foreign.conversation import ForeignConversation, ForeignMessage, fields, items, named, sound
+from engram.moving.foreign.conversation import ForeignConversation, ForeignMessage, fields, is_id, items, named, sound
 from engram.moving.foreign.json_text import OWNERS, Record
 from engram.moving.foreign.labels import LOST, labels
+from engram.moving.foreign.owners import Participants, json_object, owners_of, reassigned, session_of, snake_case
 from engram.moving.foreign.times import time_ms
 
 _FACTS: Final = "zep-facts"
@@ -20,15 +22,31 @@ _SPEAKERS: Final = frozenset({"role", "role_type", "source"})
 
 def knows(record: Record) -> bool:
     """Return whether it is a message, a fact, or a node, or holds messages."""
-    held = items(record.get("messages"))
-    return _is_known(fields(held[0]) if held else record)
+    return any(_is_known(snake_case(fields(each))) for each in items(record.get("messages")) or [record])
 
 
-def read(record: Record) -> Iterator[ForeignConversation]:
-    """Yield a conversation for the record, or one for each message in it."""
-    owners = {key: record[key] for key in OWNERS & record.keys()}
-    for each in items(record.get("messages")) or [record]:
-        yield _conversation({**owners, **fields(each)})
+def read_all(records: Iterable[Record]) -> Iterator[ForeignConversation]:
+    """Yield a conversation for each record, or for each message in it."""
+    threads: defaultdict[str | None, Participants] = defaultdict(Participants)
+    for record in records:
+        inherited = {key: record[key] for key in OWNERS & record.keys()}
+        entries = [fields(each) for each in items(record.get("messages")) or [record]]
+        for entry in entries:
+            threads[session_of(entry, record)].add(owners_of(entry, record))
+        for entry in entries:
+            conversation = _conversation({**inherited, **entry})
+            owners, thread = owners_of(entry, record), None
+            if _is_message(entry):
+                thread = session_of(entry, record)
+                owners = threads[thread].attribute(
+                    owners, is_reply=_role(snake_case(entry)) == "assistant", is_one_conversation=thread is not None
+                )
+                thread = thread or sound(snake_case(entry).get("thread_uuid")) or None
+            yield reassigned(conversation, owners, thread if thread is None or is_id(thread) else named(thread))
+
+
+def _is_message(record: Record) -> bool:
+    return "fact" not in record and "content" in record
 
 
 def _is_known(record: Record) -> bool:
@@ -38,18 +56,18 @@ def _is_known(record: Record) -> bool:
 
 
 def _conversation(record: Record) -> ForeignConversation:
-    is_message = "fact" not in record and "content" in record
+    is_message, normalized = _is_message(record), snake_case(record)
     known_thread = record.get("thread_id") or record.get("session_id")
     thread = known_thread or record.get("thread_uuid")
-    reason = _unwanted(record, is_message=is_message)
-    filed = labels(fields(record.get("metadata")))
+    reason = _unwanted(normalized, is_message=is_message)
+    filed = labels(json_object(record.get("metadata")))
     return ForeignConversation(
         session_id=_FACTS if not is_message else named(thread) if thread else "zep",
         is_of_user=not (is_message and thread),
         formerly="zep" if is_message and thread and not known_thread else "",
         user_id=named(record["user_id"]) if record.get("user_id") else None,
         user_uuid=named(record["user_uuid"]) if record.get("user_uuid") else None,
-        messages=[] if reason else [_message(record, filed.kept) if is_message else _told(record)],
+        messages=[] if reason else [_message(normalized, filed.kept) if is_message else _told(normalized)],
         left_out={reason: 1} if reason else {LOST: filed.lost} if filed.lost and is_message else {},
     )
 
@@ -81,7 +99,7 @@ def _message(record: Record, metadata: object) -> ForeignMessage:
         role="assistant" if _role(record) == "assistant" else "user",
         text=sound(record["content"]),
         at_ms=time_ms(record.get("reference_time"), record.get("created_at")),
-        name=name if name and name == named(name) else None,
+        name=name if is_id(name) else None,
         metadata=fields(metadata),
     )
 
@@ -91,7 +109,7 @@ def _told(record: Record) -> ForeignMessage:
     text = sound(record.get("fact"))
     name = named(_id(record))
     if not text:
-        text = ": ".join(filter(None, (sound(record.get("name")), sound(record["summary"]))))
+        text = ": ".join(filter(None, (sound(record.get("name")), sound(record.get("summary")))))
         name = named("", name, text)
     at_ms = time_ms(record.get("valid_at"), record.get("created_at"))
     return ForeignMessage(message_id=name, role="user", text=text, at_ms=at_ms)

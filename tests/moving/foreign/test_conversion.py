@@ -8,13 +8,24 @@ import pytest
 from engram.events import Event, FactPinned, MessageAppended, SessionCreated
 from engram.moving.export_format import ExportEntry, ExportReader
 from engram.moving.foreign.conversion import Conversion, ConversionOptions
+from engram.moving.foreign.sessions import SessionOwners
 
 NOW_MS = 1_800_000_000_000
 THEN_MS = 1_777_626_000_000
 
 
+class OldNode:
+    """Has the sessions of an agent's memories under their first ids."""
+
+    def owners(self, session_id: str) -> SessionOwners | None:
+        return {"mem0-cook": SessionOwners(None), "mem0-cook-ben": SessionOwners("ben")}.get(session_id)
+
+    def text(self, session_id: str, message_id: str) -> None:
+        return None
+
+
 def conversion(*, user_id: str | None = None, may_be_there: bool = False) -> Conversion:
-    return Conversion(ConversionOptions(NOW_MS, user_id, len, may_be_there))
+    return Conversion(ConversionOptions(NOW_MS, user_id, len, OldNode() if may_be_there else None))
 
 
 def entries(made: Conversion, kind: str, found: Iterable[dict[str, Any]]) -> list[ExportEntry]:
@@ -39,7 +50,7 @@ def sessions(found: list[ExportEntry]) -> set[str]:
 def test_no_id_has_a_part_of_whom_it_belongs_to() -> None:
     ann = sessions(entries(conversion(), "mem0", [memory()]))
     again = sessions(entries(conversion(), "mem0", [memory(id="m2")]))
-    ben = sessions(entries(conversion(user_id="ben"), "mem0", [memory()]))
+    ben = sessions(entries(conversion(user_id="ben"), "mem0", [memory(user_id=None)]))
     cook = sessions(entries(conversion(), "mem0", [memory(user_id=None, agent_id="Cook")]))
 
     assert ann == again
@@ -51,7 +62,7 @@ def test_no_id_has_a_part_of_whom_it_belongs_to() -> None:
     ("user_id", "changed", "wanted"),
     [
         (None, {}, "mem0-ann@example.org"),
-        ("ben", {}, "mem0-ben"),
+        ("ben", {"user_id": None}, "mem0-ben"),
         (None, {"user_id": None}, ""),
         (None, {"user_id": None, "agent_id": "cook"}, "mem0-cook"),
         ("ben", {"user_id": None, "agent_id": "cook"}, "mem0-cook-ben"),

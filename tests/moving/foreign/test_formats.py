@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from engram.errors import CorruptionError
 from engram.moving.export_format import ExportReader
 from engram.moving.foreign import formats
 from engram.moving.foreign.conversion import Conversion, ConversionOptions
@@ -70,12 +71,20 @@ def mixed(rng: random.Random, shape: Any) -> Any:
 
 @pytest.mark.parametrize("seed", [7])
 @pytest.mark.parametrize("kind", FORMATS)
-def test_whatever_has_another_shape_than_expected_stops_no_import(kind: str, seed: int) -> None:
+def test_only_an_unusable_owner_stops_an_import_of_unexpected_shapes(kind: str, seed: int) -> None:
     rng = random.Random(seed)
     found = [mixed(rng, SHAPES[kind]) for _ in range(300)]
-    conversion = Conversion(ConversionOptions(1_800_000_000_000, "ann", len, may_be_there=True))
+    conversion = Conversion(ConversionOptions(1_800_000_000_000, None, len))
+    lines, refusals = conversion.begin(), []
 
-    lines = conversion.begin() + b"".join(conversion.add(kind, found, 1, "a.json")) + conversion.end()
+    for record in found:
+        try:
+            for line in conversion.add(kind, [record], 1, "a.json"):
+                lines += line
+        except CorruptionError as error:
+            refusals.append(str(error))
+    lines += conversion.end()
 
     assert all(entry.events for entry in ExportReader().feed(lines))
+    assert all(refusal.lower().startswith(("user", "agent", "a record names")) for refusal in refusals), refusals
     assert conversion.messages + conversion.facts

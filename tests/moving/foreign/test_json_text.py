@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from engram.errors import CorruptionError
 from engram.moving.foreign import json_text
 from engram.moving.foreign.json_text import records
+from engram.moving.foreign.owners import owners_of
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
@@ -63,7 +64,7 @@ def test_lists_in_the_outermost_object_hold_records_and_the_rest_is_one() -> Non
 def test_records_of_a_list_belong_to_whom_the_object_names_before_it() -> None:
     data = b'{"user_id": "ann", "results": [{"a": 1}, {"user_id": "ben"}]}'
 
-    assert list(records([data])) == [{"user_id": "ann", "a": 1}, {"user_id": "ben"}, {"user_id": "ann"}]
+    assert [owners_of(record).user_id for record in records([data])] == ["ann", "ben", "ann"]
 
 
 @pytest.mark.parametrize(
@@ -81,6 +82,8 @@ def test_a_list_in_a_list_is_a_conversation() -> None:
     assert list(records([b'[[{"role": "user"}], [{"role": "tool"}], [], [1]]'])) == [
         {"messages": [{"role": "user"}]},
         {"messages": [{"role": "tool"}]},
+        {},
+        {},
     ]
 
 

@@ -20,8 +20,7 @@ def read(*messages: dict[str, Any], files: Sequence[dict[str, Any]] = (), **agen
         "created_at": "2026-05-01T09:00:00Z",
     }
     assert letta.knows(record)
-    [conversation] = letta.read(record)
-    return conversation
+    return next(letta.read(record))
 
 
 def test_an_agent_is_a_session_with_its_blocks_as_facts() -> None:

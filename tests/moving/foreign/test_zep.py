@@ -11,7 +11,7 @@ FACT = {"uuid": "f1", "fact": "Ann rows", "name": "ROWS", "valid_at": "2026-05-0
 
 def read(record: dict[str, Any]) -> ForeignConversation:
     assert zep.knows(record)
-    [conversation] = zep.read(record)
+    [conversation] = zep.read_all([record])
     return conversation
 
 
@@ -32,7 +32,7 @@ def test_a_thread_may_be_named_beside_its_messages() -> None:
     [answer] = records([json.dumps({"messages": [SAID, {**SAID, "uuid": "m2"}], "thread_id": "t1"}).encode()])
 
     assert zep.knows(answer)
-    assert [conversation.session_id for conversation in zep.read(answer)] == ["t1", "t1"]
+    assert [conversation.session_id for conversation in zep.read_all([answer])] == ["t1", "t1"]
 
 
 def test_a_thread_and_a_user_may_have_ids_of_zep_alone() -> None:

@@ -1,0 +1,80 @@
+"""Look-ups in the node that gets an import: whom its sessions belong to, and what earlier imports left in them."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from http import HTTPStatus
+from typing import TypeVar
+from urllib.parse import quote
+
+import aiohttp
+import msgspec
+
+from engram.cli.import_running import ANSWER_S, BUSY, RETRIES_MAX, RETRY_MAX_S, RETRY_S
+from engram.cli.remote import CONNECT_S, RemoteError, decoded, open_client, refusal, silence
+from engram.moving.foreign.sessions import SessionOwners
+
+View = TypeVar("View")
+
+
+class _Session(msgspec.Struct):
+    user_id: str | None = None
+    agent_id: str | None = None
+
+
+class _Message(msgspec.Struct):
+    content: str
+
+
+class RunningTarget:
+    """A `TargetNode` for the thread of the conversion; the requests run on the event loop that created it."""
+
+    def __init__(self, client: aiohttp.ClientSession, url: str) -> None:
+        self._client = client
+        self._url = url
+        self._loop = asyncio.get_running_loop()
+
+    def owners(self, session_id: str) -> SessionOwners | None:
+        """Return the owners of a session; None if it does not exist."""
+        session = self._get(_Session, "sessions", session_id)
+        return None if session is None else SessionOwners(session.user_id, session.agent_id)
+
+    def text(self, session_id: str, message_id: str) -> str | None:
+        """Return the text of a message; None if it does not exist."""
+        message = self._get(_Message, "sessions", session_id, "messages", message_id)
+        return None if message is None else message.content
+
+    def _get(self, kind: type[View], *segments: str) -> View | None:
+        if not {".", ".."}.isdisjoint(segments):  # a URL cannot have these
+            return None
+        path = "/".join(quote(segment, safe="") for segment in segments)
+        data = asyncio.run_coroutine_threadsafe(self._request(f"{self._url}/{path}"), self._loop).result()
+        return None if data is None else decoded(self._url, data, kind)
+
+    async def _request(self, url: str) -> bytes | None:
+        """Return the body; None if there is no such thing, or the key may not see it. A conflict then stops the import."""
+        failure = RemoteError("the import was stopped")
+        for attempt in range(RETRIES_MAX):
+            if self._client.closed:
+                break
+            try:
+                async with self._client.get(url) as response:
+                    data = await response.read()
+            except (aiohttp.ClientError, OSError) as error:
+                failure = silence(self._url, error)
+            else:
+                if response.status not in BUSY and response.status < HTTPStatus.INTERNAL_SERVER_ERROR:
+                    return data if response.ok else None
+                failure = refusal(self._url, response.status, data)
+            await asyncio.sleep(min(RETRY_MAX_S, RETRY_S * 2**attempt))
+        raise failure
+
+
+@asynccontextmanager
+async def open_target(url: str | None) -> AsyncIterator[RunningTarget | None]:
+    """Yield the look-ups in the node at `url`; None without one."""
+    if url is None:
+        yield None
+        return
+    async with open_client(url, aiohttp.ClientTimeout(total=None, connect=CONNECT_S, sock_read=ANSWER_S)) as client:
+        yield RunningTarget(client, url)
