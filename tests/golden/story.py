@@ -1,6 +1,6 @@
 """What the released version was told, so that its files hold every kind of event, and what it answered.
 
-Run once for a release, by the release itself: `python -m tests.golden.story FOLDER`.
+Run once for a release, by the release itself: `python -m tests.golden.story FOLDER NUMBER`. Releases count from 0.
 """
 
 import asyncio
@@ -55,6 +55,20 @@ CALLS: Final[Sequence[Json]] = (
 
 LATER: Final = ("/sessions/calls", "/sessions/calls/messages", "/sessions/calls/context")
 
+NEWEST: Final = (
+    "/documents/notes.ana/packing",
+    "/documents/notes.ana/route",
+    "/documents/settings/theme",
+    "/documents/namespaces",
+    "/namespaces/notes.ana/history",
+    "/users",
+    "/users/ana",
+    "/users/ana/core-memory",
+    "/users/ana/knowledge?history=true",
+    "/sessions/calls/knowledge",
+)
+"""Reads of what commit 81004bc did not know."""
+
 READS: Final = (
     "/sessions",
     "/sessions/trip",
@@ -90,7 +104,7 @@ class Told:
     async def __call__(self, method: str, path: str, body: object = None, *, status: int = 200) -> Any:
         async with self._http.request(method, path, json=body) as answer:
             assert answer.status in {status, 204}, (path, answer.status, await answer.text())
-            self.index = int(answer.headers["Engram-Index"])
+            self.index = int(answer.headers.get("Engram-Index", self.index))
             return json.loads(await answer.read() or b"null")
 
     async def file(self, path: str) -> bytes:
@@ -106,7 +120,7 @@ async def remote(tell: Told) -> None:
     await tell("POST", "/sessions/remote/consolidate", status=202)
 
     async def are_given_up() -> bool:
-        return bool((await tell("GET", "/sessions/remote"))["abandoned"] == {"embedding": 1, "summary": 1})
+        return json.dumps(await tell("GET", "/sessions/remote/history")).count('"WorkAbandoned"') == 2
 
     await wait_until(are_given_up, "both are given up", within_s=300)
 
@@ -152,9 +166,38 @@ async def later(tell: Told) -> None:
         await tell("POST", "/sessions/calls/messages", message if place else {**message, **owner})
 
 
-async def answers(tell: Told, as_of: int, *, is_later: bool) -> Json:
+async def newest(tell: Told) -> None:
+    """Write documents, statements and facts of a user, change some, and forget another user."""
+    for key, value in (("packing", {"items": ["boots"]}), ("packing", {"items": ["boots", "map"], "kg": 7.5})):
+        await tell("PUT", f"/documents/notes.ana/{key}", {"value": value, "user_id": "ana"})
+    for path in ("notes.ana/route", "notes.ana/draft"):
+        await tell("PUT", f"/documents/{path}", {"value": {"text": "Over the Hardanger plateau."}, "user_id": "ana"})
+    await tell("DELETE", "/documents/notes.ana/draft")
+    await tell("PUT", "/documents/settings/theme", {"value": {"dark": True}, "index": False})
+    for statement_id, city, since in (("s1", "Porto", "2020"), ("s2", "Oslo", "2024"), ("s3", "Rome", "2025")):
+        statement = {
+            "id": statement_id,
+            "relation": "lives_in",
+            "object": city,
+            "valid_from": f"{since}-01-01T00:00:00Z",
+        }
+        await tell("POST", "/users/ana/knowledge", {"statements": [statement]})
+    await tell("DELETE", "/users/ana/knowledge/statements/s3")
+    cited = {"id": "s4", "relation": "travels_to", "object": "Bergen", "message_id": "c1"}
+    await tell("POST", "/sessions/calls/knowledge", {"statements": [cited]})
+    for fact_id, fact in (("u1", "Speaks Portuguese."), ("u2", "Sleeps badly on trains.")):
+        await tell("PUT", "/users/ana/core-memory", {"id": fact_id, "fact": fact})
+    await tell("DELETE", "/users/ana/core-memory/u2")
+    await tell("POST", "/sessions/bens/messages", {"role": "user", "content": "Bye.", "session": {"user_id": "ben"}})
+    await tell("PUT", "/users/ben/core-memory", {"id": "u1", "fact": "Leaves soon."})
+    await tell("DELETE", "/users/ben")
+
+
+async def answers(tell: Told, as_of: int, release: int) -> Json:
     """Return what the node says to reads, and which messages it finds first."""
-    paths = [path.format(as_of=as_of) for path in (*READS, *(LATER if is_later else ()))]
+    paths = [
+        path.format(as_of=as_of) for path in (*READS, *(LATER if release else ()), *(NEWEST if release > 1 else ()))
+    ]
     found = {
         query: (await tell("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0]["id"]
         for session_id, queries in SEARCHES.items()
@@ -191,7 +234,7 @@ def pack(data: Path, target: Path) -> None:
         archive.add(data, "data")
 
 
-async def standalone(folder: Path, target: Path, *, is_later: bool) -> None:
+async def standalone(folder: Path, target: Path, release: int) -> None:
     """Write the files of a node that was always alone."""
     async with FakeOpenAI() as openai:
         openai.poison = "poison"
@@ -203,9 +246,9 @@ async def standalone(folder: Path, target: Path, *, is_later: bool) -> None:
     async def told(tell: Told) -> None:
         as_of = await trip(tell)
         await others(tell)
-        if is_later:
-            await later(tell)
-        said.update(await answers(tell, as_of, is_later=is_later))
+        for addition in (later, newest)[:release]:
+            await addition(tell)
+        said.update(await answers(tell, as_of, release))
         (target / "node.backup").write_bytes(await tell.file("/backup"))
         (target / "export.jsonl").write_bytes(await tell.file("/export"))
 
@@ -234,6 +277,29 @@ async def of_a_cluster(folder: Path, target: Path) -> None:
     pack(folder / "data", target / "cluster.tar.xz")
 
 
+async def with_keys(folder: Path, target: Path) -> None:
+    """Write the files of a node with two tenants and keys; the keys open nothing but these files."""
+    keys: dict[str, str] = {}
+    with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            tell = Told(http)
+            keys["operator"] = (await tell("POST", "/keys", {"name": "operator", "rights": ["operator"]}))["key"]
+            http.headers["X-API-Key"] = keys["operator"]
+            await tell("PUT", "/tenants/acme", {"messages": 1000})
+            http.headers["Engram-Tenant"] = "acme"
+            for user_id in ("ana", "ben"):
+                message = {"role": "user", "content": f"I am {user_id}.", "session": {"user_id": user_id}}
+                await tell("POST", f"/sessions/{user_id}/messages", message)
+            for name, limits in (("tenant", {}), ("ana", {"user_id": "ana"}), ("revoked", {})):
+                created = await tell("POST", "/keys", {"name": name, "rights": ["read", "write"], **limits})
+                keys[name] = created["key"]
+                if name == "revoked":
+                    await tell("DELETE", f"/keys/{created['id']}")
+        await asyncio.to_thread(server.stop)
+    (target / "keys.json").write_text(json.dumps(keys, indent=1) + "\n", encoding="utf-8")
+    pack(folder / "data", target / "keyed.tar.xz")
+
+
 async def formed(http: aiohttp.ClientSession) -> bool:
     """Ask a node to form a cluster; return whether it did."""
     try:
@@ -243,12 +309,14 @@ async def formed(http: aiohttp.ClientSession) -> bool:
         return False
 
 
-async def main(target: Path, *, is_later: bool) -> None:
-    """Write everything into `target`; of versions after the first, `is_later`, also what that did not know."""
+async def main(target: Path, release: int) -> None:
+    """Write everything that the release with this number knows into `target`."""
     with tempfile.TemporaryDirectory() as scratch:
-        await standalone(Path(scratch) / "standalone", target, is_later=is_later)
+        await standalone(Path(scratch) / "standalone", target, release)
         await of_a_cluster(Path(scratch) / "cluster", target)
+        if release > 1:
+            await with_keys(Path(scratch) / "keyed", target)
 
 
 if __name__ == "__main__":
-    asyncio.run(main(Path(sys.argv[1]), is_later="--later" in sys.argv))
+    asyncio.run(main(Path(sys.argv[1]), int(sys.argv[2])))

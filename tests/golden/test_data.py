@@ -32,7 +32,7 @@ class Stored:
             archive.extractall(target, filter="data")
 
 
-@pytest.fixture(params=["95d9928", "81004bc"])
+@pytest.fixture(params=["95d9928", "81004bc", "8d94084"])
 def stored(request: pytest.FixtureRequest) -> Stored:
     return Stored(HERE / "data" if request.param == "95d9928" else HERE / request.param / "data")
 
@@ -127,3 +127,21 @@ async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_p
             body = {"role": "user", "content": "And on."}
             async with http.post("/sessions/after/messages", json=body) as answer:
                 assert answer.status == 204
+
+
+async def test_its_keys_open_what_they_did(tmp_path: Path) -> None:
+    stored = Stored(HERE / "8d94084" / "data")
+    stored.unpack("keyed.tar.xz", tmp_path)
+    keys = json.loads((stored.folder / "keys.json").read_text(encoding="utf-8"))
+    visible: dict[str, object] = {}
+    with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
+        async with aiohttp.ClientSession(server.url) as http:
+            for name, key in {**keys, "none": ""}.items():
+                async with http.get("/sessions", headers={"X-API-Key": key} if key else {}) as response:
+                    sessions = (await response.json()).get("sessions", ())
+                    visible[name] = {each["session_id"] for each in sessions} if response.ok else response.status
+            async with http.get("/tenants/acme", headers={"X-API-Key": keys["operator"]}) as response:
+                tenant = await response.json()
+
+    assert visible == {"operator": 403, "tenant": {"ana", "ben"}, "ana": {"ana"}, "revoked": 401, "none": 401}
+    assert (tenant["messages"], tenant["limits"]["messages"]) == (2, 1000)

@@ -13,7 +13,10 @@ from tests.golden.api_breaks import Json, api_breaks, lost
 from tests.golden.interface import PARTS
 
 HERE: Final = Path(__file__).parent
-RELEASED: Final = {"95d9928": HERE / "released", "81004bc": HERE / "81004bc" / "released"}
+RELEASED: Final = {
+    "95d9928": HERE / "released",
+    **{commit: HERE / commit / "released" for commit in ("81004bc", "8d94084")},
+}
 """By commit."""
 
 MEANT: Final[Mapping[str, str]] = (
