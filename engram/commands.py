@@ -78,6 +78,8 @@ class RecordDraft(NamedTuple):
     expires_in_ms: int | None = None
     expected_index: int | None = None
     """Log index of the version that it replaces; 0: there must be none; None: any."""
+    changed_at_ms: int | None = None
+    """Set if it only moves the expiry: when the value was last changed."""
 
 
 def create_session(
@@ -242,6 +244,7 @@ def put_records(*, tenant: str, session_id: str, drafts: Sequence[RecordDraft], 
             source_index=draft.source_index,
             expires_at_ms=None if draft.expires_in_ms is None else at_ms + draft.expires_in_ms,
             expected_index=draft.expected_index,
+            changed_at_ms=draft.changed_at_ms,
         )
         check_record(event)
         events.append(event)
@@ -257,10 +260,10 @@ def delete_records(*, tenant: str, session_id: str, names: Mapping[str, int | No
     ]
 
 
-def delete_session(*, tenant: str, session_id: str, at_ms: int) -> list[Event]:
-    """Return the event that deletes a session."""
+def delete_session(*, tenant: str, session_id: str, at_ms: int, user_digest: bytes | None = None) -> list[Event]:
+    """Return the event that deletes a session, of the user with this digest if it has one."""
     check_session_id(session_id)
-    return [SessionDeleted(tenant=tenant, session_id=session_id, at_ms=at_ms)]
+    return [SessionDeleted(tenant=tenant, session_id=session_id, at_ms=at_ms, user_digest=user_digest)]
 
 
 def change_visibility(*, tenant: str, session_id: str, visibility: str, at_ms: int) -> list[Event]:

@@ -816,6 +816,8 @@ export interface DocumentView {
   created_at: string;
   updated_at: string;
   expires_at?: string;
+  /** `expires_in_s` of the last put or touch. */
+  ttl_s?: number;
 }
 
 /** Which documents to find. */
@@ -827,6 +829,10 @@ export interface DocumentsQuery {
   filter?: DocumentFilter | null;
   limit?: number;
   offset?: number;
+  /** Leaves out namespaces that have another owner. */
+  user_id?: string | null;
+  /** Leaves out namespaces that have another owner. */
+  agent_id?: string | null;
 }
 
 /**
@@ -867,6 +873,8 @@ export interface DocumentHitView {
   created_at: string;
   updated_at: string;
   expires_at?: string;
+  /** `expires_in_s` of the last put or touch. */
+  ttl_s?: number;
   /** How well it fits, between 0 and 1; only with a query. */
   score?: number;
 }
@@ -897,6 +905,10 @@ export interface DocumentName {
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
   key: string;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  user_id?: string | null;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  agent_id?: string | null;
 }
 
 /** Give a document a value. */
@@ -922,15 +934,23 @@ export interface DeleteOp {
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
   key: string;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  user_id?: string | null;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  agent_id?: string | null;
   /** The version that must be there; 0: none. */
   if_index?: number | null;
 }
 
-/** Let a document that expires last longer. */
+/** Give a document that expires a new expiry; its version and `updated_at` stay. */
 export interface TouchOp {
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
   key: string;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  user_id?: string | null;
+  /** Refused with `session_conflict` if the namespace has another owner. */
+  agent_id?: string | null;
   /** Seconds after which it is forgotten. */
   expires_in_s: number;
 }
@@ -943,6 +963,10 @@ export interface NamespacesQuery {
   max_depth?: number | null;
   limit?: number;
   offset?: number;
+  /** Leaves out namespaces that have another owner. */
+  user_id?: string | null;
+  /** Leaves out namespaces that have another owner. */
+  agent_id?: string | null;
 }
 
 /** The results, in the order of the operations. */
@@ -952,7 +976,7 @@ export interface DocumentsDone {
 
 /** The result of one operation. */
 export interface OpResult {
-  /** Of put, delete and touch: the log index. */
+  /** Of put and touch: the version; of delete: the log index. */
   index?: number;
   /** Of get; null: there is none. */
   document?: DocumentView | null;
@@ -1045,6 +1069,8 @@ export interface StatementDone {
   ended: Array<string>;
   /** Other objects of the same subject and relation that are current, too. */
   beside: Array<string>;
+  /** There are others beside it, and `replaces` was left out. */
+  warning?: string | null;
 }
 
 /** What is known, as a graph. */

@@ -877,6 +877,8 @@ class DocumentView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     created_at: str
     updated_at: str
     expires_at: str | None = None
+    ttl_s: float | None = None
+    """`expires_in_s` of the last put or touch."""
 
 
 class DocumentsQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -889,6 +891,10 @@ class DocumentsQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     filter: "DocumentFilter | None" = None
     limit: int = 10
     offset: int = 0
+    user_id: str | None = None
+    """Leaves out namespaces that have another owner."""
+    agent_id: str | None = None
+    """Leaves out namespaces that have another owner."""
 
 
 class DocumentFilter(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -932,6 +938,8 @@ class DocumentHitView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     created_at: str
     updated_at: str
     expires_at: str | None = None
+    ttl_s: float | None = None
+    """`expires_in_s` of the last put or touch."""
     score: float | None = None
     """How well it fits, between 0 and 1; only with a query."""
 
@@ -966,6 +974,10 @@ class DocumentName(Struct, frozen=True, kw_only=True, omit_defaults=True):
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str
+    user_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
+    agent_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
 
 
 class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -993,16 +1005,24 @@ class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str
+    user_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
+    agent_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
     if_index: int | None = None
     """The version that must be there; 0: none."""
 
 
 class TouchOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Let a document that expires last longer."""
+    """Give a document that expires a new expiry; its version and `updated_at` stay."""
 
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str
+    user_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
+    agent_id: str | None = None
+    """Refused with `session_conflict` if the namespace has another owner."""
     expires_in_s: float
     """Seconds after which it is forgotten."""
 
@@ -1016,6 +1036,10 @@ class NamespacesQuery(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Cut to so many labels, each once."""
     limit: int = 100
     offset: int = 0
+    user_id: str | None = None
+    """Leaves out namespaces that have another owner."""
+    agent_id: str | None = None
+    """Leaves out namespaces that have another owner."""
 
 
 class DocumentsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1028,7 +1052,7 @@ class OpResult(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The result of one operation."""
 
     index: int | None = None
-    """Of put, delete and touch: the log index."""
+    """Of put and touch: the version; of delete: the log index."""
     document: "DocumentView | None" = None
     """Of get; null: there is none."""
     results: "list[DocumentHitView] | None" = None
@@ -1127,6 +1151,8 @@ class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Objects that were current, and are no more."""
     beside: list[str] = []
     """Other objects of the same subject and relation that are current, too."""
+    warning: str | None = None
+    """There are others beside it, and `replaces` was left out."""
 
 
 class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):

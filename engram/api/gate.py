@@ -8,14 +8,19 @@ from aiohttp import hdrs, web
 from engram.api.access.entrance import NOBODY
 from engram.api.as_of import index_of
 from engram.api.calls import QueryCall
-from engram.api.http.errors import ReadOnlyError
+from engram.api.http.bodies import read_bytes
+from engram.api.http.errors import MalformedError, ReadOnlyError
 from engram.api.http.parameters import QueryReader
 from engram.api.http.responses import Answer, Relayed
 from engram.api.leading import forward_to_leader
+from engram.api.owners import ANY_OWNER, OwnerQuery, check_owner
 from engram.api.queries import PastQuery, ReadQuery
 from engram.api.route import Route
 from engram.errors import NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
+from engram.session_ids import namespace_id
+
+_CONDITIONS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFIED_SINCE, hdrs.IF_UNMODIFIED_SINCE)
 
 
 class Gate:
@@ -39,11 +44,15 @@ class Gate:
                 waiting = step(call, self)
                 if waiting is not None and (answer := await waiting) is not None:
                     return answer
-            return await self.route.handler(call)
+            answer = await self.route.handler(call)
+            if call.unchecked_session_id is not None and not self.writes:
+                await _check_owner(call, call.unchecked_session_id)  # another owner may have created it meanwhile
         except NotFoundError as error:
             if call.moment_index is None:
                 raise
             raise NotFoundError(error.kind, error.identifier, as_of=call.moment_index) from None
+        else:
+            return answer
         finally:
             call.end()
 
@@ -80,6 +89,22 @@ def read_parameters(call: QueryCall[Any], gate: Gate) -> None:
         if not (segment.isprintable() and 0 < len(segment) <= ID_CHARACTERS_MAX):  # a fast check first
             check_id(name, segment)
     call.query = gate.queries.read(call.raw_query, call.request.headers)
+
+
+async def refuse_filters(call: QueryCall[Any], gate: Gate) -> None:
+    """Refuse a delete with a body or a condition that the route would ignore: it would delete more than its sender meant."""
+    request = call.request
+    for header in _CONDITIONS:
+        if header in request.headers and header not in gate.route.request_headers:
+            raise MalformedError(
+                f"this delete cannot depend on {header}; nothing was deleted", code="unknown_parameter"
+            )
+    if request.body_exists:
+        body = b"".join((await read_bytes(request, call.node.body_deadline_s)).split())
+        if body not in {b"", b"{}", b"null"}:  # some HTTP libraries send these by themselves
+            raise MalformedError(
+                "a delete takes no body: its path says what to delete; nothing was deleted", code="unknown_parameter"
+            )
 
 
 def wait_fresh(call: QueryCall[Any], gate: Gate) -> Awaitable[None] | None:
@@ -119,6 +144,27 @@ def take_turn(call: QueryCall[Any], gate: Gate) -> Awaitable[None] | None:
     return None if _asks_for_stream(gate.route, call.request) or call.begins(size) else call.wait_turn(size)
 
 
+def expect_owner(call: QueryCall[Any], gate: Gate) -> Awaitable[None] | None:
+    """Refuse a request that names another owner than its session or namespace has."""
+    call.owner = OwnerQuery(user_id=call.query.user_id, agent_id=call.query.agent_id)
+    return None if call.owner == ANY_OWNER else _expect_owner(call, gate)
+
+
+async def _expect_owner(call: QueryCall[Any], gate: Gate) -> None:
+    if gate.writes:
+        await call.see_acknowledged()
+    name = call.segments[0]
+    await _check_owner(call, name if gate.placeholders[0] == "session_id" else namespace_id(name.split(".")))
+
+
+async def _check_owner(call: QueryCall[Any], session_id: str) -> None:
+    session = await call.memory.session(session_id)
+    if session is None:
+        call.unchecked_session_id = session_id
+    else:
+        check_owner(session, call.owner, may_read=call.access.may("read"))
+
+
 def look_back(call: QueryCall[Any], _: Gate) -> Awaitable[None] | None:
     """Replace the call's memory by its state at the moment `as_of`, if the query has one; raises what `index_of` does."""
     moment = call.query.as_of
@@ -134,8 +180,10 @@ STEPS: Final[Mapping[Step, Callable[[Route], bool]]] = {
     admit: lambda route: route.needs != "nothing",
     lead_or_forward: lambda route: route.writes,
     read_parameters: lambda _: True,
+    refuse_filters: lambda route: route.method == "DELETE",
     wait_fresh: lambda route: route.is_about_memory or issubclass(route.query, ReadQuery),
     take_turn: lambda route: route.weight > 0,
+    expect_owner: lambda route: route.checks_owner,
     look_back: lambda route: issubclass(route.query, PastQuery),
 }
 """In their order, each with the routes that need it."""

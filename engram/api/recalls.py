@@ -34,6 +34,8 @@ class Recall(Struct, frozen=True, kw_only=True):
     tenant: str
     session_id: str | None
     """None: it was asked of all sessions of a user or an agent."""
+    has_session: bool = True
+    """False: no existing session tells whose query it is, so any deletion in the tenant drops it."""
     query: str | None
     """None: the last message of the user was searched for."""
     parameters: Mapping[str, Scalar]
@@ -99,6 +101,6 @@ class Recalls:
                 yield recall
 
     def _lost(self, recall: Recall) -> bool:
-        if recall.session_id is None:
+        if recall.session_id is None or not recall.has_session:
             return recall.index < self._tenants.get(recall.tenant, 0)
         return recall.index < self._shrunk.get(SessionName(recall.tenant, recall.session_id), 0)

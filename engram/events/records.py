@@ -37,6 +37,8 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     clock_back: bool = False
     by: str | None = None
     reach: Reach | None = None
+    changed_at_ms: int | None = None
+    """Set if the put only moves `expires_at_ms`: when the value, which it repeats, was last changed."""
 
     @cached_property
     def name(self) -> str:

@@ -117,7 +117,7 @@ def by_topic(said: Iterable[Said]) -> dict[Topic, list[Said]]:
 
 
 def history(said: Iterable[Said]) -> list[Held]:
-    """Return all that ever held, in log order. What held for no time is left out."""
+    """Return all that ever held, in log order. A client's statement that held for no known time begins at its end."""
     held = [found for group in by_topic(said).values() for found in _history_of(group)]
     return sorted(held, key=attrgetter("slot"))
 
@@ -140,7 +140,7 @@ def _ends(group: Sequence[Said]) -> list[int | None]:
     """Return when each of the statements ends, which are sorted by when they begin.
 
     That is the earliest of: its own end; the beginning of the next one that replaces it with another object; the end of a later one
-    with the same object, which is how one says that something is no longer true.
+    with the same object, which is how one says that something is no longer true. One that holds for no known time replaces nothing.
     """
     ends: list[int | None] = []
     ended_ms: dict[str, int] = {}
@@ -154,7 +154,7 @@ def _ends(group: Sequence[Said]) -> list[int | None]:
         successor = other if following is not None and following.object_key == object_key else following
         known = (ended_ms.get(object_key), None if successor is None else successor.from_ms)
         ends.append(min((end for end in known if end is not None), default=None))
-        if statement.replaces:
+        if statement.replaces and ended_ms.get(object_key) != said.from_ms:
             if following is not None and following.object_key != object_key:
                 other = following
             following = _Later(object_key, said.from_ms)
@@ -169,9 +169,14 @@ def _joined(ended: Iterable[tuple[Said, int | None]]) -> Iterator[Held]:
             until = None if held.to_ms is None or to_ms is None else max(held.to_ms, to_ms)
             held = held._replace(to_ms=until, sources=[*held.sources, said])
             continue
-        if held is not None and held.to_ms != held.from_ms:
+        if held is not None and _is_listed(held):
             yield held
         first = said.statement
         held = Held(first.subject, first.relation, first.object, said.from_ms, to_ms, [said])
-    if held is not None and held.to_ms != held.from_ms:
+    if held is not None and _is_listed(held):
         yield held
+
+
+def _is_listed(period: Held) -> bool:
+    """Return whether a period belongs in the history: a client must be able to read what was accepted from it."""
+    return period.to_ms != period.from_ms or any(source.by == "client" for source in period.sources)

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from engram.events import Event, SessionCreated, SessionDeleted, UserForgotten, user_digest
+from engram.events import Event, SessionCreated, UserForgotten, user_digest
 from engram.moving.import_sorting import Arrival, Deletions, Sorted
 from engram.projections.ledger.state import Life, Subject
-from engram.projections.ledger.users import is_owned
+from engram.projections.ledger.users import grave_of, is_owned
 
 
 def owners_in(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, Subject]]:
@@ -29,12 +29,20 @@ def forgotten_in(events: Sequence[Event], graves: Mapping[Subject, int]) -> Mapp
 
 
 def with_graves(arrived: Sorted, graves: Mapping[Subject, int]) -> Sorted:
-    """Return the result for an entry with a deletion of each session in `graves`, which was never here.
+    """Return the result for an entry with a grave for each session in `graves`, which was never here.
 
-    So the other entries of these sessions, which name no user, are recognized in any later part of the import.
+    So the other entries of these sessions, which name no user, are recognized in any later part of the import. The event forgets no
+    user: it only has the hash of the session's name, where a `SessionDeleted` would have the name.
     """
     deletions = [
-        SessionDeleted(session_id=session.session_id, tenant=session.tenant, at_ms=at_ms)
+        UserForgotten(
+            session_id="",
+            tenant=session.tenant,
+            at_ms=at_ms,
+            user_hash=0,
+            user_digest=bytes(16),
+            graves=[grave_of(session)],
+        )
         for session, at_ms in graves.items()
     ]
     return arrived._replace(events=[*deletions, *arrived.events])

@@ -14,6 +14,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
+from engram.events import decode
 from engram.projections.entries import Log, LogEntry
 from engram.projections.lance.feed import LongTerm
 from engram.projections.ledger.erasing import rewrite
@@ -145,7 +146,21 @@ class Eraser:
         self, erasure: Erasure, traces: Sequence[EntryTrace], changed: Mapping[int, bytes]
     ) -> dict[int, bytes]:
         effective = {trace.log_index for trace in traces if trace.is_effective}
-        return rewrite(await self._payloads(erasure, traces, changed), erasure, effective)
+        payloads = await self._payloads(erasure, traces, changed)
+        if erasure.kind is ErasureKind.DELETIONS:
+            payloads = {index: data for index, data in payloads.items() if not await self._frees_id(data, erasure)}
+        return rewrite(payloads, erasure, effective)
+
+    async def _frees_id(self, deletion: bytes, erasure: Erasure) -> bool:
+        """Return whether a session's id was taken by another owner before its user was forgotten.
+
+        Then the deletion stays: a node that lags would still have the old session, and refuse the new one.
+        """
+        for event in decode(deletion) if deletion else ():
+            session = await self._store.session(event.session_id, event.tenant)
+            if session is not None and session.session_key < erasure.log_index:
+                return True
+        return False
 
     async def _payloads(
         self, erasure: Erasure, traces: Sequence[EntryTrace], changed: Mapping[int, bytes]

@@ -132,7 +132,7 @@ async def difference_of_documents(
     deleted: dict[str, int] = {}
     async for index, event in _changes(reads, log, session.session_key, before.applied_index, after.applied_index):
         match event:
-            case RecordPut(collection="") if index <= after.applied_index:
+            case RecordPut(collection="", changed_at_ms=None) if index <= after.applied_index:
                 put[event.name] = None
             case RecordDeleted():
                 deleted[event.name] = index
@@ -145,7 +145,7 @@ async def difference_of_documents(
     ]
     there = {change.after.name for change in changed}
     gone = {name: index for name, index in _up_to(after.applied_index, deleted).items() if name not in there}
-    return DocumentsDifference(sorted(changed, key=lambda change: change.after.slot), gone)
+    return DocumentsDifference(sorted(changed, key=lambda change: change.after.changed_slot), gone)
 
 
 def _up_to(log_index: int, gone: Mapping[str, int]) -> dict[str, int]:

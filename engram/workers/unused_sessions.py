@@ -11,7 +11,7 @@ from typing import Final
 
 from engram.clock import Clock
 from engram.errors import TimedOutError, UnavailableError
-from engram.events import SessionExpired
+from engram.events import SessionExpired, optional_digest
 from engram.projections.ledger.state import Outcome
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.primary.unused import UnusedSession, unused
@@ -91,6 +91,7 @@ class UnusedSessions:
             tenant=session.tenant,
             at_ms=self._recorder.stamp_ms(),
             last_index=session.updated_index,
+            user_digest=optional_digest(session.tenant, session.user_id),
         )
         receipt = await self._recorder.record([event])
         return receipt.verdicts[0].outcome is Outcome.ACCEPTED

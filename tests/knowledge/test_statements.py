@@ -104,8 +104,18 @@ def test_the_same_said_again_is_one_with_several_sources() -> None:
     assert [each.slot for each in held.sources] == [1, 2]
 
 
-def test_what_holds_for_no_time_is_not_shown() -> None:
-    assert history([said("Porto", None, "1 Jul")]) == []
+@pytest.mark.parametrize("since", [None, "1 Jul", "1 Aug"])
+@pytest.mark.parametrize("oslo_since", ["1 May", "1 Jul"])
+def test_what_held_for_no_known_time_is_listed_and_ends_nothing(since: str | None, oslo_since: str) -> None:
+    periods = history([said("Oslo", oslo_since), said("Porto", since, "1 Jul", slot=2)])
+
+    assert list(map(told, periods)) == [f"Oslo {oslo_since} to", "Porto 1 Jul to 1 Jul"]
+
+
+def test_what_is_replaced_at_once_is_listed() -> None:
+    periods = history([said("Porto", "1 Jul"), said("Oslo", "1 Jul", slot=2)])
+
+    assert list(map(told, periods)) == ["Porto 1 Jul to 1 Jul", "Oslo 1 Jul to"]
 
 
 @st.composite
@@ -157,3 +167,10 @@ def test_statements_are_a_set(groups: tuple[list[Said], list[Said]]) -> None:
     group, shuffled = groups
 
     assert history(shuffled) == history(group)
+
+
+@given(statements())
+def test_every_statement_is_a_source_of_one_period(group: list[Said]) -> None:
+    sources = [source.slot for period in history(group) for source in period.sources]
+
+    assert sorted(sources) == sorted(each.slot for each in group)

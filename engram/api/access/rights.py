@@ -79,6 +79,10 @@ class Access(NamedTuple):
         known = EVERYWHERE if self.key is None else self.key.reach
         return None if self.reach == known else self.reach
 
+    def may(self, right: Right) -> bool:
+        """Return whether it has a right."""
+        return right in self.rights
+
     def sees(self, session_id: str, user_id: str | None, agent_id: str | None) -> bool:
         """Return whether it sees a session of the tenant that has this owner."""
         return self.reach.has(session_id, user_id, agent_id)

@@ -109,9 +109,9 @@ def _changed(change: DocumentChange) -> ChangedDocument:
     before, after = change.before, change.after
     return ChangedDocument(
         key=after.key,
-        index=after.log_index,
+        index=after.version,
         value=_value.decode(after.value) if after.value else None,
-        index_before=None if before is None else before.log_index,
+        index_before=None if before is None else before.version,
         value_before=None if before is None or not before.value else _value.decode(before.value),
     )
 

@@ -1,5 +1,6 @@
 """Documents: JSON values under keys, which change in place."""
 
+import asyncio
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Final
@@ -7,18 +8,19 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, Meta, Raw
 
-from engram.api.access.rights import suffices
 from engram.api.calls import Call, QueryCall
 from engram.api.handlers import document_past
+from engram.api.handlers.document_filters import parse_filter
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.explain import shown
-from engram.api.http.responses import Reply, say
+from engram.api.http.parameters import Identifier
+from engram.api.http.responses import DELETED, Reply, deletion_headers, say
 from engram.api.http.times import format_time
 from engram.api.memory.documents import Documents, Labels, NamespacesAsked, Put, Written, compact
+from engram.api.owners import OwnerQuery
 from engram.api.queries import PageQuery, PastQuery
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.documents import (
-    DocumentFilter,
     DocumentHitView,
     DocumentName,
     DocumentOp,
@@ -41,13 +43,10 @@ from engram.errors import ForbiddenError, InvalidError, NotFoundError, RequestEr
 from engram.events import Right
 from engram.limits import check_id, check_namespace, check_text
 from engram.projections.primary.rows import RecordRow
-from engram.recall.documents.conditions import AnyOf, Comparing, DocumentCondition, Every, NoneOf, Part
+from engram.recall.documents.budget import ReadBudget
 from engram.recall.documents.paths import read_path
-from engram.recall.documents.search import DocumentHit, DocumentsAsked
-from engram.session_ids import labels_of
-
-DEPTH_MAX: Final = 16
-"""Of `and`, `or` and `not` inside one another."""
+from engram.recall.documents.search import DocumentHit, DocumentsAsked, answer_bytes
+from engram.session_ids import labels_of, namespace_id
 
 IF_MATCH, IF_NONE_MATCH, ETAG = "If-Match", "If-None-Match", "ETag"
 
@@ -55,11 +54,6 @@ _new_document = msgspec.json.Decoder(NewDocument)
 _documents_query = msgspec.json.Decoder(DocumentsQuery)
 _document_ops = msgspec.json.Decoder(DocumentOps)
 _version = re.compile(r'\s*(?:W/)?"?([0-9]{1,19})"?\s*', re.ASCII)
-
-_COMPARING: Final[Mapping[str, Comparing]] = {
-    "eq": "eq", "ne": "ne", "gt": "gt", "gte": "gte", "lt": "lt", "lte": "lte", "is_in": "in", "contains": "contains",
-    "icontains": "icontains",
-}  # fmt: skip
 
 
 async def put_document(call: Call) -> Reply:
@@ -77,7 +71,7 @@ async def get_document(call: QueryCall[PastQuery]) -> Reply:
     """Return a document."""
     labels, key = _name(call)
     row = await _found(call, labels, key)
-    return say(_view(labels, row), headers=_etag(row.log_index))
+    return say(_view(labels, row), headers=_etag(row.version))
 
 
 async def delete_document(call: Call) -> Reply:
@@ -85,13 +79,14 @@ async def delete_document(call: Call) -> Reply:
     labels, key = _name(call)
     written = await call.memory.documents.write(labels, [], {key: _expected(call)}, call.see_acknowledged)
     await _wait_erased(call, written.erasing)
-    return Reply(log_index=written.indexes[key] or None)
+    index = written.indexes[key]
+    return Reply(log_index=index or None, headers=deletion_headers(was_deleted=index > 0))
 
 
 async def search_documents(call: QueryCall[PastQuery]) -> Reply:
     """Search the documents of all namespaces that begin with some labels: by a question, or those that changed last."""
     wanted = await call.body(_documents_query)
-    return say(await _searched(call.memory.documents, wanted))
+    return say(await _searched(call.memory.documents, wanted, ReadBudget()))
 
 
 class NamespacesPage(PageQuery, frozen=True, kw_only=True):
@@ -100,14 +95,18 @@ class NamespacesPage(PageQuery, frozen=True, kw_only=True):
     prefix: Annotated[str, Meta(description="Their first labels, joined by dots; `*` stands for any.")] | None = None
     suffix: Annotated[str, Meta(description="Their last labels.")] | None = None
     max_depth: Annotated[int, Meta(ge=1, le=16, description="Cut to so many labels, each once.")] | None = None
+    user_id: Annotated[Identifier, Meta(description="Leave out those of other users.")] | None = None
+    agent_id: Annotated[Identifier, Meta(description="Leave out those of other agents.")] | None = None
 
 
 async def list_namespaces(call: QueryCall[NamespacesPage]) -> Reply:
     """List the namespaces that have documents."""
     query = call.query
-    of = ("namespaces", call.memory.tenant, query.prefix, query.suffix, query.max_depth)
+    of: tuple[object, ...] = ("namespaces", call.memory.tenant, query.prefix, query.suffix, query.max_depth)
+    if query.user_id or query.agent_id:
+        of += (query.user_id, query.agent_id)
     start = 0 if query.cursor is None else read_cursor(query.cursor, of)
-    asked = NamespacesAsked(_labels(query.prefix), _labels(query.suffix), query.max_depth)
+    asked = NamespacesAsked(_labels(query.prefix), _labels(query.suffix), query.max_depth, _owner(query))
     found = await call.memory.documents.namespaces(asked)
     end = start + query.limit
     more = write_cursor(end, of) if len(found) > end else None
@@ -122,20 +121,24 @@ async def change_documents(call: Call) -> Reply:
     if any(op.put is None and op.delete is None for op in ops):
         await call.see_acknowledged()
     results = [OpResult()] * len(ops)
+    budget = ReadBudget()
     namespaces: dict[tuple[str, ...], dict[int, str]] = {}
     for place, write in enumerate(writes):
         if write is None:
-            results[place] = await _answered(call, ops[place])
+            results[place] = await _answered(call, ops[place], budget)
         else:
             namespaces.setdefault(tuple(check_namespace(write.namespace)), {})[place] = check_id("key", write.key)
     erasing: list[int] = []
+    log_index = call.read_index
     for labels, keys in namespaces.items():
         done = await _written(call, labels, [ops[place] for place in keys])
-        erasing += done.erasing if isinstance(done, Written) else ()
+        if isinstance(done, Written):
+            erasing += done.erasing
+            log_index = max(log_index, done.log_index)
         for place, key in keys.items():
             results[place] = OpResult(index=done.indexes.get(key, 0)) if isinstance(done, Written) else done
     await _wait_erased(call, erasing)
-    return say(DocumentsDone(results=results))
+    return say(DocumentsDone(results=results), log_index=log_index)
 
 
 def _check_rights(call: Call, ops: Sequence[DocumentOp]) -> None:
@@ -145,7 +148,7 @@ def _check_rights(call: Call, ops: Sequence[DocumentOp]) -> None:
         "forget": any(op.delete is not None for op in ops),
     }
     for right, is_needed in needed.items():
-        if is_needed and not suffices(call.access.rights, right):
+        if is_needed and not call.access.may(right):
             raise ForbiddenError(f"the request takes a key with the right {right!r}, too")
 
 
@@ -163,17 +166,29 @@ def _write_in(op: DocumentOp) -> PutOp | DocumentName | None:
     return op.put or op.delete or op.touch
 
 
-async def _answered(call: Call, op: DocumentOp) -> OpResult:
+async def _answered(call: Call, op: DocumentOp, budget: ReadBudget) -> OpResult:
     documents = call.memory.documents
+    budget.spend_steps(1)
+    await asyncio.sleep(0)  # small reads do not leave the event loop
     if op.get is not None:
-        check_namespace(op.get.namespace)
-        row = await documents.find(op.get.namespace, check_id("key", op.get.key))
-        return OpResult(document=None if row is None else _view(op.get.namespace, row))
+        labels = check_namespace(op.get.namespace)
+        await documents.expect_owner(labels, _owner(op.get))
+        row = await documents.find(labels, check_id("key", op.get.key))
+        if row is None:
+            return OpResult(document=None)
+        budget.spend_bytes(answer_bytes(namespace_id(labels), row))
+        return OpResult(document=_view(labels, row))
     if op.search is not None:
-        return OpResult(results=(await _searched(documents, op.search)).results)
-    wanted = op.namespaces or NamespacesQuery()
-    found = await documents.namespaces(NamespacesAsked(wanted.prefix, wanted.suffix, wanted.max_depth))
-    return OpResult(namespaces=list(found[wanted.offset : wanted.offset + wanted.limit]))
+        return OpResult(results=(await _searched(documents, op.search, budget)).results)
+    query = op.namespaces or NamespacesQuery()
+    selection = NamespacesAsked(query.prefix, query.suffix, query.max_depth, _owner(query))
+    page = list((await documents.namespaces(selection, budget))[query.offset : query.offset + query.limit])
+    budget.spend_bytes(len(compact.encode(page)))
+    return OpResult(namespaces=page)
+
+
+def _owner(request: DocumentName | DocumentsQuery | NamespacesQuery | NamespacesPage) -> OwnerQuery:
+    return OwnerQuery(user_id=request.user_id, agent_id=request.agent_id)
 
 
 async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Written | OpResult:
@@ -183,6 +198,8 @@ async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Wri
     expected = {op.delete.key: op.delete.if_index for op in ops if op.delete is not None}
     try:
         for op in ops:
+            if (target := op.delete or op.touch) is not None:
+                await documents.expect_owner(labels, _owner(target))
             if op.put is not None:
                 last[op.put.key] = _put(op.put, op.put.key, op.put.if_index)
             elif op.delete is not None:
@@ -206,19 +223,26 @@ async def _prolonged(documents: Documents, touch: TouchOp, before: Mapping[str, 
     row = await documents.find(touch.namespace, touch.key)
     if row is None or row.expires_at_ms is None:
         return {}
-    draft = RecordDraft(row.key, row.value, paths=row.paths, expires_in_ms=lasts_ms, expected_index=row.log_index)
+    draft = RecordDraft(
+        row.key,
+        row.value,
+        paths=row.paths,
+        expires_in_ms=lasts_ms,
+        expected_index=row.version,
+        changed_at_ms=row.changed_at_ms,
+    )
     return {touch.key: Put(draft)}
 
 
-async def _searched(documents: Documents, wanted: DocumentsQuery) -> DocumentResults:
+async def _searched(documents: Documents, wanted: DocumentsQuery, budget: ReadBudget) -> DocumentResults:
     if wanted.prefix:
         check_namespace(wanted.prefix)
     if wanted.query is not None:
         check_text("query", wanted.query)
     asked = DocumentsAsked(
-        wanted.query, await documents.now_ms(), wanted.limit, wanted.offset, _condition(wanted.filter, "filter", 1)
+        wanted.query, await documents.now_ms(), wanted.limit, wanted.offset, parse_filter(wanted.filter), budget
     )
-    found = await documents.search_in(wanted.prefix, asked)
+    found = await documents.search_in(wanted.prefix, asked, _owner(wanted))
     return DocumentResults(results=list(map(_hit, found.hits)), namespaces_left_out=found.namespaces_left_out)
 
 
@@ -258,29 +282,6 @@ def _expected(call: Call) -> int | None:
     return int(match[1])
 
 
-def _condition(wanted: DocumentFilter | None, place: str, depth: int) -> DocumentCondition | None:
-    """Return what a filter means; None: that every document fits."""
-    if wanted is None:
-        return None
-    if depth > DEPTH_MAX:
-        raise InvalidError(f"{place} is {depth} filters deep; the limit is {DEPTH_MAX}")
-    parts: list[DocumentCondition] = []
-    if wanted.all_of is not None:
-        parts.append(Every(_conditions(wanted.all_of, f"{place}.and", depth)))
-    if wanted.any_of is not None:
-        parts.append(AnyOf(_conditions(wanted.any_of, f"{place}.or", depth)))
-    if wanted.none_of is not None:
-        parts.append(NoneOf(_conditions([wanted.none_of], f"{place}.not", depth)[0]))
-    for name, comparing in _COMPARING.items():
-        compared: Mapping[str, Any] = getattr(wanted, name) or {}
-        parts += [Part(read_path(path), comparing, value) for path, value in compared.items()]
-    return Every(parts)
-
-
-def _conditions(wanted: Sequence[DocumentFilter], place: str, depth: int) -> list[DocumentCondition]:
-    return [_condition(each, place, depth + 1) or Every(()) for each in wanted]
-
-
 def _name(call: Call) -> tuple[Labels, str]:
     namespace, key = call.segments
     return check_namespace(_labels(namespace)), key
@@ -315,10 +316,11 @@ def _fields(labels: Labels, row: RecordRow) -> dict[str, Any]:
         "namespace": labels,
         "key": row.key,
         "value": Raw(row.value),
-        "index": row.log_index,
+        "index": row.version,
         "created_at": format_time(row.created_at_ms),
-        "updated_at": format_time(row.at_ms),
+        "updated_at": format_time(row.changed_at_ms),
         "expires_at": UNSET if row.expires_at_ms is None else format_time(row.expires_at_ms),
+        "ttl_s": UNSET if row.expires_at_ms is None else (row.expires_at_ms - row.at_ms) / 1000,
     }
 
 
@@ -338,16 +340,17 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "DELETE", _DOCUMENT, delete_document, needs="forget", tag="documents", request_headers=[IF_MATCH, IF_NONE_MATCH],
-        problems=["document_changed", "invalid_value", *WRITE_PROBLEMS],
+        answer_headers=[DELETED], problems=["document_changed", "invalid_value", *WRITE_PROBLEMS],
     ),
     Route(
         "POST", "/documents/search", search_documents, needs="read", tag="documents", request=[DocumentsQuery], answer=DocumentResults,
-        anywhere=True, problems=READ_PROBLEMS, example={"prefix": ["users"], "query": "who lives in Porto?"},
+        anywhere=True, problems=["answer_too_large", "session_conflict", *READ_PROBLEMS],
+        example={"prefix": ["users"], "query": "who lives in Porto?"},
     ),
     Route("GET", "/documents/namespaces", list_namespaces, needs="read", tag="documents", answer=NamespaceList, problems=READ_PROBLEMS),
     Route(
         "POST", "/documents/batch", change_documents, needs="write", tag="documents", request=[DocumentOps], answer=DocumentsDone,
-        reads_too=True, problems=["nodes_too_old", *ADD_PROBLEMS],
+        reads_too=True, problems=["answer_too_large", "session_conflict", "nodes_too_old", *ADD_PROBLEMS],
         example={"ops": [{"put": {"namespace": ["users", "ann"], "key": "home", "value": {"city": "Porto"}}}]},
     ),
 )  # fmt: skip

@@ -8,9 +8,10 @@ import msgspec
 from msgspec import Meta
 
 from engram.api.calls import Call, QueryCall
+from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.parameters import Time, Words
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import DELETED, Reply, say
 from engram.api.http.times import parse_time
 from engram.api.memory.knowledge import Stated, StatementDraft
 from engram.api.queries import Cursor, PastQuery
@@ -101,7 +102,10 @@ async def _state(call: Call, session_id: str, owner: SessionIfNew | None, statem
         drafts[statement_id] = _draft(f"statements[{place}]", statement_id, wanted, is_in_home=is_home(session_id))
     await call.see_acknowledged()
     stated = await call.memory.knowledge.state(session_id, owner, list(drafts.values()))
-    return say(StatementsDone(statements=[*map(_view_done, stated)]), log_index=max(each.log_index for each in stated))
+    if not call.access.may("read"):
+        stated = [each._replace(ended=(), beside=()) for each in stated]
+    views = list(map(_view_done, stated, statements))
+    return say(StatementsDone(statements=views), log_index=max(each.log_index for each in stated))
 
 
 def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: bool) -> StatementDraft:
@@ -143,10 +147,8 @@ def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: b
 async def _forget(call: Call, session_id: str, statement_id: str) -> Reply:
     await call.see_acknowledged()
     if await call.memory.session(session_id) is None:
-        return Reply()
-    receipt = await call.memory.knowledge.forget(session_id, statement_id)
-    await call.wait_erased(receipt.log_index)
-    return Reply(log_index=receipt.log_index)
+        return NOTHING_DELETED
+    return await reply_when_erased(call, await call.memory.knowledge.forget(session_id, statement_id))
 
 
 class _Page(msgspec.Struct):
@@ -191,13 +193,19 @@ def _about(said: Sequence[Said], subject: str | None, relation: str | None) -> S
     ]
 
 
-def _view_done(stated: Stated) -> StatementDone:
+def _view_done(stated: Stated, request: NewStatement) -> StatementDone:
+    is_ambiguous = bool(stated.beside) and request.replaces is None and not replaces_by_default(request.relation)
+    warning = (
+        f"{request.relation!r} has several values now; set `replaces` to true if the new one ends the others,"
+        " or to false if all are true"
+    )
     return StatementDone(
         id=stated.statement_id,
         index=stated.log_index,
         status=stated.status,
         ended=list(stated.ended),
         beside=list(stated.beside),
+        warning=warning if is_ambiguous else None,
     )
 
 
@@ -217,7 +225,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "DELETE", "/sessions/{session_id}/knowledge/statements/{statement_id}", forget_statement, needs="forget", tag="knowledge",
-        problems=["nodes_too_old", *WRITE_PROBLEMS],
+        answer_headers=[DELETED], problems=["nodes_too_old", *WRITE_PROBLEMS],
     ),
     Route(
         "POST", "/users/{user_id}/knowledge", state_user_knowledge, needs="write", tag="knowledge", request=[NewUserStatements],
@@ -229,6 +237,6 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "DELETE", "/users/{user_id}/knowledge/statements/{statement_id}", forget_user_statement, needs="forget", tag="knowledge",
-        problems=["user_not_found", "nodes_too_old", *WRITE_PROBLEMS],
+        answer_headers=[DELETED], problems=["user_not_found", "nodes_too_old", *WRITE_PROBLEMS],
     ),
 )  # fmt: skip

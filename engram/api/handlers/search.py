@@ -15,7 +15,7 @@ from engram.api.http.responses import Reply, say
 from engram.api.http.times import format_time, parse_offset, parse_time
 from engram.api.queries import OfAgent, OfUser, PastQuery
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.filters import COMPARISONS_MAX, FIELDS, TEXT_CHARACTERS_MAX, Filter
+from engram.api.schemas.filters import FIELDS, TEXT_CHARACTERS_MAX, Filter, FilterSize
 from engram.api.schemas.resources import TOP_K, HitView, OwnersQuery, SearchQuery, SearchResults
 from engram.errors import InvalidError
 from engram.events import Role, Scalar
@@ -173,7 +173,7 @@ async def _search(
     results = [_view(hit) for hit in found.hits]
     note(
         call, "search", wanted, session_id=call.segments[0] if call.segments else None, now_ms=now_ms, index=call.read_index,
-        tokens=None, results=len(results), took_s=call.node.clock.monotonic_s() - started_s,
+        tokens=None, results=len(results), took_s=call.node.clock.monotonic_s() - started_s, has_session=bool(scope),
     )  # fmt: skip
     return say(
         SearchResults(
@@ -278,11 +278,10 @@ class _Reading:
     """Reads one filter, and counts its comparisons."""
 
     def __init__(self) -> None:
-        self._comparisons = 0
+        self._size = FilterSize(DEPTH_MAX)
 
     def condition(self, wanted: Filter, place: str, depth: int) -> Condition | None:
-        if depth > DEPTH_MAX:
-            raise InvalidError(f"{place} is {depth} filters deep; the limit is {DEPTH_MAX}")
+        self._size.add_filter(place, depth)
         parts = [*self._nested(wanted, place, depth), *self._leaves(wanted, place)]
         if len(parts) <= 1:
             return parts[0] if parts else None
@@ -300,9 +299,7 @@ class _Reading:
 
     def _leaves(self, wanted: Filter, place: str) -> Iterator[Condition]:
         for leaf in _leaves(wanted, place):
-            self._comparisons += 1
-            if self._comparisons > COMPARISONS_MAX:
-                raise InvalidError(f"{place} has one comparison too many; the limit of a filter is {COMPARISONS_MAX}")
+            self._size.add_comparison(place)
             yield leaf
 
 

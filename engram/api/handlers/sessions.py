@@ -7,17 +7,27 @@ import msgspec
 from msgspec import Meta, Struct
 
 from engram.api.calls import Call, QueryCall
+from engram.api.handlers.deletions import reply_when_erased
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.parameters import Identifier
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import DELETED, Reply, say
 from engram.api.http.times import format_time
 from engram.api.memory.writes import first_index
+from engram.api.owners import ANY_OWNER
 from engram.api.queries import OfAgent, OfUser, PageQuery, PastQuery, ReadQuery
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
-from engram.api.schemas.resources import NewSession, SessionList, SessionMade, SessionView, VisibilityWanted
+from engram.api.schemas.resources import (
+    NewSession,
+    SessionIfNew,
+    SessionList,
+    SessionMade,
+    SessionView,
+    VisibilityWanted,
+)
 from engram.api.schemas.views import view_previewed, view_session
 from engram.errors import NotFoundError
 from engram.events import Reach, Role
+from engram.projections.ledger.state import Outcome
 from engram.projections.primary.outline import Point
 from engram.projections.primary.rows import SessionRow
 
@@ -36,7 +46,8 @@ async def create_session(call: Call) -> Reply:
         session_id, agent_id=wanted.agent_id, user_id=wanted.user_id, metadata=wanted.metadata
     )
     index = first_index("session", session_id, receipt.verdicts[0])
-    if call.wants_representation():
+    is_new = receipt.verdicts[0].outcome is Outcome.ACCEPTED
+    if call.wants_representation() and (is_new or call.access.may("read")):
         return say(view_session(await find_session(call, session_id)), log_index=index)
     return say(SessionMade(session_id=session_id), log_index=index)
 
@@ -167,18 +178,18 @@ def _point(point: Point) -> OutlinePoint:
 
 async def delete_session(call: Call) -> Reply:
     """Delete a session. The answer comes when its text is erased from the log and the projections."""
-    receipt = await call.memory.delete_session(call.segments[0])
-    await call.wait_erased(receipt.log_index)
-    return Reply(log_index=receipt.log_index)
+    await call.see_acknowledged()  # the event says whose session it was
+    return await reply_when_erased(call, await call.memory.delete_session(call.segments[0], call.owner.user_id))
 
 
 async def put_visibility(call: Call) -> Reply:
     """Set whether the shared knowledge may use a session."""
     wanted = await call.body(_visibility_wanted)
     session_id = call.segments[0]
-    receipt = await call.memory.change_visibility(session_id, wanted.visibility)
+    owner = None if call.owner == ANY_OWNER else SessionIfNew(user_id=call.owner.user_id, agent_id=call.owner.agent_id)
+    receipt = await call.memory.change_visibility(session_id, wanted.visibility, owner)
     index = first_index("session", session_id, receipt.verdicts[0])
-    if call.wants_representation():
+    if call.wants_representation() and call.access.may("read"):
         return say(view_session(await find_session(call, session_id)), log_index=index)
     return Reply(log_index=index)
 
@@ -213,10 +224,13 @@ ROUTES: Sequence[Route] = (
         "GET", "/sessions/{session_id}/outline", get_outline, needs="read", tag="sessions", answer=Outline,
         problems=["session_not_found", *READ_PROBLEMS],
     ),
-    Route("DELETE", "/sessions/{session_id}", delete_session, needs="forget", tag="sessions", problems=WRITE_PROBLEMS),
+    Route(
+        "DELETE", "/sessions/{session_id}", delete_session, needs="forget", tag="sessions", answer_headers=[DELETED],
+        problems=WRITE_PROBLEMS,
+    ),
     Route(
         "PUT", "/sessions/{session_id}/visibility", put_visibility, needs="write", tag="sessions", request=[VisibilityWanted],
         representation=SessionView, request_headers=["Prefer"], problems=["quota_reached", *WRITE_PROBLEMS],
-        example={"visibility": "Shared"},
+        owner_in_query=True, example={"visibility": "Shared"},
     ),
 )  # fmt: skip

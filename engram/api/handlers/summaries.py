@@ -72,7 +72,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "POST", "/sessions/{session_id}/consolidate", consolidate, needs="write", tag="memory", answer=Consolidation, begins=True,
-        request=[Consolidate], body_required=False,
+        request=[Consolidate], body_required=False, owner_in_query=True,
         problems=["session_not_found", "nothing_to_summarize", "summarizer_off", "overloaded", "not_ready"],
     ),
 )  # fmt: skip

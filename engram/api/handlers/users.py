@@ -6,9 +6,10 @@ from typing import Final
 import msgspec
 
 from engram.api.calls import Call, QueryCall
+from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
 from engram.api.handlers.facts import FACT_ID, pin
 from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import DELETED, Reply, say
 from engram.api.http.times import format_time
 from engram.api.queries import PageQuery, PastQuery, ReadQuery
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
@@ -78,11 +79,10 @@ async def unpin_user_fact(call: Call) -> Reply:
     """Delete a fact of a user."""
     user_id, fact_id = call.segments
     home = call.memory.users.home(user_id)
+    await call.see_acknowledged()
     if await call.memory.session(home) is None:
-        return Reply()
-    receipt = await call.memory.unpin_fact(home, fact_id)
-    await call.wait_erased(receipt.log_index)
-    return Reply(log_index=receipt.log_index)
+        return NOTHING_DELETED
+    return await reply_when_erased(call, await call.memory.unpin_fact(home, fact_id))
 
 
 async def _wait_erased(call: Call, log_index: int) -> None:
@@ -136,6 +136,6 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "DELETE", "/users/{user_id}/core-memory/{fact_id}", unpin_user_fact, needs="forget", tag="users",
-        problems=["user_not_found", *WRITE_PROBLEMS],
+        answer_headers=[DELETED], problems=["user_not_found", *WRITE_PROBLEMS],
     ),
 )  # fmt: skip

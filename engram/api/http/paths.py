@@ -77,7 +77,7 @@ class PathNode(Generic[PathRoute]):
 
 
 class Paths(Generic[PathRoute]):
-    """The routes as a tree of path segments. A fixed segment wins over a placeholder.
+    """The routes as a tree of path segments. A fixed segment wins over a placeholder, if the rest of the path fits below it.
 
     Fixed segments are compared as they were sent, not decoded: so a client cannot bypass a proxy's rules for paths.
     """
@@ -107,16 +107,25 @@ class Paths(Generic[PathRoute]):
         """
         if not path.startswith("/"):  # the `*` of OPTIONS
             raise UnknownPathError("no route has this path")
-        branch = self._root
-        segments: list[str] = []
-        for raw in path[1:].split("/"):
-            following = branch.fixed.get(raw)
-            if following is None:
-                following = branch.placeholder
-                segments.append(decode_percent("the path", raw))
-            if following is None:
-                raise UnknownPathError("no route has this path")
-            branch = following
-        if not branch.methods:
+        match = _match(self._root, path[1:].split("/"))
+        if match is None:
             raise UnknownPathError("no route has this path")
-        return branch, segments
+        branch, values = match
+        return branch, [decode_percent("the path", value) for value in values]
+
+
+def _match(branch: PathNode[PathRoute], segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
+    """Return the branch at the end of `segments`, and those of them that are values of placeholders; None if there is none."""
+    values: list[str] = []
+    for depth, segment in enumerate(segments):
+        fixed, placeholder = branch.fixed.get(segment), branch.placeholder
+        if fixed is not None and placeholder is None:
+            branch = fixed
+        elif fixed is not None and (below := _match(fixed, segments[depth + 1 :])) is not None:
+            return below[0], values + below[1]
+        elif placeholder is not None:
+            branch = placeholder
+            values.append(segment)
+        else:
+            return None
+    return (branch, values) if branch.methods else None

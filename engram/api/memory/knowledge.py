@@ -171,8 +171,9 @@ def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: 
     slot = (log_index << ENTRY_BITS) + place
     created_at_ms = at_ms if there is None else there.created_at_ms
     row = RecordRow(
-        0, slot, "", COLLECTION, draft.key, draft.value, None, draft.message_id, None, at_ms, log_index, created_at_ms
-    )
+        0, slot, "", COLLECTION, draft.key, draft.value, None, draft.message_id, None, at_ms, log_index, created_at_ms,
+        slot, at_ms,
+    )  # fmt: skip
     return said_in(row)
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
+from functools import partial
 
 from engram import commands
 from engram.api.memory.comparison import MomentsCompared
@@ -15,10 +16,12 @@ from engram.api.memory.writes import Writes
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import MessageDraft, Vectors
 from engram.errors import NotReadyError
-from engram.events import Event, Label
+from engram.events import Event, Label, optional_digest
 from engram.limits import check_id
 from engram.moving.import_running import ImportLine, Tally
 from engram.moving.import_sorting import Deletions
+from engram.projections.ledger.state import Subject
+from engram.projections.primary import deleted_sessions
 from engram.recorder import Receipt
 
 IndexAt = Callable[[int], Awaitable[int]]
@@ -82,21 +85,25 @@ class Memory(Writes):
         await self._check_free(session_id)
         return await self._write(lambda at_ms: self._made(session_id, wanted, at_ms))
 
-    async def delete_session(self, session_id: str) -> Receipt:
-        """Forget a session."""
+    async def delete_session(self, session_id: str, user_id: str | None = None) -> Receipt:
+        """Forget a session; `user_id` is the owner that the request expects."""
         await self._check_seen(session_id)
-        return await self._write(
-            lambda at_ms: commands.delete_session(tenant=self.tenant, session_id=session_id, at_ms=at_ms)
-        )
+        session = await self.session(session_id)
+        digest = optional_digest(self.tenant, user_id if session is None else session.user_id)
+        if session is None and digest is None:  # a retry leaves the same id in the log
+            name = Subject(self.tenant, session_id)
+            digest = await self._services.reads.ask(partial(deleted_sessions.last_user, session=name), is_small=True)
+        make = partial(commands.delete_session, tenant=self.tenant, session_id=session_id, user_digest=digest)
+        return await self._write(lambda at_ms: make(at_ms=at_ms))
 
-    async def change_visibility(self, session_id: str, visibility: str) -> Receipt:
-        """Open a session to the shared knowledge, or close it."""
+    async def change_visibility(self, session_id: str, visibility: str, if_new: SessionIfNew | None) -> Receipt:
+        """Open a session to the shared knowledge, or close it; takes `if_new` and raises like `append`."""
         await self._check_seen(session_id)
-        return await self._write(
-            lambda at_ms: commands.change_visibility(
-                tenant=self.tenant, session_id=session_id, visibility=visibility, at_ms=at_ms
-            )
-        )
+        make = partial(commands.change_visibility, tenant=self.tenant, session_id=session_id, visibility=visibility)
+        if if_new is None:
+            return await self._write(lambda at_ms: make(at_ms=at_ms))
+        receipt, _ = await self._write_in(session_id, if_new, lambda at_ms: make(at_ms=at_ms))
+        return receipt
 
     async def append(
         self,

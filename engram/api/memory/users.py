@@ -11,7 +11,7 @@ from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
 from engram.projections.ledger.erasures import ErasureKind
 from engram.projections.ledger.state import Subject
 from engram.projections.ledger.users import grave_of
-from engram.projections.primary import users
+from engram.projections.primary import deleted_sessions, users
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.users import FIRST, Listed
 from engram.recorder import Receipt
@@ -94,13 +94,17 @@ class Users(Writes):
         self.check_level()
         sessions = await self._services.reads.scope(self.tenant, user_id=user_id)
         latest = sorted(sessions, key=lambda session: session.updated_index)[-GRAVES_MAX:]
+        digest = user_digest(self.tenant, user_id)
+        deleted = await self._services.reads.ask(
+            partial(deleted_sessions.session_hashes, user_digest=digest, limit=GRAVES_MAX - len(latest))
+        )
         event = UserForgotten(
             session_id="",
             tenant=self.tenant,
             at_ms=self._services.recorder.stamp_ms(),
             user_hash=owner_hash(self.tenant, user_id),
-            user_digest=user_digest(self.tenant, user_id),
-            graves=[grave_of(Subject(self.tenant, session.session_id)) for session in latest],
+            user_digest=digest,
+            graves=[*(grave_of(Subject(self.tenant, session.session_id)) for session in latest), *deleted],
         )
         receipt = await self._record([event])
         key_ids = [

@@ -5,6 +5,7 @@ from typing import Final
 
 from engram import commands
 from engram.api.memory.reads import Reads
+from engram.api.owners import format_owner
 from engram.api.schemas.resources import SessionIfNew
 from engram.errors import (
     ConflictError,
@@ -60,7 +61,7 @@ class Writes(Reads):
             events = make(at_ms)
             made_as = wanted
             if session is not None:
-                _check_owner(session, wanted)
+                self._check_owner(session, wanted)
                 if session.metadata and session.metadata != wanted.metadata:
                     return await self._record(events), events  # labels that were deleted must not come back by this
                 made_as = SessionIfNew(
@@ -79,7 +80,18 @@ class Writes(Reads):
         wanted = self._owned(wanted)
         if wanted is not None:
             self._made(session.session_id, wanted, 0)
-            _check_owner(session, wanted)
+            self._check_owner(session, wanted)
+
+    def _check_owner(self, session: SessionRow, expected: SessionIfNew) -> None:
+        """Refuse another owner than the session has; fields that `expected` leaves out are not compared."""
+        for name in ("user_id", "agent_id"):
+            value, actual = getattr(expected, name), getattr(session, name)
+            if value not in {None, actual}:
+                owner = format_owner(actual, may_read=self._access.may("read"))
+                raise ConflictError(
+                    f"session.{name} is {value!r}, and session {session.session_id!r} has {owner}",
+                    code="session_conflict",
+                )
 
     def _owned(self, wanted: SessionIfNew | None) -> SessionIfNew | None:
         """Return `wanted` with the owner that the key is limited to: such a key can create no sessions of others.
@@ -120,19 +132,6 @@ class Writes(Reads):
             metadata=wanted.metadata or {},
             at_ms=at_ms,
         )
-
-
-def _check_owner(session: SessionRow, wanted: SessionIfNew) -> None:
-    """Refuse another owner than the session has; fields that `wanted` leaves out are not compared."""
-    for name, asked, there in (
-        ("user_id", wanted.user_id, session.user_id),
-        ("agent_id", wanted.agent_id, session.agent_id),
-    ):
-        if asked is not None and asked != there:
-            has = "has none" if there is None else f"has {there!r}"
-            raise ConflictError(
-                f"session.{name} is {asked!r}, and session {session.session_id!r} {has}", code="session_conflict"
-            )
 
 
 def first_index(kind: str, identifier: str, verdict: Verdict) -> int:

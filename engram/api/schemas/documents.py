@@ -25,6 +25,8 @@ Paths = Annotated[
     ),
 ]
 Lasts = Annotated[float, Meta(ge=0.001, le=EXPIRES_S_MAX, description="seconds after which it is forgotten")]
+Owner = Annotated[Id, Meta(description="refused with `session_conflict` if the namespace has another owner")]
+OwnerBelow = Annotated[Id, Meta(description="leaves out namespaces that have another owner")]
 
 
 class NewDocument(Struct, kw_only=True):
@@ -47,6 +49,7 @@ class DocumentView(Struct, kw_only=True, omit_defaults=True):
     created_at: str
     updated_at: str
     expires_at: str | UnsetType = UNSET
+    ttl_s: Annotated[float, Meta(description="`expires_in_s` of the last put or touch")] | UnsetType = UNSET
 
 
 class DocumentHitView(DocumentView, kw_only=True, omit_defaults=True):
@@ -89,6 +92,8 @@ class DocumentsQuery(Struct, kw_only=True):
     filter: DocumentFilter | None = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 10
     offset: Annotated[int, Meta(ge=0, le=OFFSET_MAX)] = 0
+    user_id: OwnerBelow | None = None
+    agent_id: OwnerBelow | None = None
 
 
 class DocumentResults(Struct, kw_only=True, omit_defaults=True):
@@ -106,6 +111,8 @@ class NamespacesQuery(Struct, kw_only=True):
     max_depth: Annotated[int, Meta(ge=1, le=LABELS_MAX, description="cut to so many labels, each once")] | None = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 100
     offset: Annotated[int, Meta(ge=0, le=INDEX_MAX)] = 0
+    user_id: OwnerBelow | None = None
+    agent_id: OwnerBelow | None = None
 
 
 class NamespaceList(Struct, kw_only=True):
@@ -123,6 +130,8 @@ class DocumentName(Struct, kw_only=True):
 
     namespace: Labels
     key: Id
+    user_id: Owner | None = None
+    agent_id: Owner | None = None
 
 
 class PutOp(NewDocument, kw_only=True):
@@ -133,14 +142,14 @@ class PutOp(NewDocument, kw_only=True):
     if_index: IfIndex | None = None
 
 
-class DeleteOp(DocumentName, kw_only=True):
+class DeleteOp(DocumentName, kw_only=True, forbid_unknown_fields=True):
     """Forget a document with all its versions."""
 
     if_index: IfIndex | None = None
 
 
 class TouchOp(DocumentName, kw_only=True):
-    """Let a document that expires last longer."""
+    """Give a document that expires a new expiry; its version and `updated_at` stay."""
 
     expires_in_s: Lasts
 
@@ -172,7 +181,9 @@ class OpProblem(Struct, kw_only=True):
 class OpResult(Struct, kw_only=True, omit_defaults=True):
     """The result of one operation."""
 
-    index: Annotated[Index, Meta(description="of put, delete and touch: the log index")] | UnsetType = UNSET
+    index: Annotated[Index, Meta(description="of put and touch: the version; of delete: the log index")] | UnsetType = (
+        UNSET
+    )
     document: Annotated[DocumentView | None, Meta(description="of get; null: there is none")] | UnsetType = UNSET
     results: Annotated[list[DocumentHitView], Meta(description="of search")] | UnsetType = UNSET
     namespaces: list[Sequence[str]] | UnsetType = UNSET

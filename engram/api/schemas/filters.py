@@ -9,6 +9,7 @@ from typing import Annotated, Final, get_args
 from msgspec import Meta, Struct, field
 
 from engram.api.http.times import RFC3339
+from engram.errors import InvalidError
 from engram.events import Role, Scalar
 from engram.limits import METADATA_BYTES_MAX, TIME_MS_MAX, TIME_MS_MIN
 from engram.recall.ranking.filters import SESSION_FIELDS
@@ -18,6 +19,9 @@ COMPARISONS_MAX: Final = 64
 
 VALUES_MAX: Final = 100
 """In one `in`. Each message is compared with all of them."""
+
+NESTED_MAX: Final = 512
+"""Filters inside one filter, however deep: an empty one has no comparison, and costs time all the same."""
 
 TEXT_CHARACTERS_MAX: Final = METADATA_BYTES_MAX
 """Of a value: metadata cannot hold a longer one."""
@@ -32,6 +36,28 @@ _TIME: Final = {
     ]
 }
 _METADATA_PATTERN: Final = r"^metadata\.[\s\S]+$"
+
+
+class FilterSize:
+    """Counts the parts of one filter while it is read; raises InvalidError at the first that is over a limit."""
+
+    def __init__(self, depth_max: int) -> None:
+        self._depth_max = depth_max
+        self._filters = self._comparisons = 0
+
+    def add_filter(self, location: str, depth: int) -> None:
+        """Count the filter itself, or one inside it."""
+        self._filters += 1
+        if depth > self._depth_max:
+            raise InvalidError(f"{location} is {depth} filters deep; the limit is {self._depth_max}")
+        if self._filters > NESTED_MAX:
+            raise InvalidError(f"{location} is one nested filter too many; the limit is {NESTED_MAX}")
+
+    def add_comparison(self, location: str) -> None:
+        """Count a comparison."""
+        self._comparisons += 1
+        if self._comparisons > COMPARISONS_MAX:
+            raise InvalidError(f"{location} has one comparison too many; the limit of a filter is {COMPARISONS_MAX}")
 
 
 def _fields(*types: str, is_part: bool = False, is_list: bool = False) -> Meta:

@@ -62,7 +62,7 @@ class NewUserStatements(Struct, kw_only=True):
     statements: Annotated[list[NewStatement], Meta(min_length=1, max_length=STATEMENTS_MAX)]
 
 
-class StatementDone(Struct, kw_only=True):
+class StatementDone(Struct, kw_only=True, omit_defaults=True):
     """What became of a statement."""
 
     id: Id
@@ -72,6 +72,7 @@ class StatementDone(Struct, kw_only=True):
     beside: Annotated[
         list[str], Meta(description="other objects of the same subject and relation that are current, too")
     ]
+    warning: Annotated[str, Meta(description="there are others beside it, and `replaces` was left out")] | None = None
 
 
 class StatementsDone(Struct, kw_only=True):

@@ -8,7 +8,7 @@ An erased history folds to the same state as the full one. That holds because of
   with that event, a `SessionCreated` takes its place.
 
 A key that was restricted to a forgotten user stays in the log, with a digest in place of the user's id. A deletion stays without the
-user that its writer was restricted to.
+user that its writer was restricted to. That of a session goes when the session's user is forgotten.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,7 +32,7 @@ def rewrite(payloads: Mapping[int, bytes], erasure: Erasure, effective: Abstract
     Raises:
         CorruptionError: A payload cannot be decoded.
     """
-    whole = erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY}
+    whole = erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY, ErasureKind.DELETIONS}
     left: dict[int, bytes] = {}
     kept: dict[int, list[Event]] = {}
     for log_index, payload in payloads.items():

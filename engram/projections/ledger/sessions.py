@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Any
 
-from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged
+from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_digest
 from engram.limits import check_session
 from engram.projections.ledger.erasures import ErasureKind
 from engram.projections.ledger.rules import CONFLICT, UNTOUCHED, EntrySoFar, Rules
-from engram.projections.ledger.state import Life, Outcome, Verdict, View
+from engram.projections.ledger.state import Life, Outcome, SessionDeletion, Subject, Verdict, View
 
 
 def is_same_session(life: Life, event: SessionCreated) -> bool:
@@ -118,6 +118,10 @@ def _end(view: View, event: SessionDeleted | SessionExpired) -> Verdict:
     view.erase(event, ErasureKind.SESSION, "", life)
     view.erase_reach(event)
     view.bury(event)
+    digest = event.user_digest
+    if digest is not None and (life is None or digest == optional_digest(life.tenant, life.user_id)):
+        session = Subject(event.tenant, event.session_id)
+        view.session_deletions.append(SessionDeletion(digest, view.log_index, event.at_ms, session))
     if life is None:
         return Verdict(Outcome.UNKNOWN, 0)
     if life.loaded is not None:

@@ -10,10 +10,11 @@ from engram.disk.many_rows import look_up
 from engram.projections.ledger.state import PRESENT, first_slot, log_index_of
 from engram.projections.primary.embeddings import whole_entries
 from engram.projections.primary.queries import EVERY, snapshot
-from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordRow
+from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordPosition, RecordRow
 
 _ROW: Final = """
-SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms FROM records
+SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
+  changed_slot, changed_at_ms FROM records
 WHERE session_key = ? AND session_key > 0
 """
 _EXPIRED: Final = """
@@ -22,18 +23,20 @@ WHERE r.session_key > 0 AND expires_at_ms > 0 AND expires_at_ms <= ? ORDER BY ex
 """
 _AT: Final = """
 WITH wanted (slot) AS (VALUES (?))
-SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms
+SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
+  changed_slot, changed_at_ms
 FROM wanted CROSS JOIN records USING (slot) WHERE session_key > 0
 """
 _DOCUMENTS: Final = """
 SELECT slot, tenant, session_id, r.session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms,
-  r.created_at_ms
+  r.created_at_ms, changed_slot, changed_at_ms
 FROM records r CROSS JOIN sessions s USING (session_key)
 WHERE r.session_key > 0 AND collection = '' AND slot >= ? AND slot < ? ORDER BY slot LIMIT ?
 """
 _LATEST: Final = """
-SELECT slot FROM records WHERE session_key IN (SELECT value FROM json_each(?)) AND session_key > 0 AND slot < ?
-ORDER BY slot DESC LIMIT ?
+SELECT changed_slot, slot, session_key, name FROM records
+WHERE session_key IN (SELECT value FROM json_each(?)) AND session_key > 0 AND changed_slot < ?
+ORDER BY changed_slot DESC LIMIT ?
 """
 _SLOT_MAX: Final = 2**63 - 1
 
@@ -71,12 +74,18 @@ def records_at(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:
 
 def latest_records(
     connection: Connection, session_keys: Sequence[int], *, before: int | None = None, limit: int
-) -> list[RecordRow]:
-    """Return the records of some sessions that changed last, the latest first, before the slot `before`."""
+) -> list[RecordPosition]:
+    """Return the records of some sessions that changed last, the latest first, before the `changed_slot` `before`."""
     keys = msgspec.json.encode(session_keys).decode()
-    slots = connection.execute(_LATEST, (keys, _SLOT_MAX if before is None else before, limit)).fetchall()
-    rows = records_at(connection, [slot for (slot,) in slots])
-    return sorted(rows, key=lambda row: row.slot, reverse=True)
+    rows = connection.execute(_LATEST, (keys, _SLOT_MAX if before is None else before, limit)).fetchall()
+    return [RecordPosition(*row) for row in rows]
+
+
+def records_changed_at(connection: Connection, positions: Sequence[RecordPosition]) -> list[RecordRow]:
+    """Return records in the order given, as they are now; those that were deleted since are missing."""
+    by_slot = {row.slot: row for row in records_at(connection, [position.slot for position in positions])}
+    rows = (by_slot.get(each.slot) or record(connection, PRESENT, each.session_key, each.name) for each in positions)
+    return [row for row in rows if row is not None]
 
 
 def documents_after(connection: Connection, cursor: int, limit: int) -> list[DocumentRow]:
@@ -91,7 +100,20 @@ def expired_records(connection: Connection, now_ms: int, limit: int) -> list[Exp
 
 
 def _row(row: Sequence[Any]) -> RecordRow:
-    session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms = row
+    (
+        session_key,
+        slot,
+        name,
+        collection,
+        key,
+        value,
+        paths,
+        message_id,
+        expires_at_ms,
+        at_ms,
+        created_at_ms,
+        *changed,
+    ) = row
     return RecordRow(
         session_key,
         slot,
@@ -105,6 +127,7 @@ def _row(row: Sequence[Any]) -> RecordRow:
         at_ms,
         log_index_of(slot),
         created_at_ms,
+        *changed,
     )
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from engram.events import Label, Role, Visibility
+from engram.projections.ledger.state import log_index_of
 
 EmbeddingStatus = Literal["done", "pending", "abandoned"]
 
@@ -132,12 +133,29 @@ class RecordRow(NamedTuple):
     expires_at_ms: int | None
     at_ms: int
     log_index: int
-    """The version."""
+    """Of the last put, which may only have moved the expiry. Conditions in the log refer to it."""
     created_at_ms: int
+    changed_slot: int
+    """Slot of the last put that did more than move the expiry."""
+    changed_at_ms: int
+
+    @property
+    def version(self) -> int:
+        """The version that clients see: the log index of the last change."""
+        return log_index_of(self.changed_slot)
 
     def is_over(self, now_ms: int) -> bool:
         """Return whether it has expired: then readers do not see it any more."""
         return self.expires_at_ms is not None and self.expires_at_ms <= now_ms
+
+
+class RecordPosition(NamedTuple):
+    """Where a record stands in the order of changes, and how to read it."""
+
+    changed_slot: int
+    slot: int
+    session_key: int
+    name: str
 
 
 class DocumentRow(NamedTuple):

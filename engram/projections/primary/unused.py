@@ -14,7 +14,7 @@ _LATEST_THINGS: Final = ", ".join(
     for kept in THING_TABLES.values()
 )
 _USED: Final = f"""
-SELECT session_key, tenant, session_id, updated_index, max(
+SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM profiles p WHERE p.session_key = s.session_key), max(
   created_at_ms,
   coalesce((SELECT at_ms FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), 0),
   {_LATEST_THINGS}
@@ -29,6 +29,7 @@ class UnusedSession(NamedTuple):
     tenant: str
     session_id: str
     updated_index: int
+    user_id: str | None
 
 
 class Looked(NamedTuple):
@@ -45,5 +46,5 @@ def unused(connection: Connection, *, after: int, before_ms: int, limit: int) ->
     Namespaces of documents and homes of users are never among them.
     """
     rows = connection.execute(_USED, (after, limit)).fetchall()
-    found = [UnusedSession(*row[1:4]) for row in rows if row[4] < before_ms and is_of_client(row[2])]
+    found = [UnusedSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]
     return Looked(found, rows[-1][0] if len(rows) == limit else None)

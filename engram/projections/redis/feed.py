@@ -95,7 +95,7 @@ class RedisFeed:
         if not names:
             return
         self._changes.add(names, log_index)
-        self._removed.update(removed)
+        self._removed.update(name for name in removed if name.session_id)
         if self._changes.has_overflowed:
             self._removed.clear()
         self._wake.set()

@@ -94,5 +94,5 @@ def _vectors(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) -> lis
 def _as_message(row: RecordRow, ordinal: int, texts: Sequence[str]) -> MessageRow:
     """Return what the index takes: a text without a speaker, at the time of the last change."""
     return MessageRow(
-        row.session_key, ordinal, "", "system", None, "\n".join(texts), 0, None, row.at_ms, row.log_index, {}, "done"
+        row.session_key, ordinal, "", "system", None, "\n".join(texts), 0, None, row.changed_at_ms, row.log_index, {}, "done"
     )  # fmt: skip

@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from engram.errors import InvalidError
+from engram.recall.documents.budget import ReadBudget
 
 WHOLE: Final = "$"
 
@@ -79,21 +80,23 @@ def _unquoted(text: str) -> str:
         raise InvalidError(f"{text!r} is no field of a path: {error}") from None
 
 
-def at_path(value: Any, path: Path) -> Iterator[Any]:
-    """Yield what stands at a path of a JSON value; nothing where the value has no such part."""
-    if not path:
-        yield value
-        return
-    step, rest = path[0], path[1:]
-    for part in _parts(value, step):
-        yield from at_path(part, rest)
+def at_path(value: Any, path: Path, budget: ReadBudget | None = None) -> list[Any]:
+    """Return what stands at a path of a JSON value; nothing where the value has no such part."""
+    values = [value]
+    for step in path:
+        if isinstance(step, tuple):
+            values = [part for each in values for branch in step for part in at_path(each, branch, budget)]
+        else:
+            values = [part for each in values for part in _parts(each, step)]
+        if budget is not None:
+            budget.spend_steps(len(values) or 1)
+        if not values:
+            break
+    return values
 
 
-def _parts(value: Any, step: Step) -> Iterator[Any]:
+def _parts(value: Any, step: str | int | EllipsisType) -> Iterator[Any]:
     match step:
-        case tuple():
-            for path in step:
-                yield from at_path(value, path)
         case EllipsisType():
             yield from value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
         case int():

@@ -1,7 +1,8 @@
 """Finds documents: by a question, or those that changed last, in any number of namespaces."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, NamedTuple
 from weakref import WeakValueDictionary
@@ -15,7 +16,8 @@ from engram.projections.past.reads import PastReads
 from engram.projections.primary.queries import EVERY
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.documents.conditions import DocumentCondition, holds
+from engram.recall.documents.budget import ReadBudget
+from engram.recall.documents.conditions import CHARACTERS_PER_STEP, DocumentCondition, holds
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.documents.ranking import Fit, ranked
 from engram.recall.index.owner import IndexThread
@@ -27,7 +29,16 @@ DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
 
 PAGE: Final = 256
-"""Documents read at a time while a condition is checked."""
+"""Documents that are ranked or listed at least when the first ones were not enough; then four times as many each time."""
+
+READ_ROWS: Final = 64
+"""Documents read at a time, each of up to 256 KiB."""
+
+RANKED_PER_STEP: Final = 8
+"""Documents that are ranked in one step of a request's budget."""
+
+INLINE_CHARACTERS_MAX: Final = 16_384
+"""Documents that are longer together are filtered in a thread, so that other requests go on."""
 
 SLICE: Final = 256
 """Documents that an index takes at a time: other searches get their turn in between."""
@@ -41,6 +52,9 @@ SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 Ranks = Callable[..., Sequence[Fit]]
 """Ranks the documents of some indexes for the query of a search."""
 
+_FIELDS_BYTES: Final = 200
+"""Of a document in an answer, beside its name and its value."""
+
 _value = msgspec.json.Decoder(dict[str, Any])
 
 
@@ -53,12 +67,8 @@ class DocumentsAsked(NamedTuple):
     limit: int
     offset: int = 0
     where: DocumentCondition | None = None
-
-    def accepts(self, row: RecordRow) -> bool:
-        """Return whether a document may be found."""
-        if row.collection or not row.value or row.is_over(self.now_ms):
-            return False
-        return self.where is None or holds(self.where, _value.decode(row.value))
+    budget: ReadBudget | None = None
+    """That of the request, if it has other reads, too."""
 
 
 class DocumentHit(NamedTuple):
@@ -69,6 +79,9 @@ class DocumentHit(NamedTuple):
     row: RecordRow
     score: float | None = None
     """How well it fits, between 0 and 1; None without a question."""
+
+
+HitBatches = AsyncGenerator[Sequence[DocumentHit]]
 
 
 class DocumentsFound(NamedTuple):
@@ -123,68 +136,76 @@ class DocumentSearcher:
         self, scope: Sequence[SessionRow], asked: DocumentsAsked, past: PastReads | None = None
     ) -> DocumentsFound:
         """Return documents of the namespaces in `scope`; with `past`, as of its moment."""
+        budget = asked.budget or ReadBudget()
         scope = [session for session in scope if session.record_count or past is not None]
-        by_key = {session.session_key: session for session in scope}
-        if asked.query is None:
-            wanted = min(PAGE, max(1, asked.offset + asked.limit)) if asked.where is None else PAGE
-            rows = self._latest(list(by_key), wanted) if past is None else _then(past, list(by_key))
-            found = await _first(rows, asked)
-            return DocumentsFound([DocumentHit(by_key[row.session_key], row) for row in found])
+        chosen = scope if asked.query is None or past is not None else _chosen(scope)
+        if past is not None:
+            batches = self._past_hits(past, chosen, asked, budget)
+        elif asked.query is None:
+            batches = self._latest(chosen, asked)
+        else:
+            batches = self._ranked(chosen, asked)
+        async with aclosing(batches):
+            hits = await _page(batches, asked, budget)
+        if asked.query is not None:  # afterwards: it only limits the further reads of a batch
+            budget.remaining_steps -= sum(session.record_count for session in chosen) // RANKED_PER_STEP
+        return DocumentsFound(hits, len(scope) - len(chosen))
+
+    async def _ranker(self, query: str, now_ms: int) -> Ranks:
         if self._embedder is None:
             self._embedder = await self._thread.run([], BuiltinEmbedder)
-        ranks = partial(
-            ranked, text=asked.query, now_ms=asked.now_ms, vectors_of=partial(_vectors, self._embedder, asked.query)
-        )
-        if past is not None:
-            return DocumentsFound(await self._hits_then(past, by_key, asked, ranks))
-        chosen = _chosen(scope)
-        indexes = [await self._current(session) for session in chosen]
-        return DocumentsFound(await self._hits(chosen, indexes, asked, ranks), len(scope) - len(chosen))
+        return partial(ranked, text=query, now_ms=now_ms, vectors_of=partial(_vectors, self._embedder, query))
 
-    async def _hits(
-        self, scope: Sequence[SessionRow], indexes: Sequence[DocumentIndex], asked: DocumentsAsked, ranks: Ranks
-    ) -> list[DocumentHit]:
-        """Rank the documents, and read the best of them until there are enough that may be found."""
+    async def _ranked(self, scope: Sequence[SessionRow], asked: DocumentsAsked) -> HitBatches:
+        """Yield the documents, best first; more are ranked only when the first ones were not enough."""
+        ranks = await self._ranker(asked.query or "", asked.now_ms)
+        indexes = [await self._current(session) for session in scope]
         run = self._thread.run_small if _is_small(scope, asked) else self._thread.run
         session_keys = [session.session_key for session in scope]
-        wanted = top_k = asked.offset + asked.limit
-        accepted: dict[int, RecordRow | None] = {}
+        top_k = asked.offset + asked.limit
+        seen: set[tuple[int, str]] = set()
         while True:
             fits = await run(session_keys, ranks, indexes, top_k=top_k)
-            accepted |= await self._accepted([fit for fit in fits if fit.slot not in accepted], session_keys, asked)
-            found = [DocumentHit(scope[fit.place], row, fit.score) for fit in fits if (row := accepted[fit.slot])]
-            if len(found) >= wanted or len(fits) < top_k:
-                return found[asked.offset : wanted]
+            new = [fit for fit in fits if (fit.place, fit.name) not in seen]
+            seen.update((fit.place, fit.name) for fit in new)
+            for start in range(0, len(new), READ_ROWS):
+                yield await self._read(new[start : start + READ_ROWS], scope)
+            if len(fits) < top_k:
+                return
             top_k = max(PAGE, 4 * top_k)
 
-    async def _accepted(
-        self, fits: Sequence[Fit], session_keys: Sequence[int], asked: DocumentsAsked
-    ) -> Mapping[int, RecordRow | None]:
-        """Return the documents by the slots that were ranked; None for one that may not be found.
+    async def _read(self, fits: Sequence[Fit], scope: Sequence[SessionRow]) -> list[DocumentHit]:
+        """Return the documents that were ranked.
 
         One that was changed since is returned as it is now: else a search could miss a document that was there all the time.
         """
         rows = {row.slot: row for row in await self._reads.records_at([fit.slot for fit in fits])}
-        accepted: dict[int, RecordRow | None] = {}
+        hits: list[DocumentHit] = []
         for fit in fits:
-            row = rows.get(fit.slot) or await self._reads.record_row(session_keys[fit.place], fit.name)
-            accepted[fit.slot] = row if row is not None and asked.accepts(row) else None
-        return accepted
+            session = scope[fit.place]
+            if row := rows.get(fit.slot) or await self._reads.record_row(session.session_key, fit.name):
+                hits.append(DocumentHit(session, row, fit.score))
+        return hits
 
-    async def _hits_then(
-        self, past: PastReads, by_key: Mapping[int, SessionRow], asked: DocumentsAsked, ranks: Ranks
-    ) -> list[DocumentHit]:
-        """Rank the documents of an earlier moment, by indexes that are made for this question."""
+    async def _past_hits(
+        self, past: PastReads, scope: Sequence[SessionRow], asked: DocumentsAsked, budget: ReadBudget
+    ) -> HitBatches:
+        """Yield the documents of an earlier moment; for a query they are ranked by indexes that are made for it."""
+        ranks = None if asked.query is None else await self._ranker(asked.query, asked.now_ms)
         indexes: list[DocumentIndex] = []
-        rows: dict[int, RecordRow] = {}
-        for session in by_key.values():
-            there = [row for row in await past.record_rows(session.session_key, limit=EVERY) if asked.accepts(row)]
-            indexes.append(DocumentIndex(labels_of(session.session_id) or ()))
-            await self._fold(indexes[-1], there, [])
-            rows |= {row.slot: row for row in there}
-        best = await self._thread.run([], ranks, indexes, top_k=asked.offset + asked.limit)
-        hits = [(rows[fit.slot], fit.score) for fit in best[asked.offset :]]
-        return [DocumentHit(by_key[row.session_key], row, score) for row, score in hits]
+        hits: dict[int, DocumentHit] = {}
+        for session in scope:
+            rows = await past.record_rows(session.session_key, limit=EVERY)
+            accepted = await _filter([DocumentHit(session, row) for row in rows], asked, budget)
+            hits |= {hit.row.slot: hit for hit in accepted}
+            if ranks is not None:
+                indexes.append(DocumentIndex(labels_of(session.session_id) or ()))
+                await self._fold(indexes[-1], [hit.row for hit in accepted], [])
+        if ranks is None:
+            yield sorted(hits.values(), key=lambda hit: hit.row.changed_slot, reverse=True)
+        else:
+            best = await self._thread.run([], ranks, indexes, top_k=asked.offset + asked.limit)
+            yield [hits[fit.slot]._replace(score=fit.score) for fit in best]
 
     async def _current(self, session: SessionRow) -> DocumentIndex:
         """Return the index of a namespace, with all that the row says has happened to it."""
@@ -216,14 +237,16 @@ class DocumentSearcher:
         for start in range(0, len(rows), SLICE):
             await self._thread.run(session_keys, index.fold, rows[start : start + SLICE], embedder)
 
-    async def _latest(self, session_keys: Sequence[int], wanted: int) -> AsyncIterator[RecordRow]:
-        """Yield documents, the last changed first; `wanted` of them are read at once, and then a page at a time."""
+    async def _latest(self, scope: Sequence[SessionRow], asked: DocumentsAsked) -> HitBatches:
+        """Yield the documents, the last changed first."""
+        sessions = {session.session_key: session for session in scope}
         before: int | None = None
-        limit = wanted
-        while page := await self._reads.latest_records(session_keys, before=before, limit=limit):
-            for row in page:
-                yield row
-            before, limit = page[-1].slot, PAGE
+        limit = asked.offset + asked.limit if asked.where is None else PAGE
+        while listed := await self._reads.latest_records(list(sessions), before=before, limit=limit):
+            for start in range(0, len(listed), READ_ROWS):
+                rows = await self._reads.records_changed_at(listed[start : start + READ_ROWS])
+                yield [DocumentHit(sessions[row.session_key], row) for row in rows]
+            before, limit = listed[-1].changed_slot, max(PAGE, 4 * limit)
 
 
 def _is_small(scope: Sequence[SessionRow], asked: DocumentsAsked) -> bool:
@@ -235,23 +258,39 @@ def _vectors(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) 
     return {space_of(embedder): embedder.embed_query(weights, query)} if weights else {}
 
 
-async def _then(past: PastReads, session_keys: Sequence[int]) -> AsyncIterator[RecordRow]:
-    rows = [row for key in session_keys for row in await past.record_rows(key, limit=EVERY)]
-    for row in sorted(rows, key=lambda row: row.slot, reverse=True):
-        yield row
+async def _page(batches: HitBatches, asked: DocumentsAsked, budget: ReadBudget) -> list[DocumentHit]:
+    """Return the hits from `offset` on that may be found, `limit` at most, and read no further."""
+    page: list[DocumentHit] = []
+    to_skip = asked.offset
+    while len(page) < asked.limit and (batch := await anext(batches, None)) is not None:
+        hits = await _filter(batch, asked, budget)
+        for hit in hits[to_skip:][: asked.limit - len(page)]:
+            budget.spend_bytes(answer_bytes(hit.session.session_id, hit.row))
+            page.append(hit)
+        to_skip = max(0, to_skip - len(hits))
+        if len(page) < asked.limit:
+            await asyncio.sleep(0)  # small reads do not leave the event loop
+    return page
 
 
-async def _first(rows: AsyncIterator[RecordRow], asked: DocumentsAsked) -> list[RecordRow]:
-    """Return the rows that were asked for, and read no further."""
-    found: list[RecordRow] = []
-    wanted = asked.offset + asked.limit
-    if asked.limit > 0:
-        async for row in rows:
-            if asked.accepts(row):
-                found.append(row)
-                if len(found) == wanted:
-                    break
-    return found[asked.offset :]
+def answer_bytes(session_id: str, row: RecordRow) -> int:
+    """Return about how much of an answer a document takes."""
+    return len(f"{session_id}{row.key}{row.value}".encode("utf-8", "surrogatepass")) + _FIELDS_BYTES
+
+
+async def _filter(hits: Sequence[DocumentHit], asked: DocumentsAsked, budget: ReadBudget) -> Sequence[DocumentHit]:
+    """Return the hits that may be found."""
+    characters = sum(len(hit.row.value) for hit in hits)
+    budget.spend_steps(len(hits) + characters // CHARACTERS_PER_STEP)
+    hits = [hit for hit in hits if hit.row.value and not (hit.row.collection or hit.row.is_over(asked.now_ms))]
+    where = asked.where
+    if where is None:
+        return hits
+
+    def matching() -> list[DocumentHit]:
+        return [hit for hit in hits if holds(where, _value.decode(hit.row.value), budget)]
+
+    return matching() if characters <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(matching)
 
 
 def _chosen(scope: Sequence[SessionRow]) -> Sequence[SessionRow]:

@@ -10,7 +10,7 @@ from engram.errors import NoLeaderError
 from engram.events import RECORDS_LEVEL
 from tests.api.access.keyed import Keyed
 from tests.api.fake_cluster import FakeCluster
-from tests.api.node import Node
+from tests.api.node import NOW_MS, Node, StoppedClock
 
 HOME = "/documents/users.ann/home"
 PORTO, FARO = {"value": {"city": "Porto", "likes": ["tea"]}}, {"value": {"city": "Faro"}}
@@ -328,3 +328,29 @@ async def test_a_bad_operation_names_the_value_and_the_limit(http: ClientSession
 
     assert answer.status in {400, 413}
     assert told in (await answer.json())["detail"]
+
+
+@pytest.mark.parametrize("name", ["search", "batch", "namespaces"])
+async def test_a_namespace_may_be_called_like_a_route(http: ClientSession, name: str) -> None:
+    path = f"/documents/{name}/home"
+
+    responses = [await http.put(path, json=FARO), await http.get(path), await http.delete(path)]
+
+    assert [response.status for response in responses] == [204, 200, 204]
+
+
+async def test_a_touch_moves_only_the_expiry(http: ClientSession, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    await batch(http, *(("put", key, {**FARO, "expires_in_s": 60}) for key in ("old", "new")))
+    before = await (await http.get("/documents/a/old")).json()
+    monkeypatch.setattr(StoppedClock, "now_ms", lambda _: NOW_MS + 30_000)
+
+    results = [await batch(http, ("touch", "old", {"expires_in_s": 90})) for _ in range(2)]
+
+    expected = {**before, "expires_at": "2026-05-01T00:02:00.000Z", "ttl_s": 90}
+    assert results == [[{"index": 1}]] * 2
+    assert await (await http.get("/documents/a/old")).json() == expected
+    assert await (await http.get("/documents/a/old?as_of=2")).json() == expected
+    assert await searched(http) == [("a", "new"), ("a", "old")]
+    assert (await (await http.get("/namespaces/a/diff?from=1")).json())["changed"] == []
+    assert (await http.put("/documents/a/old", json=PORTO, headers={"If-Match": '"1"'})).status == 204
+    assert await searched(http) == [("a", "old"), ("a", "new")]

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from engram.recall.documents.budget import ReadBudget
 from engram.recall.documents.conditions import AnyOf, Comparing, Every, NoneOf, Part, holds
 from engram.recall.documents.paths import read_path
 
@@ -42,12 +43,12 @@ VALUE = {"n": 3, "text": "green tea", "tags": ["a", "b"], "deep": {"x": [1, {"y"
     ],
 )
 def test_a_part_is_compared_as_json_is(path: str, comparing: Comparing, wanted: Any, is_held: bool) -> None:  # noqa: FBT001
-    assert holds(Part(read_path(path), comparing, wanted), VALUE) is is_held
+    assert holds(Part(read_path(path), comparing, wanted), VALUE, ReadBudget()) is is_held
 
 
 def test_conditions_are_combined() -> None:
     yes, no = Part(("n",), "eq", 3), Part(("n",), "eq", 4)
 
-    assert [holds(each, VALUE) for each in (Every([yes, no]), AnyOf([yes, no]), NoneOf(no), Every([]), AnyOf([]))] == [
+    assert [holds(each, VALUE, ReadBudget()) for each in (Every([yes, no]), AnyOf([yes, no]), NoneOf(no), Every([]), AnyOf([]))] == [
         False, True, True, True, False,
     ]  # fmt: skip

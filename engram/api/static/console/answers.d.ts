@@ -133,6 +133,8 @@ export interface Counts {
 export interface DeleteOp {
   namespace: string[];
   key: string;
+  user_id?: string | null;
+  agent_id?: string | null;
   if_index?: number | null;
 }
 
@@ -195,12 +197,15 @@ export interface DocumentHitView {
   created_at: string;
   updated_at: string;
   expires_at?: string;
+  ttl_s?: number;
   score?: number;
 }
 
 export interface DocumentName {
   namespace: string[];
   key: string;
+  user_id?: string | null;
+  agent_id?: string | null;
 }
 
 export interface DocumentOp {
@@ -229,6 +234,7 @@ export interface DocumentView {
   created_at: string;
   updated_at: string;
   expires_at?: string;
+  ttl_s?: number;
 }
 
 export interface DocumentsDifferenceView {
@@ -251,6 +257,8 @@ export interface DocumentsQuery {
   filter?: DocumentFilter | null;
   limit?: number;
   offset?: number;
+  user_id?: string | null;
+  agent_id?: string | null;
 }
 
 export interface EdgeView {
@@ -638,6 +646,8 @@ export interface NamespacesQuery {
   max_depth?: number | null;
   limit?: number;
   offset?: number;
+  user_id?: string | null;
+  agent_id?: string | null;
 }
 
 export interface NewDocument {
@@ -968,6 +978,7 @@ export interface StatementDone {
   status: "changed" | "created" | "duplicate";
   ended: string[];
   beside: string[];
+  warning?: string | null;
 }
 
 export interface StatementsDone {
@@ -1012,6 +1023,8 @@ export interface TenantView {
 export interface TouchOp {
   namespace: string[];
   key: string;
+  user_id?: string | null;
+  agent_id?: string | null;
   expires_in_s: number;
 }
 

@@ -1,0 +1,48 @@
+"""Which new namespaces a key for one user or agent may create.
+
+The first write owns a namespace, names are predictable, and searches go by prefix. Without these rules Ann's key could put text where
+searches for Bob find it, or take the namespace that Carl's documents will be written to.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from engram.disk.database import Connection
+from engram.projections.primary import owners
+from engram.session_ids import labels_of, namespace_id
+
+SIBLINGS_MAX: Final = 64
+"""Namespaces that are looked at to tell whether a level of the tree is named after owners."""
+
+
+def find_conflict(
+    connection: Connection, *, tenant: str, labels: Sequence[str], kind: owners.OwnerKind, owner: str
+) -> str | None:
+    """Return why `owner` may not create a namespace, as the end of a sentence; None if it may."""
+    start, above = _nearest_owner(connection, tenant, labels, kind)
+    if above not in {None, owner}:
+        return f"it is below a namespace of another {kind}"
+    for depth in range(start, len(labels)):
+        label = labels[depth]
+        if label == owner:
+            return None
+        if owners.exists(connection, tenant, label, kind):
+            return f"{label!r} is the id of another {kind}"
+        is_new_branch = not owners.below(connection, tenant, namespace_id(labels[: depth + 1]), kind, limit=1)
+        siblings = owners.below(connection, tenant, namespace_id(labels[:depth]), kind, limit=SIBLINGS_MAX)
+        if is_new_branch and any((labels_of(name) or ())[depth : depth + 1] == (of,) for name, of in siblings):
+            return f"namespaces have the id of their {kind} in place of {label!r}"
+    if owners.below(connection, tenant, namespace_id(labels), kind, limit=1, other_than=owner):
+        return f"it is above a namespace of another {kind}"
+    return None
+
+
+def _nearest_owner(
+    connection: Connection, tenant: str, labels: Sequence[str], kind: owners.OwnerKind
+) -> tuple[int, str | None]:
+    """Return the number of labels and the owner of the nearest namespace above that has one; else 0 and None."""
+    for depth in range(len(labels) - 1, 0, -1):
+        owner = owners.owner_of(connection, tenant, namespace_id(labels[:depth]), kind)
+        if owner is not None:
+            return depth, owner
+    return 0, None

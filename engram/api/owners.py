@@ -1,0 +1,64 @@
+"""The owner that a read or a delete expects of a session or a namespace.
+
+Session ids are shared by all users of a tenant, so a program can name Ann's session while it means one of Bob.
+"""
+
+from functools import cache
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+
+from engram.api.http.parameters import Identifier
+from engram.errors import ConflictError
+from engram.projections.primary.rows import SessionRow
+from engram.session_ids import is_of_client, title_of
+
+
+class OwnerQuery(Struct, frozen=True, kw_only=True):
+    """The owner that the request expects. What it leaves out is not compared."""
+
+    user_id: Annotated[Identifier, Meta(description="Refuse with 409 if it does not belong to this user.")] | None = (
+        None
+    )
+    agent_id: Annotated[Identifier, Meta(description="Refuse with 409 if it does not belong to this agent.")] | None = (
+        None
+    )
+
+
+ANY_OWNER: Final = OwnerQuery()
+
+
+@cache
+def with_owner(query: type[Struct]) -> type[Struct]:
+    """Return a query that has the parameters of `OwnerQuery`, too; a struct can inherit fields from one base only."""
+    fields = [(field.name, field.type, field.default) for field in msgspec.structs.fields(OwnerQuery)]
+    return msgspec.defstruct(query.__name__, fields, bases=(query,), frozen=True, kw_only=True)
+
+
+def mismatch(session: SessionRow, expected: OwnerQuery) -> str | None:
+    """Return the field in which a session's owner is not the expected one. A namespace without an owner is shared, so it fits."""
+    for name in OwnerQuery.__struct_fields__:
+        value, actual = getattr(expected, name), getattr(session, name)
+        if value not in {None, actual} and (actual is not None or is_of_client(session.session_id)):
+            return name
+    return None
+
+
+def check_owner(session: SessionRow, expected: OwnerQuery, *, may_read: bool) -> None:
+    """Raise ConflictError if a session has another owner than expected; only with `may_read` the error says which."""
+    name = mismatch(session, expected)
+    if name is not None:
+        session_id = session.session_id
+        subject = f"session {session_id!r}" if is_of_client(session_id) else title_of(session_id)
+        owner = format_owner(getattr(session, name), may_read=may_read)
+        raise ConflictError(
+            f"{name} is {getattr(expected, name)!r}, and {subject} has {owner}", code="session_conflict"
+        )
+
+
+def format_owner(owner: str | None, *, may_read: bool) -> str:
+    """Return an owner's id for an error message."""
+    if owner is None:
+        return "none"
+    return repr(owner) if may_read else "another"

@@ -1,0 +1,49 @@
+"""Which log entries delete a session of which user. They have the session's id, and are erased when the user is forgotten."""
+
+from collections.abc import Iterable, Sequence
+
+from engram.disk.database import Connection
+from engram.disk.many_rows import change_rows
+from engram.projections.ledger.erasures import Erasure
+from engram.projections.ledger.state import SessionDeletion, Subject
+from engram.projections.ledger.users import grave_of
+
+_TO_ERASE = "user_digest = ?1 AND log_index < ?2 AND (?3 = 0 OR at_ms < ?3)"
+
+
+def save(connection: Connection, deletions: Iterable[SessionDeletion]) -> None:
+    """Store deletions, in the caller's transaction."""
+    rows = [(each.user_digest, each.log_index, each.at_ms, grave_of(each.session)) for each in deletions]
+    change_rows(connection, "INSERT OR IGNORE INTO deleted_sessions VALUES (?,?,?,?)", rows)
+
+
+def last_user(connection: Connection, session: Subject) -> bytes | None:
+    """Return the digest of the user whose session was last deleted under this id; None if there is none."""
+    query = "SELECT user_digest FROM deleted_sessions WHERE session_hash = ? ORDER BY log_index DESC LIMIT 1"
+    row = connection.execute(query, (grave_of(session),)).fetchone()
+    return None if row is None else bytes(row[0])
+
+
+def session_hashes(connection: Connection, user_digest: bytes, limit: int) -> list[int]:
+    """Return the hashed names of a user's deleted sessions, the last deleted first."""
+    query = "SELECT session_hash FROM deleted_sessions WHERE user_digest = ? ORDER BY log_index DESC LIMIT ?"
+    return [session_hash for (session_hash,) in connection.execute(query, (user_digest, limit))]
+
+
+def entries_to_erase(connection: Connection, erasure: Erasure, limit: int) -> list[int]:
+    """Return log indexes of the entries that an erasure of the kind DELETIONS is about."""
+    query = f"SELECT log_index FROM deleted_sessions WHERE {_TO_ERASE} LIMIT ?4"  # noqa: S608 - a constant
+    return [log_index for (log_index,) in connection.execute(query, (*_parameters(erasure), limit))]
+
+
+def remove(connection: Connection, erasure: Erasure, log_indexes: Iterable[int] | None = None) -> None:
+    """Remove the rows of entries that an erasure is done with, by default of all; in the caller's transaction."""
+    if log_indexes is None:
+        connection.execute(f"DELETE FROM deleted_sessions WHERE {_TO_ERASE}", _parameters(erasure))  # noqa: S608 - a constant
+    else:
+        rows = [(bytes.fromhex(erasure.subject), log_index) for log_index in log_indexes]
+        change_rows(connection, "DELETE FROM deleted_sessions WHERE user_digest = ? AND log_index = ?", rows)
+
+
+def _parameters(erasure: Erasure) -> Sequence[bytes | int]:
+    return bytes.fromhex(erasure.subject), erasure.log_index, erasure.source_index

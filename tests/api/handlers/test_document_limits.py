@@ -1,0 +1,73 @@
+"""A small request for documents causes neither much work nor a large answer."""
+
+from typing import Any
+
+import pytest
+from aiohttp import ClientSession
+
+from tests.api.handlers.test_users import ask
+
+EMPTY_FILTERS: Any = {"or": [{"or": [{}] * 64}] * 64}
+
+
+async def put(http: ClientSession, count: int, value: Any) -> None:
+    for number in range(count):
+        assert await ask(http, "PUT", f"/documents/a/k{number}", {"value": value, "index": ["t"]}) is None
+
+
+async def detail(http: ClientSession, path: str, body: Any) -> str:
+    response = await http.post(path, json=body)
+    assert response.status == 400
+    return str((await response.json())["detail"])
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        ({"in": {"n": list(range(101))}}, "filter.in['n'] has 101 values; the limit is 100"),
+        ({"eq": {f"n{number}": 1 for number in range(65)}}, "the limit of a filter is 64"),
+        ({"or": [{"and": [{"eq": {"n": 1}}] * 33}] * 2}, "filter.or[1].and[31] has one comparison too many"),
+        (EMPTY_FILTERS, "one nested filter too many; the limit is 512"),
+    ],
+)
+async def test_a_large_filter_is_refused(http: ClientSession, condition: Any, expected: str) -> None:
+    assert expected in await detail(http, "/documents/search", {"filter": condition})
+    assert expected in await detail(http, "/documents/batch", {"ops": [{"search": {"filter": condition}}]})
+
+
+async def test_empty_filters_count_in_a_search_of_messages(http: ClientSession) -> None:
+    assert "the limit is 512" in await detail(http, "/sessions/s/search", {"query": "x", "filter": EMPTY_FILTERS})
+
+
+async def test_a_filter_at_its_limits_works(http: ClientSession) -> None:
+    await put(http, 1, {"n": 6399})
+    condition = {"or": [{"in": {"n": list(range(start, start + 100))}} for start in range(0, 6400, 100)]}
+
+    assert len((await ask(http, "POST", "/documents/search", {"filter": condition}))["results"]) == 1
+
+
+async def test_a_filter_that_looks_at_too_many_values_is_refused(http: ClientSession) -> None:
+    await put(http, 1, {"n": [0] * 100_000})
+
+    condition = {"or": [{"eq": {"n[*].x": 1}}] * 64}
+
+    assert "more than 2000000 documents and values" in await detail(http, "/documents/search", {"filter": condition})
+
+
+async def test_a_large_answer_is_refused_and_can_be_read_in_pages(http: ClientSession) -> None:
+    await put(http, 70, {"t": "tea", "text": "x" * 250_000})
+
+    for query in (None, "tea"):
+        assert await ask(http, "POST", "/documents/search", {"query": query, "limit": 70}) == (413, "answer_too_large")
+        page = await ask(http, "POST", "/documents/search", {"query": query, "limit": 70, "offset": 68})
+        assert len(page["results"]) == 2
+
+
+@pytest.mark.parametrize("read", [{"search": {}}, {"get": {"namespace": ["a"], "key": "k0"}}])
+async def test_a_batch_with_a_large_answer_is_refused_before_it_writes(http: ClientSession, read: Any) -> None:
+    await put(http, 1, {"text": "x" * 250_000})
+
+    body = {"ops": [{"delete": {"namespace": ["a"], "key": "k0"}}, *[read] * 70]}
+
+    assert await ask(http, "POST", "/documents/batch", body) == (413, "answer_too_large")
+    assert (await http.get("/documents/a/k0")).status == 200
