@@ -95,6 +95,11 @@ def fact_id_of(response: httpx2.Response) -> str:
     return unquote(response.headers["Engram-Fact-Id"])
 
 
+def was_deleted(response: httpx2.Response) -> bool:
+    """Return whether a delete found something; older nodes do not say that it found nothing."""
+    return response.headers.get("Engram-Deleted") != "false"
+
+
 def index_of(response: httpx2.Response) -> int:
     """Return the log index in the headers of a successful response.
 

@@ -58,6 +58,8 @@ class Call(Generic[T]):
     """The ids in the path."""
     query: Mapping[str, Value] = field(default_factory=dict)
     """Parameters; those that are None are left out."""
+    owner: Mapping[str, str] = field(default_factory=dict)
+    """`user_id` and `agent_id` that the session or namespace in the path must have."""
     body: bytes | None = None
     headers: dict[str, str] = field(default_factory=dict)
     written: Sequence[str] = ()
@@ -73,7 +75,9 @@ class Call(Generic[T]):
     def target(self) -> str:
         """Path and query."""
         path = self.route.path.format(*map(_segment, self.inside)) if self.inside else self.route.path
-        said = [(name, _written(value)) for name, value in self.query.items() if value is not None]
+        said = [
+            (name, _written(value)) for name, value in (*self.query.items(), *self.owner.items()) if value is not None
+        ]
         return f"{path}?{urlencode(said)}" if said else path
 
 

@@ -4,6 +4,8 @@ Items are documents of the node, under the same namespaces and keys. The node em
 """
 
 import asyncio
+import math
+import sys
 import threading
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -53,8 +55,7 @@ OPERATORS: Final = frozenset({"$eq", "$ne", "$gt", "$gte", "$lt", "$lte"})
 class EngramStore(BaseStore):
     """Serves synchronous and asynchronous graphs, in any number of threads and event loops.
 
-    Each batch is one request; a single read goes to any node. Searches without a query return the items that changed last. An item that expires is returned until then;
-    if reading it makes it last longer (`refresh_ttl`), that is a change, so it moves `updated_at`, too.
+    Each batch is one request; a single read goes to any node. Searches without a query return the items that changed last.
     """
 
     supports_ttl = True
@@ -70,7 +71,7 @@ class EngramStore(BaseStore):
         """`index`: its `fields` are the parts that searches find items by; else all texts. `embed` and `dims` have no effect.
 
         `user_of` returns the user that a namespace belongs to, such as `lambda namespace: namespace[1]`: its items are then
-        forgotten with that user.
+        forgotten with that user. A namespace that is too short for it has no user.
         """
         client = synchronous(client, self)
         if index is not None and ("embed" in index or "dims" in index):
@@ -174,8 +175,14 @@ class EngramStore(BaseStore):
         return {
             "index": None if fields == WHOLE else fields,
             "expires_in_s": None if op.ttl is None else 60 * op.ttl,
-            "user_id": self._user_of(op.namespace),
+            "user_id": self._user(op.namespace),
         }
+
+    def _user(self, namespace: tuple[str, ...]) -> str | None:
+        try:
+            return self._user_of(namespace)
+        except IndexError:
+            return None
 
     def _refresh(self, ops: Sequence[Op], results: Sequence[Sequence[OpResult]]) -> None:
         """Let items that were read last longer, unless the same batch writes them."""
@@ -203,26 +210,45 @@ def _name(op: GetOp | PutOp) -> Mapping[str, Any]:
     return {"namespace": op.namespace, "key": str(op.key)}
 
 
-def _filter(wanted: Mapping[str, Any] | None) -> Mapping[str, Mapping[str, Any]] | None:
-    """Return a filter of LangGraph as the node has it: comparisons, each with its paths and values."""
-    found: dict[str, dict[str, Any]] = {}
-    for path, comparing, value in _comparisons(wanted or {}, ""):
-        found.setdefault(comparing, {})[path] = value
-    return found or None
+def _filter(conditions: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
+    """Return a filter of LangGraph as the node has it."""
+    parts = [_comparison(*each) for each in _comparisons(conditions or {}, ())]
+    return {"and": parts} if parts else None
 
 
-def _comparisons(wanted: Mapping[str, Any], above: str) -> Iterator[tuple[str, str, Any]]:
-    for field, value in wanted.items():
-        path = above + field_path(field)
-        if not isinstance(value, Mapping):
-            yield path, "eq", value
+def _comparisons(conditions: Mapping[str, Any], above: Sequence[str]) -> Iterator[tuple[Sequence[str], str, Any]]:
+    for field, value in conditions.items():
+        fields = (*above, str(field))
+        if not isinstance(value, Mapping) or not value:
+            yield fields, "eq", value
         elif not any(name.startswith("$") for name in value):
-            yield from _comparisons(value, path)
+            yield from _comparisons(value, fields)
         else:
-            for name, compared in value.items():
+            for name, operand in value.items():
                 if name not in OPERATORS:
                     raise ValueError(f"Unsupported operator: {name}; a filter takes {', '.join(sorted(OPERATORS))}")
-                yield path, name[1:], compared
+                yield fields, name[1:], operand
+
+
+def _comparison(fields: Sequence[str], operator: str, operand: Any) -> Mapping[str, Any]:
+    """Return one comparison. A dot is part of a field's name in LangGraph's memory store, and nesting in its SQLite store: both match."""
+    if isinstance(operand, float) and not math.isfinite(operand):  # JSON has no such numbers
+        return _non_finite_comparison(fields, operator, operand)
+    nested = [name for field in fields for name in field.split(".")]
+    paths = list(dict.fromkeys("".join(map(field_path, names)) for names in (fields, nested)))
+    if len(paths) == 1:
+        return {operator: {paths[0]: operand}}
+    # One of the two paths is missing, which counts as null.
+    combine = "and" if (operator == "ne") != (operand is None) else "or"
+    return {combine: [{operator: {path: operand}} for path in paths]}
+
+
+def _non_finite_comparison(fields: Sequence[str], operator: str, operand: float) -> Mapping[str, Any]:
+    if operator == "ne":
+        return {"and": []}
+    if operator != "eq" and (operand > 0 if operator.startswith("l") else operand < 0):
+        return _comparison(fields, "lte", sys.float_info.max)  # every number
+    return {"or": []}
 
 
 def _common(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:
@@ -255,8 +281,8 @@ def _lasts_s(document: DocumentView | DocumentHitView, now_ms: int) -> float | N
     """Return for how long an item was to last, if it is time to begin that anew."""
     if document.expires_at is None:
         return None
-    ends, began = _time(document.expires_at), _time(document.updated_at)
-    lasts_s = (ends - began).total_seconds()
+    ends = _time(document.expires_at)
+    lasts_s = document.ttl_s or (ends - _time(document.updated_at)).total_seconds()  # older nodes have no `ttl_s`
     left_s = ends.timestamp() - now_ms / 1000
     return lasts_s if lasts_s > 0 and left_s < (1 - REFRESH_SHARE) * lasts_s else None
 

@@ -84,7 +84,7 @@ def parts(
 ) -> Iterator[Part]:
     """Yield the operations in as few requests as a node accepts, the reads first: they see what was there before the writes.
 
-    An operation without a namespace gets `namespace`, and a write the `owner` of that.
+    An operation without a namespace gets `namespace`, and the `owner` of that.
     """
     said = [_said(operation, namespace, owner or {}) for operation in operations]
     places: list[int] = []
@@ -121,7 +121,7 @@ def _placed(name: str, asked: object, namespace: Namespace, owner: Mapping[str, 
     place = "prefix" if name in PREFIXED else "namespace"
     if fields.get(place):
         return fields
-    return {**fields, place: namespace, **(owner if name == "put" else {})}
+    return {**fields, place: namespace, **owner}
 
 
 def _fields(asked: Any) -> Any:

@@ -248,3 +248,28 @@ class TestALostAnswer:
         there = documents.get("home")
         assert there is not None
         assert there.index == index
+
+
+def test_no_call_for_another_user_reads_or_erases_a_namespace(engram: Engram, session_id: str) -> None:
+    ann, bob = (engram.documents(session_id, user_id=name) for name in ("ann", "bob"))
+    ann.put("home", {"city": "Porto"})
+
+    for call in (
+        bob.search,
+        bob.history().all,
+        lambda: bob.get("home"),
+        lambda: bob.delete("home"),
+        lambda: bob.diff(0),
+    ):
+        with pytest.raises(ConflictError, match="user_id is 'bob'"):
+            call()
+
+    assert bob.namespaces().all() == []
+    assert [ann.delete("home"), ann.delete("home")] == [True, False]
+
+
+def test_a_search_with_a_large_answer_is_read_in_pages(engram: Engram, session_id: str) -> None:
+    documents = engram.documents(session_id)
+    documents.batch([{"put": {"key": str(n), "value": {"text": "x" * 250_000}, "index": False}} for n in range(70)])
+
+    assert [hit.key for hit in documents.search(top_k=1000, offset=1).results] == [str(n) for n in range(68, -1, -1)]

@@ -49,7 +49,9 @@ def test_what_is_known_in_a_session_goes_with_its_message(engram: Engram, sessio
 def test_many_are_stated_in_parts(engram: Engram, session_id: str) -> None:
     knowledge = engram.session(session_id, user_id=session_id).knowledge
 
-    done = knowledge.state_all(NewStatement(relation="likes", object=f"thing {place}") for place in range(250))
+    done = knowledge.state_all(
+        NewStatement(relation="likes", object=f"thing {place}", replaces=False) for place in range(250)
+    )
 
     assert [each.status for each in done] == ["created"] * 250
     assert len(knowledge.ask("likes")) == 250
@@ -78,3 +80,26 @@ def test_what_people_say_is_a_graph(engram: Engram, session_id: str) -> None:
     assert engram.shared.sources(alice) == [session_id]
     assert alice in [entity.name for entity in engram.shared.view().entities]
     assert alice not in [conflict.from_ for conflict in engram.shared.conflicts()]
+
+
+def test_a_second_value_warns_unless_replaces_is_given(engram: Engram, session_id: str) -> None:
+    knowledge = engram.user(session_id).knowledge
+    knowledge.state("city", "Oslo")
+
+    with pytest.warns(UserWarning, match="'city' has several values now; set `replaces`") as warnings:
+        knowledge.state("city", "Bergen")
+
+    assert warnings[0].filename == __file__
+    assert knowledge.state("city", "Faro", replaces=False).beside == ["Oslo", "Bergen"]
+
+
+def test_forget_takes_an_id_a_result_or_an_edge(engram: Engram, session_id: str) -> None:
+    knowledge = engram.user(session_id).knowledge
+    colour = knowledge.state("favourite_colour", "green")
+    knowledge.state("likes", "tea")
+    knowledge.state("likes", "tea")
+
+    results = [knowledge.forget(each) for each in ("favourite_colour", colour, colour.id, knowledge.ask("likes")[0])]
+
+    assert results == [False, True, False, True]
+    assert knowledge.history() == []

@@ -1,3 +1,4 @@
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
@@ -184,14 +185,16 @@ class TestFacts:
         session.unpin(fact_id)
         assert [each.fact for each in session.facts()] == ["She has a boat."]
 
-    def test_a_fact_is_unpinned_by_its_id_and_not_by_its_text(self, session: Session) -> None:
-        session.pin("Ann rows.", id="rows")
+    def test_a_fact_is_unpinned_by_its_id_its_text_or_its_view(self, engram: Engram, session: Session) -> None:
+        for holder in (session, engram.user(session.session_id)):
+            for verb in ("rows", "swims", "sails"):
+                holder.pin(f"Ann {verb}.", id=verb)
+            view = holder.facts()[2]
 
-        with pytest.raises(InvalidError, match=r"fact_id is 'Ann rows.'; it takes the id of the fact"):
-            session.unpin("Ann rows.")
-        session.unpin("swims")
-        session.unpin("rows")
-        assert session.facts() == []
+            results = [holder.unpin(fact) for fact in ("Ann dives.", "dives", "Ann rows.", "swims", view, view)]
+
+            assert results == [False, False, True, True, True, False]
+            assert holder.facts() == []
 
     def test_the_same_text_is_the_same_fact(self, session: Session) -> None:
         assert session.pin("Ann rows.") == session.pin("Ann rows.")
@@ -297,3 +300,32 @@ async def test_the_asynchronous_client_does_the_same(node: ServerProcess, sessio
         assert [each.content for each in await session.latest(1)] == ["Two"]
         page = await session.messages().page(limit=1)
         assert [each.content for each in (await session.messages().page(page.next_cursor)).items] == ["Two"]
+
+
+def test_forget_takes_a_hit_of_another_session_and_says_what_it_did(engram: Engram, session_id: str) -> None:
+    monday, tuesday = (engram.session(f"{session_id} {day}", user_id=session_id) for day in ("monday", "tuesday"))
+    monday.add("I have a cat called Tom.")
+    written = tuesday.add("Hello.")
+    hit = tuesday.search("cat", scope="user").results[0]
+
+    results = [tuesday.forget(each) for each in ("I have a cat called Tom.", hit, hit, written)]
+
+    assert results == [False, True, False, True]
+    assert monday.messages().all() == []
+
+
+def test_no_call_for_another_user_reads_or_erases_a_session(engram: Engram, session_id: str) -> None:
+    ann, bob = (engram.session(session_id, user_id=f"{session_id} {name}") for name in ("ann", "bob"))
+    written = ann.add("My sister lives in Porto.")
+    calls: list[Callable[[], object]] = [
+        bob.context, bob.facts, bob.view, bob.pop, bob.clear, bob.delete, bob.summarize, bob.messages().all, bob.history().all,
+        bob.summaries().all, bob.knowledge.ask, bob.graph.export, lambda: bob.search("sister"), lambda: bob.message(written.id),
+        lambda: bob.forget(written), lambda: bob.unpin("x"), lambda: bob.diff(0), lambda: bob.set_visibility("Shared"),
+        lambda: bob.knowledge.forget("x"), lambda: bob.graph.related("x"), lambda: bob.graph.path("x", "y"),
+    ]  # fmt: skip
+
+    for call in calls:
+        with pytest.raises(ConflictError, match="user_id is"):
+            call()
+
+    assert len(ann.messages().all()) == 1

@@ -85,6 +85,11 @@ class AsyncExchange:
         """
         return (await self.settle(call)).result
 
+    async def delete(self, call: Call[bool]) -> bool:
+        """Return whether a delete found something, or an earlier attempt, whose answer was lost, may have."""
+        settled = await self.settle(call)
+        return settled.result or settled.may_be_older
+
     async def settle(self, call: Call[T]) -> Settled[T]:
         """Return the result of a call, and whether an earlier attempt may have taken effect already.
 

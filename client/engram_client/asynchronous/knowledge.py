@@ -1,5 +1,6 @@
 """Knowledge: what is true now, what was, and who says so."""
 
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -8,11 +9,13 @@ import httpx2
 import msgspec
 
 from engram_client import routes
+from engram_client.answers import was_deleted
 from engram_client.asynchronous.exchange import AsyncExchange
 from engram_client.asynchronous.pages import AsyncPages
-from engram_client.call import AsOf, Call, Page, Route, encode, nothing, page_reader, reader, when
+from engram_client.call import AsOf, Call, Page, Route, encode, page_reader, reader, when
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
+from engram_client.owners import Owner
 from engram_client.wire import (
     EdgeView,
     KnowledgeView,
@@ -56,13 +59,19 @@ class AsyncKnowledge:
     """What is known in a session, or of a user in all sessions: `session.knowledge`, `user.knowledge`."""
 
     def __init__(
-        self, exchange: AsyncExchange, place: Place, inside: str, claim: Mapping[str, object] | None = None
+        self,
+        exchange: AsyncExchange,
+        place: Place,
+        inside: str,
+        claim: Mapping[str, object] | None = None,
+        owner: Owner | None = None,
     ) -> None:
-        """`claim`: the part of a request that gives the owner of a session, which a write may create."""
+        """`claim`: the part of a request that gives the owner of a session, which a write may create; `owner`: its ids."""
         self._exchange = exchange
         self._place = place
         self._inside = inside
         self._claim = claim or {}
+        self._owner = owner or {}
 
     async def state(
         self,
@@ -79,7 +88,8 @@ class AsyncKnowledge:
     ) -> StatementDone:
         """State what is true of the user, or of `subject`: `state("lives_in", "Porto")`. The answer names what that ended.
 
-        `replaces`: there is one object at a time, so earlier ones are true no more. Left out, that depends on the relation.
+        `replaces`: there is one object at a time, so earlier ones are true no more. Left out, that depends on the relation, and
+        there is a warning if it leaves several objects true.
         `message_id` is the message that says it; if it is about a user, with its `session_id`.
 
         Raises:
@@ -97,10 +107,13 @@ class AsyncKnowledge:
             session_id=session_id,
             id=id,
         )
-        return (await self.state_all([statement]))[0]
+        return _warn(await self._state([statement]))[0]
 
     async def state_all(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         """State several things, in parts of 100 that count as a whole or not at all."""
+        return _warn(await self._state(statements))
+
+    async def _state(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         wanted = [_with_id(place, each) for place, each in enumerate(statements)]
         done: list[StatementDone] = []
         for start in range(0, len(wanted), PART_STATEMENTS):
@@ -132,16 +145,30 @@ class AsyncKnowledge:
         """Return also what is true no more, with the time in which it was, and who says so."""
         return await self._read(relation, subject, None, as_of, history=True)
 
-    async def forget(self, statement_id: str) -> None:
-        """Erase a statement that was never true; what it replaced is true again. An unknown one is no error."""
-        call = Call(route=self._place.forget, read=nothing, inside=[self._inside, statement_id])
-        await self._exchange.ask(call)
+    async def forget(self, statement_id: str | StatementDone | EdgeView) -> bool:
+        """Erase a statement that was never true, and return whether it was there; what it replaced is true again.
+
+        It takes the id, what `state` returned, or an edge: then all statements that say it are erased.
+        """
+        statement = statement_id
+        if isinstance(statement, EdgeView):
+            ids = [source.statement_id for source in statement.sources if source.statement_id is not None]
+        else:
+            ids = [statement.id if isinstance(statement, StatementDone) else statement]
+        calls = [
+            Call(route=self._place.forget, read=was_deleted, inside=[self._inside, each], owner=self._owner)
+            for each in ids
+        ]
+        results = [await self._exchange.delete(call) for call in calls]
+        return any(results)
 
     async def _read(
         self, relation: str | None, subject: str | None, at: datetime | None, as_of: AsOf, *, history: bool
     ) -> list[EdgeView]:
         query = {"relation": relation, "subject": subject, "valid_at": at, "as_of": as_of, "history": history or None}
-        call = Call(route=self._place.read, read=self._place.page, inside=[self._inside], query=query)
+        call = Call(
+            route=self._place.read, read=self._place.page, inside=[self._inside], query=query, owner=self._owner
+        )
         pages = AsyncPages(self._exchange, call)
         page = await pages.page(limit=PAGE_EDGES)
         edges = [*page.items]
@@ -149,6 +176,13 @@ class AsyncKnowledge:
             page = await pages.page(page.next_cursor, limit=PAGE_EDGES)
             edges += page.items
         return edges
+
+
+def _warn(results: list[StatementDone]) -> list[StatementDone]:
+    """Pass the node's warnings on, as from the line that called `state`, and return the results."""
+    for warning in dict.fromkeys(result.warning for result in results if result.warning):
+        warnings.warn(warning, stacklevel=3)
+    return results
 
 
 def _with_id(place: int, statement: object) -> NewStatement:

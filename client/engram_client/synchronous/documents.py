@@ -2,12 +2,13 @@
 """Documents: JSON values under keys, which change in place."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal
+from dataclasses import replace
+from typing import Any, Final, Literal
 
 from engram_client import routes
-from engram_client.answers import index_of
-from engram_client.call import AsOf, Call, Value, encode, identifier_of, nothing, page_reader, reader
-from engram_client.errors import NotFoundError
+from engram_client.answers import index_of, was_deleted
+from engram_client.call import AsOf, Call, Value, encode, identifier_of, page_reader, reader
+from engram_client.errors import NotFoundError, TooLargeError
 from engram_client.operations import Operation, conditional, namespace_of, parts, path_of
 from engram_client.synchronous.exchange import Exchange
 from engram_client.synchronous.pages import Pages
@@ -23,6 +24,9 @@ from engram_client.wire import (
     OpResult,
 )
 
+LARGE_PAGE: Final = 50
+"""Documents that fit one answer of a node, however large they are."""
+
 _difference = reader(DocumentsDifferenceView)
 _document = reader(DocumentView)
 _done = reader(DocumentsDone)
@@ -35,7 +39,8 @@ _namespaces_page = page_reader(NamespaceList, lambda page: [tuple(labels) for la
 class Documents:
     """The documents of one namespace. It need not exist: the first document creates it, for its user and agent.
 
-    Searches and lists include the namespaces below it, too.
+    Searches and lists include the namespaces below it, too. If it was given a user or an agent, they leave out those of other
+    owners, and every call raises ConflictError when the namespace itself belongs to someone else.
     """
 
     def __init__(self, exchange: Exchange, namespace: Sequence[str], owner: Mapping[str, str]) -> None:
@@ -74,7 +79,13 @@ class Documents:
 
     def get(self, key: str, *, as_of: AsOf = None) -> DocumentView | None:
         """Return a document; None if there is none, or if it has expired."""
-        call = Call(route=routes.GET_DOCUMENT, read=_document, inside=self._place(key), query={"as_of": as_of})
+        call = Call(
+            route=routes.GET_DOCUMENT,
+            read=_document,
+            inside=self._place(key),
+            query={"as_of": as_of},
+            owner=self._owner,
+        )
         try:
             return self._exchange.ask(call)
         except NotFoundError as error:
@@ -82,15 +93,22 @@ class Documents:
                 return None
             raise
 
-    def delete(self, key: str, *, if_index: int | None = None) -> None:
-        """Erase a document with all its versions; one that does not exist is no error.
+    def delete(self, key: str, *, if_index: int | None = None) -> bool:
+        """Erase a document with all its versions, and return whether it was there.
 
         Raises:
             ConflictError: Another version is there than `if_index` (`document_changed`).
         """
         headers = conditional(if_index)
-        call = Call(route=routes.DELETE_DOCUMENT, read=nothing, inside=self._place(key), headers=headers, written=[key])
-        self._exchange.ask(call)
+        call = Call(
+            route=routes.DELETE_DOCUMENT,
+            read=was_deleted,
+            inside=self._place(key),
+            headers=headers,
+            written=[key],
+            owner=self._owner,
+        )
+        return self._exchange.delete(call)
 
     def search(
         self,
@@ -106,8 +124,23 @@ class Documents:
         `filter` says what the value must be: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`.
         """
         asked = {"prefix": self.namespace, "query": query or None, "filter": filter, "limit": top_k, "offset": offset}
-        call = Call(route=routes.SEARCH_DOCUMENTS, read=_results, query={"as_of": as_of}, body=encode(asked))
-        return self._exchange.ask(call)
+        call = Call(
+            route=routes.SEARCH_DOCUMENTS, read=_results, query={"as_of": as_of}, body=encode({**asked, **self._owner})
+        )
+        try:
+            return self._exchange.ask(call)
+        except TooLargeError as error:
+            if error.code != "answer_too_large":
+                raise
+        pages: list[DocumentResults] = []
+        for start in range(offset, offset + top_k, LARGE_PAGE):
+            limit = min(LARGE_PAGE, offset + top_k - start)
+            body = encode({**asked, **self._owner, "limit": limit, "offset": start})
+            pages.append(self._exchange.ask(replace(call, body=body)))
+            if len(pages[-1].results) < limit:
+                break
+        hits = {(*hit.namespace, hit.key): hit for page in pages for hit in page.results}  # writes can shift the pages
+        return DocumentResults(results=list(hits.values()), namespaces_left_out=pages[0].namespaces_left_out)
 
     def namespaces(self, *, suffix: Sequence[str] = (), max_depth: int | None = None) -> Pages[tuple[str, ...]]:
         """Return the namespaces that have documents, in order, from this one down; `*` stands for any label.
@@ -119,7 +152,9 @@ class Documents:
             "suffix": ".".join(namespace_of(suffix)) or None,
             "max_depth": max_depth,
         }
-        return Pages(self._exchange, Call(route=routes.LIST_NAMESPACES, read=_namespaces_page, query=query))
+        return Pages(
+            self._exchange, Call(route=routes.LIST_NAMESPACES, read=_namespaces_page, query=query, owner=self._owner)
+        )
 
     def history(self, *, order: Literal["asc", "desc"] = "asc") -> Pages[EventView]:
         """Return what happened to the documents of this namespace, without those below it: each version is an event."""
@@ -128,6 +163,7 @@ class Documents:
             read=_events_page,
             inside=[path_of(self.namespace)],
             query={"order": order},
+            owner=self._owner,
         )
         return Pages(self._exchange, call)
 
@@ -140,6 +176,7 @@ class Documents:
                 read=_difference,
                 inside=[path_of(self.namespace)],
                 query=asked,
+                owner=self._owner,
             )
         )
 

@@ -86,6 +86,11 @@ class Exchange:
         """
         return (self.settle(call)).result
 
+    def delete(self, call: Call[bool]) -> bool:
+        """Return whether a delete found something, or an earlier attempt, whose answer was lost, may have."""
+        settled = self.settle(call)
+        return settled.result or settled.may_be_older
+
     def settle(self, call: Call[T]) -> Settled[T]:
         """Return the result of a call, and whether an earlier attempt may have taken effect already.
 

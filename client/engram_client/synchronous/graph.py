@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from engram_client import routes
 from engram_client.call import Call, Route, Value, reader
 from engram_client.errors import NotFoundError
+from engram_client.owners import Owner
 from engram_client.synchronous.exchange import Exchange
 from engram_client.wire import (
     ConflictList,
@@ -44,14 +45,17 @@ SHARED: Final = Ways(routes.GET_SHARED_ENTITY, routes.GET_SHARED_PATH, routes.EX
 class Graph:
     """Names and what is said of them, now or `at` a time: `session.graph`."""
 
-    def __init__(self, exchange: Exchange, ways: Ways = SHARED, *inside: str) -> None:
+    def __init__(self, exchange: Exchange, ways: Ways = SHARED, *inside: str, owner: Owner | None = None) -> None:
         self._exchange = exchange
         self._ways = ways
         self._inside = inside
+        self._owner = owner or {}
 
     def related(self, name: str, *, at: datetime | None = None) -> list[RelatedView]:
         """Return what is said of a name, and then what names it."""
-        call = Call(route=self._ways.entity, read=_entity, inside=[*self._inside, name], query=_then(at))
+        call = Call(
+            route=self._ways.entity, read=_entity, inside=[*self._inside, name], query=_then(at), owner=self._owner
+        )
         try:
             return (self._exchange.ask(call)).related
         except NotFoundError as error:
@@ -64,12 +68,12 @@ class Graph:
     ) -> list[EdgeView] | None:
         """Return the fewest statements that lead from one name to another, at most 6; None if none do."""
         query = {"from": start, "to": end, "direction": None if is_directed else "any", **_then(at)}
-        call = Call(route=self._ways.path, read=_path, inside=self._inside, query=query)
+        call = Call(route=self._ways.path, read=_path, inside=self._inside, query=query, owner=self._owner)
         return (self._exchange.ask(call)).path
 
     def export(self, *, at: datetime | None = None) -> KnowledgeExport:
         """Return all names and statements."""
-        call = Call(route=self._ways.export, read=_export, inside=self._inside, query=_then(at))
+        call = Call(route=self._ways.export, read=_export, inside=self._inside, query=_then(at), owner=self._owner)
         return self._exchange.ask(call)
 
 

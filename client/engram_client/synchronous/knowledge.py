@@ -1,6 +1,7 @@
 # Made from asynchronous/knowledge.py by tools/client_twin.py: change it there.
 """Knowledge: what is true now, what was, and who says so."""
 
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -9,9 +10,11 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.call import AsOf, Call, Page, Route, encode, nothing, page_reader, reader, when
+from engram_client.answers import was_deleted
+from engram_client.call import AsOf, Call, Page, Route, encode, page_reader, reader, when
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
+from engram_client.owners import Owner
 from engram_client.synchronous.exchange import Exchange
 from engram_client.synchronous.pages import Pages
 from engram_client.wire import (
@@ -57,13 +60,19 @@ class Knowledge:
     """What is known in a session, or of a user in all sessions: `session.knowledge`, `user.knowledge`."""
 
     def __init__(
-        self, exchange: Exchange, place: Place, inside: str, claim: Mapping[str, object] | None = None
+        self,
+        exchange: Exchange,
+        place: Place,
+        inside: str,
+        claim: Mapping[str, object] | None = None,
+        owner: Owner | None = None,
     ) -> None:
-        """`claim`: the part of a request that gives the owner of a session, which a write may create."""
+        """`claim`: the part of a request that gives the owner of a session, which a write may create; `owner`: its ids."""
         self._exchange = exchange
         self._place = place
         self._inside = inside
         self._claim = claim or {}
+        self._owner = owner or {}
 
     def state(
         self,
@@ -80,7 +89,8 @@ class Knowledge:
     ) -> StatementDone:
         """State what is true of the user, or of `subject`: `state("lives_in", "Porto")`. The answer names what that ended.
 
-        `replaces`: there is one object at a time, so earlier ones are true no more. Left out, that depends on the relation.
+        `replaces`: there is one object at a time, so earlier ones are true no more. Left out, that depends on the relation, and
+        there is a warning if it leaves several objects true.
         `message_id` is the message that says it; if it is about a user, with its `session_id`.
 
         Raises:
@@ -98,10 +108,13 @@ class Knowledge:
             session_id=session_id,
             id=id,
         )
-        return (self.state_all([statement]))[0]
+        return _warn(self._state([statement]))[0]
 
     def state_all(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         """State several things, in parts of 100 that count as a whole or not at all."""
+        return _warn(self._state(statements))
+
+    def _state(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         wanted = [_with_id(place, each) for place, each in enumerate(statements)]
         done: list[StatementDone] = []
         for start in range(0, len(wanted), PART_STATEMENTS):
@@ -131,16 +144,30 @@ class Knowledge:
         """Return also what is true no more, with the time in which it was, and who says so."""
         return self._read(relation, subject, None, as_of, history=True)
 
-    def forget(self, statement_id: str) -> None:
-        """Erase a statement that was never true; what it replaced is true again. An unknown one is no error."""
-        call = Call(route=self._place.forget, read=nothing, inside=[self._inside, statement_id])
-        self._exchange.ask(call)
+    def forget(self, statement_id: str | StatementDone | EdgeView) -> bool:
+        """Erase a statement that was never true, and return whether it was there; what it replaced is true again.
+
+        It takes the id, what `state` returned, or an edge: then all statements that say it are erased.
+        """
+        statement = statement_id
+        if isinstance(statement, EdgeView):
+            ids = [source.statement_id for source in statement.sources if source.statement_id is not None]
+        else:
+            ids = [statement.id if isinstance(statement, StatementDone) else statement]
+        calls = [
+            Call(route=self._place.forget, read=was_deleted, inside=[self._inside, each], owner=self._owner)
+            for each in ids
+        ]
+        results = [self._exchange.delete(call) for call in calls]
+        return any(results)
 
     def _read(
         self, relation: str | None, subject: str | None, at: datetime | None, as_of: AsOf, *, history: bool
     ) -> list[EdgeView]:
         query = {"relation": relation, "subject": subject, "valid_at": at, "as_of": as_of, "history": history or None}
-        call = Call(route=self._place.read, read=self._place.page, inside=[self._inside], query=query)
+        call = Call(
+            route=self._place.read, read=self._place.page, inside=[self._inside], query=query, owner=self._owner
+        )
         pages = Pages(self._exchange, call)
         page = pages.page(limit=PAGE_EDGES)
         edges = [*page.items]
@@ -148,6 +175,13 @@ class Knowledge:
             page = pages.page(page.next_cursor, limit=PAGE_EDGES)
             edges += page.items
         return edges
+
+
+def _warn(results: list[StatementDone]) -> list[StatementDone]:
+    """Pass the node's warnings on, as from the line that called `state`, and return the results."""
+    for warning in dict.fromkeys(result.warning for result in results if result.warning):
+        warnings.warn(warning, stacklevel=3)
+    return results
 
 
 def _with_id(place: int, statement: object) -> NewStatement:

@@ -1,20 +1,35 @@
 # Made from asynchronous/session.py by tools/client_twin.py: change it there.
 """One conversation: what was said in it, and what is remembered of it."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
 import httpx2
 
 from engram_client import routes
-from engram_client.answers import fact_id_of
-from engram_client.call import AsOf, Call, Value, brief, encode, identifier_of, nothing, page_reader, reader, when
+from engram_client.answers import fact_id_of, was_deleted
+from engram_client.call import (
+    AsOf,
+    Call,
+    Route,
+    T,
+    Value,
+    brief,
+    encode,
+    identifier_of,
+    nothing,
+    page_reader,
+    reader,
+    when,
+)
 from engram_client.drafts import Draft, Drafted, batches
-from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.identifiers import is_new_id, new_id
+from engram_client.errors import EngramError, NotFoundError
+from engram_client.identifiers import new_id
 from engram_client.owners import Owner, context_of, search_of
 from engram_client.synchronous.exchange import Exchange
+from engram_client.synchronous.facts import unpin
 from engram_client.synchronous.graph import IN_SESSION, Graph
 from engram_client.synchronous.knowledge import OF_SESSION, Knowledge
 from engram_client.synchronous.pages import Pages
@@ -28,6 +43,7 @@ from engram_client.wire import (
     FactView,
     Filter,
     Format,
+    HitView,
     MessageList,
     MessagesDone,
     MessageView,
@@ -63,7 +79,7 @@ class Session:
     """A conversation. It need not exist: the first message or fact creates it, for its user and agent.
 
     Until then it has no messages, and searches and contexts of it are empty, so that an agent's first turn needs no special
-    case.
+    case. If it was given a user or an agent, every call raises ConflictError when the session belongs to someone else.
     """
 
     def __init__(self, exchange: Exchange, session_id: str, owner: Mapping[str, object]) -> None:
@@ -71,8 +87,9 @@ class Session:
         self.session_id = identifier_of("session_id", session_id)
         self._exchange = exchange
         self._owner = {name: value for name, value in owner.items() if value is not None}
-        self.knowledge = Knowledge(exchange, OF_SESSION, self.session_id, self._claim())
-        self.graph = Graph(exchange, IN_SESSION, self.session_id)
+        self._owner_ids = {**self._owner_in("user"), **self._owner_in("agent")}
+        self.knowledge = Knowledge(exchange, OF_SESSION, self.session_id, self._claim(), self._owner_ids)
+        self.graph = Graph(exchange, IN_SESSION, self.session_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
 
     def add(
@@ -145,7 +162,7 @@ class Session:
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
         query = {"order": order, "as_of": as_of}
-        call = Call(route=routes.LIST_MESSAGES, read=_messages_page, inside=[self.session_id], query=query)
+        call = self._call(routes.LIST_MESSAGES, _messages_page, query=query)
         return Pages(self._exchange, call, of_session=True)
 
     def latest(self, count: int) -> list[MessageView]:
@@ -166,22 +183,25 @@ class Session:
         Raises:
             NotFoundError: There is none, or it is forgotten.
         """
-        inside = [self.session_id, message_id]
-        return self._exchange.ask(Call(route=routes.GET_MESSAGE, read=_message, inside=inside, query={"as_of": as_of}))
+        return self._exchange.ask(self._call(routes.GET_MESSAGE, _message, message_id, query={"as_of": as_of}))
 
-    def forget(self, message_id: str) -> None:
-        """Erase a message, from every file. Its id cannot be used again."""
-        self._exchange.ask(Call(route=routes.DELETE_MESSAGE, read=nothing, inside=[self.session_id, message_id]))
+    def forget(self, message_id: str | MessageView | Written | HitView) -> bool:
+        """Erase a message from every file, and return whether it was there. Its id cannot be used again.
+
+        It takes the id, or what `add`, `messages` or `search` returned; a hit can be of another session of the same owner.
+        """
+        message = message_id
+        identifier = message.id if isinstance(message, MessageView | Written | HitView) else message
+        call = self._call(routes.DELETE_MESSAGE, was_deleted, identifier)
+        if isinstance(message, HitView) and message.session_id != self.session_id:
+            owner = self._owner_in("user") or self._owner_in("agent")
+            call = replace(call, inside=[message.session_id, identifier], owner=owner)
+        return self._exchange.delete(call)
 
     def pop(self) -> MessageView | None:
         """Erase the newest message and return it; None when there is none. Concurrent calls get different messages."""
         while latest := self.latest(1):
-            call = Call(
-                route=routes.DELETE_MESSAGE,
-                read=_taken,
-                inside=[self.session_id, latest[0].id],
-                headers={"Prefer": "return=representation"},
-            )
+            call = self._call(routes.DELETE_MESSAGE, _taken, latest[0].id, headers={"Prefer": "return=representation"})
             taken = self._exchange.settle(call)
             if taken.result is not None:
                 return taken.result
@@ -189,9 +209,9 @@ class Session:
                 return latest[0]
         return None
 
-    def clear(self) -> None:
-        """Erase all messages. Pinned facts and the owner of the session stay."""
-        self._exchange.ask(Call(route=routes.DELETE_MESSAGES, read=nothing, inside=[self.session_id]))
+    def clear(self) -> bool:
+        """Erase all messages, and return whether there were any. Pinned facts and the owner of the session stay."""
+        return self._exchange.delete(self._call(routes.DELETE_MESSAGES, was_deleted))
 
     def pin(self, fact: str, *, id: str | None = None, replaces: str | None = None) -> str:  # noqa: A002 - as the API calls it
         """Put a fact into every context of the session, and return its id. The same text again is the same fact.
@@ -212,21 +232,13 @@ class Session:
         )
         return self._exchange.ask(call)
 
-    def unpin(self, fact_id: str) -> None:
-        """Erase a pinned fact; it is no error if there is none with this id.
-
-        Raises:
-            InvalidError: This is the text of a fact, not its id.
-        """
-        if not is_new_id(fact_id) and any(fact_id == each.fact != each.id for each in self.facts()):
-            raise InvalidError(
-                f"fact_id is {fact_id!r:.200}; it takes the id of the fact: what `pin` returned, or `facts` has"
-            )
-        self._exchange.ask(Call(route=routes.UNPIN_FACT, read=nothing, inside=[self.session_id, fact_id]))
+    def unpin(self, fact_id: str | FactView) -> bool:
+        """Erase a pinned fact, given by its id, its text or as `facts` has it; return whether there was one."""
+        return unpin(self._exchange, self._call(routes.UNPIN_FACT, was_deleted), fact_id, self)
 
     def facts(self, *, as_of: AsOf = None) -> list[FactView]:
         """Return the pinned facts, in the order of pinning."""
-        call = Call(route=routes.LIST_FACTS, read=_facts, inside=[self.session_id], query={"as_of": as_of})
+        call = self._call(routes.LIST_FACTS, _facts, query={"as_of": as_of})
         try:
             return (self._exchange.ask(call)).facts
         except NotFoundError as error:
@@ -258,7 +270,7 @@ class Session:
             **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
         body = encode({**asked, "scope": scope})
-        call = Call(route=routes.SEARCH, read=_results, inside=[self.session_id], query={"as_of": as_of}, body=body)
+        call = self._call(routes.SEARCH, _results, query={"as_of": as_of}, body=body)
         found = self._exchange.ask(call)
         owner = self._owner_in(scope)
         if found.results or not owner:
@@ -290,7 +302,7 @@ class Session:
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
             "explain": explain or None,
         }  # fmt: skip
-        call = Call(route=routes.GET_CONTEXT, read=_context, inside=[self.session_id], query={**asked, "scope": scope})
+        call = self._call(routes.GET_CONTEXT, _context, query={**asked, "scope": scope})
         try:
             return self._exchange.ask(call)
         except NotFoundError as error:
@@ -310,7 +322,7 @@ class Session:
     def summaries(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[SummaryView]:
         """Return the summaries of the older part of a long conversation."""
         query = {"order": order, "as_of": as_of}
-        call = Call(route=routes.LIST_SUMMARIES, read=_summaries_page, inside=[self.session_id], query=query)
+        call = self._call(routes.LIST_SUMMARIES, _summaries_page, query=query)
         return Pages(self._exchange, call, of_session=True)
 
     def summarize(self) -> int:
@@ -320,13 +332,13 @@ class Session:
             ConflictError: It is too short, or nothing is summarized here.
             NotFoundError: There is no such session.
         """
-        call = Call(route=routes.CONSOLIDATE, read=_summarized, inside=[self.session_id])
+        call = self._call(routes.CONSOLIDATE, _summarized)
         return (self._exchange.ask(call)).messages
 
     def history(self, *, include: Collection[str] = ()) -> Pages[EventView]:
         """Return the events of the session. `include` can have `vectors`, and `refused`: events that changed nothing."""
         query = {"include": ",".join(include) or None}
-        call = Call(route=routes.GET_HISTORY, read=_events_page, inside=[self.session_id], query=query)
+        call = self._call(routes.GET_HISTORY, _events_page, query=query)
         return Pages(self._exchange, call, of_session=True)
 
     def diff(self, since: AsOf, until: AsOf = None, *, query: str | None = None) -> DifferenceView:
@@ -336,9 +348,7 @@ class Session:
             NotFoundError: There is no such session.
         """
         asked: dict[str, Value] = {"from": since, "to": until, "query": brief(query)}
-        return self._exchange.ask(
-            Call(route=routes.GET_DIFFERENCE, read=_difference, inside=[self.session_id], query=asked)
-        )
+        return self._exchange.ask(self._call(routes.GET_DIFFERENCE, _difference, query=asked))
 
     def view(self, *, as_of: AsOf = None) -> SessionView:
         """Return the session's owner, the counts of what it holds, and its pending work.
@@ -346,18 +356,20 @@ class Session:
         Raises:
             NotFoundError: Nothing was written to it yet, or it is deleted.
         """
-        return self._exchange.ask(
-            Call(route=routes.GET_SESSION, read=_session, inside=[self.session_id], query={"as_of": as_of})
-        )
+        return self._exchange.ask(self._call(routes.GET_SESSION, _session, query={"as_of": as_of}))
 
     def set_visibility(self, visibility: Visibility) -> None:
         """Open the session to its tenant's shared knowledge, or close it."""
         body = encode({"visibility": visibility})
-        self._exchange.ask(Call(route=routes.PUT_VISIBILITY, read=nothing, inside=[self.session_id], body=body))
+        self._exchange.ask(self._call(routes.PUT_VISIBILITY, nothing, body=body))
 
-    def delete(self) -> None:
-        """Erase the session with all that is in it, from every file."""
-        self._exchange.ask(Call(route=routes.DELETE_SESSION, read=nothing, inside=[self.session_id]))
+    def delete(self) -> bool:
+        """Erase the session with all that is in it, from every file; return whether it was there."""
+        return self._exchange.delete(self._call(routes.DELETE_SESSION, was_deleted))
+
+    def _call(self, route: Route, read: Callable[[httpx2.Response], T], *ids: str, **options: Any) -> Call[T]:
+        """Return a call about this session that the node refuses if the session has another owner."""
+        return Call(route=route, read=read, inside=[self.session_id, *ids], owner=self._owner_ids, **options)
 
     def _owner_in(self, scope: Scope) -> Owner:
         """Return the owner whose sessions are in a scope; empty if the caller did not give this id."""

@@ -4,11 +4,12 @@
 from collections.abc import Generator
 
 from engram_client import routes
-from engram_client.answers import fact_id_of
-from engram_client.call import AsOf, Call, encode, identifier_of, nothing, reader
+from engram_client.answers import fact_id_of, was_deleted
+from engram_client.call import AsOf, Call, encode, identifier_of, reader
 from engram_client.identifiers import new_id
 from engram_client.synchronous.copies import read_copy
 from engram_client.synchronous.exchange import Exchange
+from engram_client.synchronous.facts import unpin
 from engram_client.synchronous.knowledge import OF_USER, Knowledge
 from engram_client.wire import FactList, FactView, UserGone, UserView
 
@@ -53,10 +54,10 @@ class User:
         )
         return self._exchange.ask(call)
 
-    def unpin(self, fact_id: str) -> None:
-        """Erase a fact of the user; it is no error if there is none with this id."""
-        inside = [self.user_id, fact_id]
-        self._exchange.ask(Call(route=routes.UNPIN_USER_FACT, read=nothing, inside=inside))
+    def unpin(self, fact_id: str | FactView) -> bool:
+        """Erase a fact of the user, given by its id, its text or as `facts` has it; return whether there was one."""
+        call = Call(route=routes.UNPIN_USER_FACT, read=was_deleted, inside=[self.user_id])
+        return unpin(self._exchange, call, fact_id, self)
 
     def facts(self, *, as_of: AsOf = None) -> list[FactView]:
         """Return the facts of the user in the order of pinning, without those of single sessions."""

@@ -388,3 +388,82 @@ class TestAGraph:
 
         assert first["known"] == []
         assert second["known"] == ["My boat is called Otter."]
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        ({"t": {}}, {"flat"}),
+        ({"user.level": "x"}, {"flat", "nested"}),
+        ({"user.level": {"$ne": "x"}}, {"other"}),
+        ({"user.level": None}, {"other"}),
+        ({"n": {"$lt": float("inf")}}, {"flat", "nested"}),
+        ({"n": {"$gte": float("-inf"), "$ne": 2}}, {"flat"}),
+        ({"n": {"$gt": float("inf")}}, set()),
+        ({"n": float("nan")}, set()),
+    ],
+)
+def test_filters_with_dots_empty_objects_and_infinity(
+    ours: EngramStore, root: str, condition: dict[str, Any], expected: set[str]
+) -> None:
+    ours.put((root,), "flat", {"user.level": "x", "t": {}, "n": 1})
+    ours.put((root,), "nested", {"user": {"level": "x"}, "t": 1, "n": 2})
+    ours.put((root,), "other", {"n": "three"})
+
+    assert keys(ours.search((root,), filter=condition)) == expected
+
+
+def test_a_namespace_that_is_too_short_for_user_of_has_no_user(engram: Engram, root: str) -> None:
+    store = EngramStore(engram, user_of=lambda namespace: namespace[1])
+
+    store.put((root,), "settings", {"theme": "dark"})
+
+    assert keys(store.search((root,))) == {"settings"}
+
+
+def test_reading_keeps_updated_at_and_the_time_to_live(
+    engram: Engram, root: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = EngramStore(engram, ttl={"default_ttl": 10, "refresh_on_read": True})
+    store.put((root,), "old", {"n": 1})
+    store.put((root,), "new", {"n": 2})
+    before = engram.documents(root).get("old")
+    monkeypatch.setattr("engram_client.langgraph.REFRESH_SHARE", -1)
+
+    for _ in range(3):
+        store.get((root,), "old")
+
+    after = engram.documents(root).get("old")
+    assert before is not None
+    assert after is not None
+    assert (after.updated_at, after.ttl_s) == (before.updated_at, 600)
+    assert str(after.expires_at) > str(before.expires_at)
+    assert [item.key for item in store.search((root,), refresh_ttl=False)] == ["new", "old"]
+
+
+class Chat(TypedDict):
+    user: str
+    text: str
+    prompt: list[str]
+
+
+def test_the_twentieth_turn_of_a_graph_has_the_first_and_nothing_of_another_user(engram: Engram, root: str) -> None:
+    def respond(state: Chat, *, store: BaseStore) -> dict[str, list[str]]:
+        namespace = (root, state["user"])
+        memories = [item.value["text"] for item in store.search(namespace, query=state["text"], limit=3)]
+        store.put(namespace, state["text"], {"text": state["text"]})
+        return {"prompt": [*memories, state["text"]]}
+
+    builder = StateGraph(Chat).add_node("respond", respond).add_edge(START, "respond").add_edge("respond", END)
+    graph = builder.compile(store=EngramStore(engram, user_of=lambda namespace: f"{root} {namespace[1]}"))
+    graph.invoke({"user": "bob", "text": "My sister is allergic to shellfish.", "prompt": []})
+    turns = [
+        "My sister is allergic to nuts.",
+        *(f"I walked {n} km today." for n in range(18)),
+        "What is my sister allergic to?",
+    ]
+
+    prompts = [graph.invoke({"user": "ann", "text": text, "prompt": []})["prompt"] for text in turns]
+
+    assert prompts[-1][0] == turns[0]
+    assert "shellfish" not in str(prompts)

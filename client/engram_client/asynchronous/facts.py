@@ -1,0 +1,29 @@
+"""Unpins a fact of a session or of a user, however the program names it."""
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import Protocol
+
+from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.call import Call, identifier_of
+from engram_client.errors import DeniedError
+from engram_client.identifiers import is_new_id
+from engram_client.wire import FactView
+
+
+class _HasFacts(Protocol):
+    async def facts(self) -> list[FactView]: ...
+
+
+async def unpin(exchange: AsyncExchange, call: Call[bool], fact: str | FactView, holder: _HasFacts) -> bool:
+    """Send `call` with the id of a fact that is given by its id, its text or its view; return whether it was there."""
+    fact_id = fact.id if isinstance(fact, FactView) else identifier_of("fact_id", fact)
+    if fact_id is fact and not is_new_id(fact_id):
+        with suppress(DeniedError):  # a key that may not read can name a fact by its id only
+            facts = await holder.facts()
+            matches = [each.id for each in facts if each.id == fact] or [each.id for each in facts if each.fact == fact]
+            if matches:
+                fact_id = matches[0]
+            elif len(fact_id.split()) > 1:
+                return False  # a text would stay in the log as an id
+    return await exchange.delete(replace(call, inside=[*call.inside, fact_id]))
