@@ -93,6 +93,8 @@ class FakeOpenAI:
         self.faults: deque[Fault] = deque()
         self.always: Fault | None = None
         self.limits = Limits()
+        self.window: int | None = None
+        """It embeds only so many tokens of a text, and does not say so, as Ollama does."""
         self.poison: str | None = None
         self.poison_status = 400
         self.form: Callable[[NDArray[np.float32]], object] = as_base64
@@ -101,8 +103,11 @@ class FakeOpenAI:
         self.reached = asyncio.Event()
         self.released = asyncio.Event()
         self.prompts: list[str] = []
-        self.says = "An answer."
+        self.says: object = "An answer."
         self.finish_reason: str | None = "stop"
+        self.thinks_tokens = 0
+        """An answer is cut off if the request allows no more tokens than these."""
+        self.refused_fields: set[str] = set()
         self.context_tokens: int | None = None
         """Of a longer prompt the beginning is not read, as Ollama does it."""
         self.refused_chats = 0
@@ -169,18 +174,30 @@ class FakeOpenAI:
             return await self.chat_faults.popleft()(self, request, [self.prompts[-1]])
         if self.poison is not None and self.poison in self.prompts[-1]:
             return refusal(self.poison_status, f"this text is refused: {self.prompts[-1]}")
+        if refused := self.refused_fields & body.keys():
+            return refusal(400, f"Unsupported parameter: {refused}")
         if self.chat_always is not None:
             await self.chat_always(self.prompts[-1])
         prompt_tokens = sum(token_count(message["content"]) for message in body["messages"])
         read = prompt_tokens if self.context_tokens is None else min(prompt_tokens, self.context_tokens)
         message = {"role": "assistant", "content": self.says}
         choice = {"index": 0, "message": message, "finish_reason": self.finish_reason}
-        return web.json_response({"choices": [choice], "usage": {"prompt_tokens": read}})
+        limit = body.get("max_tokens") or body.get("max_completion_tokens")
+        if limit is not None and limit <= self.thinks_tokens:
+            choice["finish_reason"] = "length"
+        usage = {"prompt_tokens": read, "completion_tokens": min(limit or 2**20, self.thinks_tokens + 16)}
+        return web.json_response({"choices": [choice], "usage": usage})
+
+    def read(self, text: str) -> str:
+        """Return the part of a text that it embeds."""
+        if self.window is None or token_count(text) <= self.window:
+            return text
+        return text[: _tokenizer().encode(text).offsets[self.window - 3][1]]
 
     def rows(self, texts: Sequence[str]) -> list[dict[str, object]]:
         """Return the rows of a right answer."""
         return [
-            {"object": "embedding", "index": place, "embedding": self.form(vector(text, self.dimension))}
+            {"object": "embedding", "index": place, "embedding": self.form(vector(self.read(text), self.dimension))}
             for place, text in enumerate(texts)
         ]
 

@@ -8,7 +8,7 @@ import pytest
 from tests.cluster.waiting import wait_until
 from tests.inference.pretrained.tiny import WIDTH, weights, write_model
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
-from tests.test_reembed_node import Found, move, search, told, write
+from tests.test_reembed_node import Found, is_embedded, move, search, told, write
 
 pytestmark = pytest.mark.thorough
 
@@ -36,3 +36,24 @@ async def test_a_node_uses_the_model_in_a_folder(tmp_path: Path) -> None:
     assert found.similarity is not None
     with pytest.raises(ServerDiedError, match=f"the stored vectors are of model {begun['model']} with {WIDTH} dim"):
         ServerProcess(tmp_path, port, {"ENGRAM_EMBEDDER_MODEL": other}).start()
+
+
+async def test_vectors_keep_their_prefixes_when_the_model_gets_others(tmp_path: Path) -> None:
+    port = find_free_port()
+    plain = {"ENGRAM_EMBEDDER_MODEL": await asyncio.to_thread(write_model, tmp_path / "model")}
+    with ServerProcess(tmp_path, port, plain):
+        await write(port, [0])
+        await is_embedded(port, 0)
+        before, name = await search(port, 0), (await move(port))["model"]
+
+    with ServerProcess(tmp_path, port, {**plain, "EMBEDDING_QUERY_PREFIX": "query:"}) as server:
+        after = await search(port, 0)
+        await write(port, [1])
+        await is_embedded(port, 1)
+        status = await move(port)
+        begun = await told(port, "POST", "/admin/reembed", {"embedder": "minilm"})
+        assert "made with other prefixes" in server.log
+
+    assert after == before
+    assert (status["model"], status["others"]) == (name, [])
+    assert begun["model"] != name

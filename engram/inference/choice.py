@@ -1,5 +1,6 @@
 """Which embedder to make: by its name in settings and requests, or by the space of stored vectors."""
 
+import logging
 import random
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -26,7 +27,7 @@ from engram.inference.pretrained.sentences import (
     sentence_model,
 )
 from engram.inference.remote.embedder import TRIES_MAX, OpenAIEmbedder
-from engram.inference.remote.prefixes import prefixed
+from engram.inference.remote.prefixes import Prefixed, prefixed, put_before
 
 EmbedderKind = Literal["builtin", "minilm", "multilingual", "openai"]
 
@@ -47,12 +48,21 @@ OWN: Final[Mapping[str, tuple[str, int]]] = {
 PLACES: Final[Mapping[str, str]] = {MINILM_NAME: MINILM, MULTILINGUAL_NAME: MULTILINGUAL}
 """Where the pretrained models that need no setting are, by the names of their vectors."""
 
+_log = logging.getLogger(__name__)
+
 
 class InferenceServer(NamedTuple):
     """The OpenAI-compatible server that the settings name."""
 
     base_url: str | None
     api_key: str | None
+    chunk_bytes_max: int | None = None
+    """Of the texts that its embedding model gets; None: it is found out."""
+
+    @property
+    def is_set(self) -> bool:
+        """Whether the settings name one."""
+        return self.base_url is not None or self.api_key is not None
 
 
 class EmbedderSpec(NamedTuple):
@@ -93,7 +103,7 @@ class Move(NamedTuple):
 
 
 def chosen(
-    wanted: WantedEmbedder, server: InferenceServer, widths: Mapping[str, int], pretrained: str | None = None
+    wanted: WantedEmbedder, server: InferenceServer, widths: Mapping[str, int], pretrained: Prefixed | None = None
 ) -> EmbedderSpec:
     """Return the embedder that a request names; `widths` are those of models that need no dimension.
 
@@ -106,7 +116,7 @@ def chosen(
             if getattr(wanted, field) is not None:
                 raise InvalidError(f"{field} is given, but the embedder {wanted.kind!r} has one model, in the node")
         return _own(wanted.kind, pretrained)
-    if wanted.base_url is None and server == InferenceServer(None, None):
+    if wanted.base_url is None and not server.is_set:
         raise InvalidError(
             "embedder 'openai' needs base_url here, or OPENAI_API_KEY or OPENAI_BASE_URL in the node's settings"
         )
@@ -119,7 +129,7 @@ def chosen(
     return EmbedderSpec("openai", wanted.model, dimension, wanted.base_url)
 
 
-def named(kind: EmbedderKind, model: str, dimension: int, pretrained: str | None = None) -> EmbedderSpec:
+def named(kind: EmbedderKind, model: str, dimension: int, pretrained: Prefixed | None = None) -> EmbedderSpec:
     """Return the embedder of the settings: `model` is of a server, `pretrained` runs in the node. Dimension 0 is the model's own.
 
     Raises:
@@ -130,15 +140,15 @@ def named(kind: EmbedderKind, model: str, dimension: int, pretrained: str | None
     own = _own(kind, pretrained)
     if dimension not in {0, own.dimension}:
         raise ConfigError(
-            f"EMBEDDING_DIMENSION is {dimension}: vectors of {pretrained} have {own.dimension} dimensions"
+            f"EMBEDDING_DIMENSION is {dimension}: vectors of {pretrained.model if pretrained else kind} have {own.dimension} dimensions"
         )
     return own
 
 
-def _own(kind: EmbedderKind, pretrained: str | None) -> EmbedderSpec:
+def _own(kind: EmbedderKind, pretrained: Prefixed | None) -> EmbedderSpec:
     """Return an embedder that runs in the node."""
     if kind != "builtin" and pretrained is not None:
-        found = sentence_model(pretrained)
+        found = _configured(pretrained)
         return EmbedderSpec(kind, found.name, found.dimension)
     return EmbedderSpec(kind, *OWN[kind])
 
@@ -161,7 +171,7 @@ def make(
     *,
     tries_max: int = TRIES_MAX,
     failures: Counter[FailureKind] | None = None,
-    pretrained: str | None = None,
+    pretrained: Prefixed | None = None,
 ) -> AnyEmbedder:
     """Return the embedder. Key, custom headers and organization of the settings go to the server of the settings only.
 
@@ -175,7 +185,7 @@ def make(
     if choice.kind != "openai":
         return PretrainedEmbedder(_pretrained(choice.model, pretrained))
     elsewhere = choice.base_url is not None and choice.base_url != server.base_url
-    if not elsewhere and server == InferenceServer(None, None):
+    if not elsewhere and not server.is_set:
         raise ConfigError(f"the model {choice.model!r} needs OPENAI_API_KEY or OPENAI_BASE_URL")
     return OpenAIEmbedder(
         model=choice.model,
@@ -184,6 +194,7 @@ def make(
         base_url=choice.base_url if elsewhere else server.base_url,
         api_key=None if elsewhere else server.api_key,
         is_foreign=elsewhere,
+        chunk_bytes_max=None if elsewhere else server.chunk_bytes_max,
         failures=failures,
         clock=clock,
         rng=random.SystemRandom(),
@@ -191,13 +202,33 @@ def make(
     )
 
 
-def _pretrained(name: str, place: str | None) -> SentenceModel:
+def names_of(pretrained: Prefixed) -> set[str]:
+    """Return the names of the vectors that the pretrained model of the settings can make: with its prefixes, or with default ones.
+
+    Raises:
+        ConfigError: It cannot be loaded.
+    """
+    return {variant.name for variant in _configured(pretrained).variants()}
+
+
+def _configured(pretrained: Prefixed) -> SentenceModel:
+    """Return a pretrained model. If the settings have a prefix, theirs replace both of its own."""
+    model = sentence_model(pretrained.model)
+    if not pretrained.query and not pretrained.text:
+        return model
+    return model.with_prefixes((put_before(pretrained.query, ""), put_before(pretrained.text, "")))
+
+
+def _pretrained(name: str, pretrained: Prefixed | None) -> SentenceModel:
     """Return the model whose vectors are called `name`: that of the settings, or one of `PLACES`."""
-    for each in ([] if place is None else [place]) + ([PLACES[name]] if name in PLACES else []):
-        found = sentence_model(each)
-        if found.name == name:
-            return found
-    told = "which is not set" if place is None else f"which names another one: {place}"
+    for each in ([] if pretrained is None else [pretrained]) + ([Prefixed(PLACES[name])] if name in PLACES else []):
+        for model in _configured(each).variants():
+            if model.name == name:
+                details = {"from": each.model, "called": name, "dimension": model.dimension}
+                prefixes = {"query_prefix": model.prefixes[0], "text_prefix": model.prefixes[1]}
+                _log.info("pretrained model", extra=details | prefixes)
+                return model
+    told = "which is not set" if pretrained is None else f"which names another one: {pretrained.name}"
     raise ConfigError(f"vectors of {name} need the pretrained model that made them, in ENGRAM_EMBEDDER_MODEL, {told}")
 
 

@@ -50,7 +50,7 @@ from engram.projections.upkeep.scratch import sweep
 from engram.recall.context.reader import LOOK_BACK_MESSAGES
 from engram.recall.ranking.query_vectors import Embedder
 from engram.recorder import Recorder
-from engram.settings.config import Config
+from engram.settings.config import PRETRAINED, Config
 from engram.settings.membership import LOOPBACK_HOSTS
 from engram.tls.nodes import NodeTls
 from engram.workers.consolidation import ConsolidationWorker, Limits
@@ -284,13 +284,14 @@ def _cluster(config: Config, log: SqliteLog, replica: Replica, exchange: Exchang
     )  # fmt: skip
 
 
-def make_embedder(config: Config, clock: Clock) -> AnyEmbedder:
-    """Return the embedder that the settings name.
+def make_embedder(config: Config, clock: Clock, stored: Space | None = None) -> AnyEmbedder:
+    """Return the embedder that the settings name; with the prefixes of the `stored` vectors, if only those differ.
 
     Raises:
         ConfigError: Its model cannot be loaded.
     """
-    return choice.make(_choice_of(config), server_of(config), clock, pretrained=config.embedder_model)
+    spec = choice.stored(*stored) if stored is not None and stored in aliases_of(config) else _choice_of(config)
+    return choice.make(spec, server_of(config), clock, pretrained=pretrained_of(config))
 
 
 def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
@@ -303,8 +304,9 @@ def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
         case "openai":
             return OpenAISummarizer(
                 model=config.summaries.model,
-                base_url=config.openai_base_url,
-                api_key=config.openai_api_key,
+                base_url=config.summaries.base_url,
+                api_key=config.summaries.api_key,
+                is_foreign=config.summaries.base_url != config.openai_base_url,
                 clock=clock,
             )
         case "off":
@@ -313,7 +315,29 @@ def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
 
 def server_of(config: Config) -> InferenceServer:
     """Return the OpenAI-compatible server that the settings name."""
-    return InferenceServer(config.openai_base_url, config.openai_api_key)
+    return InferenceServer(config.openai_base_url, config.openai_api_key, config.embedding_chunk_bytes)
+
+
+def pretrained_of(config: Config) -> Prefixed | None:
+    """Return the pretrained model that the settings name. Their prefixes are its own, unless a server's model is in use."""
+    if config.embedder_model is None:
+        return None
+    if config.embedder == "openai":
+        return Prefixed(config.embedder_model)
+    return Prefixed(config.embedder_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
+
+
+def aliases_of(config: Config) -> set[Space]:
+    """Return the spaces of the pretrained model of the settings: earlier versions chose other prefixes, and their vectors stay in use.
+
+    Raises:
+        ConfigError: The model cannot be loaded.
+    """
+    pretrained = pretrained_of(config)
+    if pretrained is None or config.embedder not in PRETRAINED:
+        return set()
+    dimension = space_of_settings(config).dimension
+    return {Space(name, dimension) for name in choice.names_of(pretrained)}
 
 
 def guard_of(config: Config, cluster: Cluster | None = None) -> Guard:
@@ -341,7 +365,7 @@ def space_of_settings(config: Config) -> Space:
 
 def _choice_of(config: Config) -> EmbedderSpec:
     asked = Prefixed(config.embedding_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
-    return choice.named(config.embedder, asked.name, config.embedding_dimension, config.embedder_model)
+    return choice.named(config.embedder, asked.name, config.embedding_dimension, pretrained_of(config))
 
 
 async def stored_space(config: Config, store: PrimaryStore) -> Space:
@@ -352,7 +376,8 @@ async def stored_space(config: Config, store: PrimaryStore) -> Space:
 
 async def is_of_settings(config: Config, store: PrimaryStore) -> bool:
     """Return whether the newest vectors, if any, are in the space of the settings."""
-    return await stored_space(config, store) == await asyncio.to_thread(space_of_settings, config)
+    settings = await asyncio.to_thread(space_of_settings, config)
+    return await stored_space(config, store) in {settings, *await asyncio.to_thread(aliases_of, config)}
 
 
 async def first_embedder(
@@ -370,6 +395,12 @@ async def first_embedder(
     newest = await store.embedding_space()
     noted = None if note is None else Space(note.model, note.dimension)
     space = newest or noted or settings
+    if space != settings and space in await asyncio.to_thread(aliases_of, config):
+        _log.warning(
+            "the stored vectors were made with other prefixes than the model has now, and keep them until `engram reembed`",
+            extra={"model": space.model, "settings": settings.model},
+        )
+        return await make(space)
     if newest is not None and noted != space and config.node_id is None:
         _check(newest, settings)
     if space != settings:

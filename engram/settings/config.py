@@ -4,6 +4,7 @@ Every wrong or unknown value is reported at start-up, all of them in one `Config
 because that is what `${NAME:-}` in a compose file makes of a name that is not there. The environment wins over `.env`.
 """
 
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -43,6 +44,7 @@ TAKEN_AS_IT_IS: Mapping[str, Setting[Any]] = {
     "embedding_model": settings.EMBEDDING_MODEL,
     "embedding_query_prefix": settings.EMBEDDING_QUERY_PREFIX,
     "embedding_text_prefix": settings.EMBEDDING_TEXT_PREFIX,
+    "embedding_chunk_bytes": settings.EMBEDDING_CHUNK_BYTES,
     "embedding_max_concurrency": settings.EMBEDDING_MAX_CONCURRENCY,
     "embedding_claim_max": settings.MPSC_CHANNEL_SIZE,
     "fronts": settings.FRONTS,
@@ -73,6 +75,8 @@ class Summaries:
 
     summarizer: SummarizerChoice
     model: str
+    base_url: str | None = field(repr=False)
+    api_key: str | None = field(repr=False)
     """For `openai`."""
     threshold: int
     """A session with more unsummarized messages than this is summarized, except for the newest `window`."""
@@ -137,7 +141,9 @@ class Config:
     embedding_model: str
     embedding_query_prefix: str | None
     embedding_text_prefix: str | None
-    """For `openai`."""
+    """For `openai`, else for `embedder_model`."""
+    embedding_chunk_bytes: int | None
+    """For `openai`. None: as much as the server reads."""
     embedding_dimension: int
     """0: that of the pretrained model in `embedder_model`."""
     embedding_max_concurrency: int
@@ -216,6 +222,8 @@ class Config:
     ) -> Self:
         """Return the settings in `environ`, and in the file `dotenv` where that exists; `host` and `port` win over both.
 
+        The file's variables for libraries are exported to the process's environment: call this before threads start.
+
         Raises:
             ConfigError: Something is wrong; the message lists every problem.
         """
@@ -224,7 +232,6 @@ class Config:
         data_dir = reader.take(settings.DATA_DIR)
         embedder = _embedder(reader)
         own = member(reader, bind)
-        reserve_mb = reader.take(settings.DISK_RESERVE_MB)
         config = cls(
             bind_host=bind.host,
             bind_port=bind.port,
@@ -242,7 +249,7 @@ class Config:
             recalls_max=reader.take(settings.RECALLS),
             finds_knowledge=_finds_knowledge(reader),
             traces=Traces.taken(reader),
-            disk_reserve_bytes=None if reserve_mb is None else reserve_mb * MEBIBYTE,
+            disk_reserve_bytes=_disk_reserve_bytes(reader),
             write_timeout_s=reader.take(settings.WRITE_TIMEOUT_MS) / 1000,
             node_id=own.node_id,
             raft_bind=own.bind,
@@ -254,8 +261,22 @@ class Config:
             warnings=(),
             **{name: reader.take(setting) for name, setting in TAKEN_AS_IT_IS.items()},
         )
-        _check_pairs(reader)
-        return replace(config, warnings=reader.finish())
+        return replace(config, warnings=_finish(reader, config, exports=dotenv is not None))
+
+
+def _finish(reader: EnvironmentReader, config: Config, *, exports: bool) -> tuple[str, ...]:
+    """Check the settings together, and return the warnings."""
+    _check_pairs(reader)
+    _check_base_urls(reader, config)
+    warnings = reader.finish()
+    if exports:
+        reader.export(os.environ)
+    return warnings
+
+
+def _disk_reserve_bytes(reader: EnvironmentReader) -> int | None:
+    reserve_mb = reader.take(settings.DISK_RESERVE_MB)
+    return None if reserve_mb is None else reserve_mb * MEBIBYTE
 
 
 def _finds_knowledge(reader: EnvironmentReader) -> bool:
@@ -288,8 +309,10 @@ def _embedder(reader: EnvironmentReader) -> Embedder:
     if choice != "openai" and reader.given(settings.EMBEDDING_MODEL):
         reader.warnings.append(f"EMBEDDING_MODEL is set, but EMBEDDER is {choice!r}, which has one model")
     for setting in (settings.EMBEDDING_QUERY_PREFIX, settings.EMBEDDING_TEXT_PREFIX):
-        if choice != "openai" and reader.given(setting):
-            reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, which asks no server")
+        if choice != "openai" and reader.given(setting) and not reader.given(settings.EMBEDDER_MODEL):
+            reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, whose model takes no prefix")
+    if choice != "openai" and reader.given(settings.EMBEDDING_CHUNK_BYTES):
+        reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which asks no server")
     if choice not in PRETRAINED and reader.given(settings.EMBEDDER_MODEL):
         reader.warnings.append(
             f"ENGRAM_EMBEDDER_MODEL is set, but EMBEDDER is {choice!r}: memory can be moved to that model"
@@ -299,13 +322,23 @@ def _embedder(reader: EnvironmentReader) -> Embedder:
 
 def _summaries(reader: EnvironmentReader) -> Summaries:
     choice = reader.take(settings.SUMMARIZER)
-    remote = reader.given(settings.OPENAI_API_KEY) or reader.given(settings.OPENAI_BASE_URL)
-    reader.check(choice != "openai" or remote, "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL")
-    if choice != "openai" and reader.given(settings.SUMMARIZER_MODEL):
-        reader.warnings.append(f"SUMMARIZER_MODEL is set, but SUMMARIZER is {choice!r}, which asks no model")
+    own = (settings.SUMMARIZER_BASE_URL, settings.SUMMARIZER_API_KEY)
+    reader.check(
+        choice != "openai" or any(map(reader.given, (*own, settings.OPENAI_API_KEY, settings.OPENAI_BASE_URL))),
+        "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL, or SUMMARIZER_API_KEY or SUMMARIZER_BASE_URL",
+    )
+    for_a_model: tuple[Setting[Any], ...] = (settings.SUMMARIZER_MODEL, *own)
+    for setting in for_a_model:
+        if choice != "openai" and reader.given(setting):
+            reader.warnings.append(f"{setting.name} is set, but SUMMARIZER is {choice!r}, which asks no model")
+    base_url, api_key = map(reader.take, own)
+    if base_url is None:  # OPENAI_API_KEY goes to no other server than its own
+        base_url, api_key = reader.take(settings.OPENAI_BASE_URL), api_key or reader.take(settings.OPENAI_API_KEY)
     return Summaries(
         summarizer=choice,
         model=reader.take(settings.SUMMARIZER_MODEL),
+        base_url=base_url,
+        api_key=api_key,
         threshold=reader.take(settings.CONSOLIDATION_THRESHOLD),
         window=reader.take(settings.CONSOLIDATION_TARGET_WINDOW),
         concurrency_max=reader.take(settings.CONSOLIDATION_MAX_WORKERS),
@@ -332,6 +365,26 @@ def _dimension(reader: EnvironmentReader, embedder: Embedder) -> int:
         f"EMBEDDING_DIMENSION must be set: the width of {model!r} is not known here",
     )
     return MODEL_DIMENSIONS.get(model, 0)
+
+
+def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
+    """Paths are appended to these addresses, so none works with a query. That is an error only for one that is in use."""
+    summarizes = config.summaries.summarizer == "openai"
+    shares = summarizes and not reader.given(settings.SUMMARIZER_BASE_URL)
+    in_use = (
+        (settings.OPENAI_BASE_URL, config.embedder == "openai" or shares),
+        (settings.SUMMARIZER_BASE_URL, summarizes),
+    )
+    for setting, is_used in in_use:
+        url = reader.take(setting) or ""
+        if "?" in url:
+            report = reader.note if is_used else reader.warnings.append
+            report(
+                f"{setting.name} has a query, which cannot be sent: leave out the ? and what follows. "
+                "For Azure it is https://NAME.openai.azure.com/openai/v1, without api-version"
+            )
+        elif url.rstrip("/").endswith(("/embeddings", "/chat/completions")):
+            reader.warnings.append(f"{setting.name} should end before /embeddings or /chat/completions: that is added")
 
 
 def _check_pairs(reader: EnvironmentReader) -> None:

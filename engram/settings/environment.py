@@ -8,7 +8,7 @@ import codecs
 import difflib
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from io import StringIO
 from pathlib import Path
 from typing import Final, TypeVar
@@ -29,6 +29,9 @@ GIVEN: Final = "SETTINGS_GIVEN"
 
 It does not have our prefix, so that earlier versions ignore it.
 """
+
+LIBRARY_PREFIXES: Final = ("HF_", "AWS_", "AZURE_", "GOOGLE_", "OTEL_RESOURCE_ATTRIBUTES")
+"""Beginnings of the names that libraries read from the process's environment: the model hub's client, LanceDB, OpenTelemetry."""
 
 QUOTES: Final = {'"': '"', "'": "'", "\u201c": "\u201d", "\u2018": "\u2019", "\u201e": "\u201c", "\u00ab": "\u00bb"}
 """Opening quotation marks around a value, and their closing ones: plain and typographic."""
@@ -86,6 +89,19 @@ class EnvironmentReader:
     def given(self, setting: Setting[T]) -> bool:
         """Return whether it is set."""
         return setting.name in self._values
+
+    def export(self, process: MutableMapping[str, str]) -> None:
+        """Put the variables of libraries into a process's environment. Empty ones are removed: a library takes them for a value."""
+        for name in {*process, *self._values}:
+            if (
+                name.startswith(LIBRARY_PREFIXES)
+                and "\0" not in (value := self._values.get(name, ""))
+                and "=" not in name
+            ):
+                if value:
+                    process[name] = value
+                elif process.get(name) == "":
+                    del process[name]
 
     def _path(self, name: str) -> str:
         """Return the path in the setting `name`, with `~` and variables replaced.

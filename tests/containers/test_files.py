@@ -1,5 +1,6 @@
 """What the container files say: settings that exist, and only what old and new builders and Compose take."""
 
+import os
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -42,7 +43,8 @@ class TestExample:
     def test_as_it_is_it_changes_nothing(self) -> None:
         assert Config.from_env({}, EXAMPLE) == Config.from_env({})
 
-    def test_with_every_line_in_force_it_is_right(self, tmp_path: Path) -> None:
+    def test_with_every_line_in_force_it_is_right(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(os, "environ", {})  # some of the lines are exported
         file = tmp_path / ".env"
         file.write_text("\n".join(f"{name}={value}" for name, value in examples()))
 
@@ -89,6 +91,12 @@ class TestCompose:
         reached = environment(path, service, given)
 
         assert {name: reached.get(name) for name in wanted} == given
+
+    @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
+    def test_credentials_of_buckets_and_the_hub_reach_the_node(self, path: Path, service: str) -> None:
+        given = dict.fromkeys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "HF_TOKEN", "HF_ENDPOINT"], "given")
+
+        assert given.items() <= environment(path, service, given).items()
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
     def test_no_name_of_its_own_is_taken_for_a_setting(self, path: Path) -> None:

@@ -13,6 +13,7 @@ from engram.inference.choice import EmbedderSpec, InferenceServer, WantedEmbedde
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.pretrained.sentences import MINILM_NAME, sentence_model
 from engram.inference.remote.embedder import OpenAIEmbedder
+from engram.inference.remote.prefixes import Prefixed
 from engram.node.foundation import make_embedder, space_of_settings
 from engram.projections.primary.rows import Space
 from engram.settings.config import MODEL_DIMENSIONS, Config
@@ -72,7 +73,7 @@ def test_vectors_of_a_pretrained_model_take_that_very_model(tmp_path: Path) -> N
     with pytest.raises(
         ConfigError, match=rf"vectors of {first} need .* ENGRAM_EMBEDDER_MODEL, which names another one: .*/other"
     ):
-        choice.make(choice.stored(first, WIDTH), NOWHERE, SystemClock(), pretrained=other)
+        choice.make(choice.stored(first, WIDTH), NOWHERE, SystemClock(), pretrained=Prefixed(other))
     with pytest.raises(ConfigError, match=rf"vectors of {first} need .* ENGRAM_EMBEDDER_MODEL, which is not set"):
         choice.make(choice.stored(first, WIDTH), NOWHERE, SystemClock())
 
@@ -135,7 +136,7 @@ def test_a_request_is_refused(wanted: WantedEmbedder, server: InferenceServer, w
 def test_a_request_for_minilm_means_the_pretrained_model_of_the_settings(tmp_path: Path) -> None:
     place = write_model(tmp_path)
 
-    chosen = choice.chosen(WantedEmbedder("minilm"), OURS, MODEL_DIMENSIONS, place)
+    chosen = choice.chosen(WantedEmbedder("minilm"), OURS, MODEL_DIMENSIONS, Prefixed(place))
 
     assert chosen == EmbedderSpec("minilm", sentence_model(place).name, WIDTH)
 
@@ -163,3 +164,39 @@ async def test_the_key_goes_to_the_server_of_the_settings_only() -> None:
 def test_a_servers_model_without_a_server_is_a_matter_of_the_settings() -> None:
     with pytest.raises(ConfigError, match="the model 'm' needs OPENAI_API_KEY or OPENAI_BASE_URL"):
         choice.make(EmbedderSpec("openai", "m", 8), NOWHERE, SystemClock())
+
+
+def test_with_its_prefixes_in_the_settings_a_model_has_one_name_in_any_folder(tmp_path: Path) -> None:
+    by_name = config(tmp_path, ENGRAM_EMBEDDER_MODEL=write_model(tmp_path / "e5-small"))
+    by_settings = config(
+        tmp_path,
+        ENGRAM_EMBEDDER_MODEL=write_model(tmp_path / "model"),
+        EMBEDDING_QUERY_PREFIX="query:",
+        EMBEDDING_TEXT_PREFIX="passage:",
+    )
+
+    assert space_of_settings(by_settings) == space_of_settings(by_name)
+    assert by_settings.warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("folder", "prompts", "earlier"),
+    [
+        ("e5-tuned", {"query": "", "document": ""}, ("", "")),
+        ("e5-large-instruct", {}, ("query: ", "passage: ")),
+        ("mine", {"query": "q: ", "document": "", "passage": "p: "}, ("q: ", "")),
+    ],
+)
+def test_vectors_with_the_prefixes_that_earlier_versions_chose_are_still_made(
+    tmp_path: Path, folder: str, prompts: dict[str, str], earlier: tuple[str, str]
+) -> None:
+    place = write_model(tmp_path / folder, config_sentence_transformers={"prompts": prompts})
+    settings = config(tmp_path, ENGRAM_EMBEDDER_MODEL=place)
+    original = sentence_model(place).with_prefixes(earlier)
+
+    embedder = make_embedder(settings, SystemClock(), Space(original.name, WIDTH))
+
+    assert isinstance(embedder, PretrainedEmbedder)
+    assert embedder.model == original.name != space_of_settings(settings).model
+    assert (asyncio.run(embedder.embed(["the cat"])) == original.embed(["the cat"])).all()
+    asyncio.run(embedder.close())

@@ -1,5 +1,6 @@
 """The settings: defaults, what is refused, and that everything wrong is said at once."""
 
+import os
 from itertools import product
 from pathlib import Path
 
@@ -414,9 +415,28 @@ class TestSummarizer:
 
     def test_a_model_needs_a_server(self) -> None:
         assert problems({"SUMMARIZER": "openai"}) == [
-            "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL"
+            "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL, or SUMMARIZER_API_KEY or SUMMARIZER_BASE_URL"
         ]
         assert Config.from_env({"SUMMARIZER": "openai", "OPENAI_API_KEY": "k"}).summaries.model == "gpt-4o-mini"
+
+    @pytest.mark.parametrize(
+        ("own", "expected"),
+        [
+            ({}, ("http://shared", "shared-key")),
+            ({"SUMMARIZER_BASE_URL": "http://own"}, ("http://own", None)),
+            ({"SUMMARIZER_BASE_URL": "http://own", "SUMMARIZER_API_KEY": "own-key"}, ("http://own", "own-key")),
+            ({"SUMMARIZER_API_KEY": "own-key"}, ("http://shared", "own-key")),
+        ],
+    )
+    def test_a_server_of_its_own_never_gets_the_shared_key(self, own: dict[str, str], expected: object) -> None:
+        shared = {"SUMMARIZER": "openai", "OPENAI_BASE_URL": "http://shared", "OPENAI_API_KEY": "shared-key"}
+
+        summaries = Config.from_env(shared | own).summaries
+
+        assert (summaries.base_url, summaries.api_key) == expected
+
+    def test_a_server_of_its_own_leaves_the_embedder_alone(self) -> None:
+        assert Config.from_env({"SUMMARIZER": "openai", "SUMMARIZER_BASE_URL": "http://own"}).embedder == "builtin"
 
     def test_a_model_that_nobody_asks_is_said(self) -> None:
         assert Config.from_env({"SUMMARIZER_MODEL": "m"}).warnings == (
@@ -696,3 +716,25 @@ class TestDotenv:
         assert Config.from_env({}, file).warnings == (
             f"{file}: SHORT_TERM_COUNTS is not a setting; did you mean SHORT_TERM_COUNT?",
         )
+
+
+def test_a_query_in_a_servers_address_is_an_error_where_it_is_used() -> None:
+    url = f"https://mine.openai.azure.com/openai/deployments/x?api-version=2024-10-21&key={SECRET}"
+
+    [embedder] = problems({"OPENAI_BASE_URL": url})
+    [summarizer] = problems({"SUMMARIZER": "openai", "SUMMARIZER_BASE_URL": url})
+
+    assert embedder.startswith("OPENAI_BASE_URL has a query")
+    assert summarizer.startswith("SUMMARIZER_BASE_URL has a query")
+    assert SECRET not in embedder
+    assert Config.from_env({"OPENAI_BASE_URL": url, "EMBEDDER": "builtin"}).warnings == (embedder,)
+
+
+def test_variables_of_libraries_are_exported_from_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    process = {"HF_TOKEN": "of-process", "HF_ENDPOINT": "", "AWS_REGION": "", "OTHER": ""}
+    monkeypatch.setattr(os, "environ", process)
+    (tmp_path / ".env").write_text("HF_HOME=/models\nHF_TOKEN=of-file\nAWS_REGION=eu-west-1\nDATABASE_URL=theirs\n")
+
+    Config.from_env(process, tmp_path / ".env")
+
+    assert process == {"HF_HOME": "/models", "HF_TOKEN": "of-process", "AWS_REGION": "eu-west-1", "OTHER": ""}

@@ -6,10 +6,12 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from engram.errors import ConfigError
-from engram.inference.pretrained.files import read_json
+from engram.inference.pretrained.files import read_json, unsupported
 
 Kind = Literal["bert", "roberta", "xlm-roberta", "distilbert"]
+
+ARCHITECTURES: Final = "BERT, RoBERTa, XLM-RoBERTa and DistilBERT"
+"""These, as messages name them."""
 
 
 class Shape(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,9 +89,11 @@ def shape_of(path: Path) -> Shape:
         ConfigError: It is not there, or is of a model that is not of this family. The message names the field.
     """
     told = read_json(path, dict[str, Any])
-    if told.get("model_type") == "distilbert":
+    if told.get("model_type") not in list(NAMES):
+        raise unsupported(f"{path} has the model_type {told.get('model_type')!r}")
+    if told["model_type"] == "distilbert":
         told = {_DISTILBERT.get(name, name): value for name, value in told.items()}
     try:
         return msgspec.convert(told, Shape)
     except msgspec.ValidationError as error:
-        raise ConfigError(f"this pretrained model cannot be used: {path}: {error}") from error
+        raise unsupported(f"{path}: {error}") from error

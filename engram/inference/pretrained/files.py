@@ -1,7 +1,7 @@
 """The files of a model: in a folder, or on the hub, which is asked once."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeVar
@@ -22,36 +22,86 @@ PATTERNS: Final = (
 )
 """Files that are downloaded, with those of the weights. Others have the same weights in formats for other programs, and are as large."""
 
+TOKENIZER_CONFIG: Final = "tokenizer_config.json"
+"""Downloaded, too. Earlier versions left it out, and what they downloaded must still count as complete."""
+
+PINNED: Final[Mapping[str, str]] = {
+    "sentence-transformers/all-MiniLM-L6-v2": "1110a243fdf4706b3f48f1d95db1a4f5529b4d41",
+    "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2": "e8f8c211226b894fcb81acc59f3b34ba3efd5f42",
+    "cross-encoder/ms-marco-MiniLM-L6-v2": "233902d25c440f23af6f7d6e94d2946bac0bee0a",
+}
+"""Revisions of the default models: their vectors have fixed names, which other weights would not get."""
+
 REASON_CHARACTERS: Final = 300
 
 _log = logging.getLogger(__name__)
 
 
-def folder_of(place: str, needed: Sequence[str], weights: Sequence[str] = ()) -> Path:
-    """Return the folder with a model's files: `place` is its path, or the model's name on the hub.
+class UnsupportedModelError(ConfigError):
+    """The model is there, but of a kind that a node cannot run."""
+
+
+def unsupported(reason: str) -> UnsupportedModelError:
+    """Return the error for such a model."""
+    return UnsupportedModelError(f"this pretrained model cannot be used: {reason}")
+
+
+def folder_of(
+    place: str, needed: Sequence[str], weights: Sequence[str] = (), check: Callable[[Path], object] = lambda _: None
+) -> Path:
+    """Return the folder with a model's files: `place` is its path, or the model's name on the hub, with `@revision` or without.
 
     A downloaded model stays in use, even if the hub has a newer version. It is downloaded again if one of the `needed` files is missing,
-    or if there are none of the `weights`, of which the first that the hub has is downloaded.
+    or if there are none of the `weights`, of which the first that the hub has is downloaded. Before that `check` gets the other files.
 
     Raises:
-        ConfigError: There is no such folder, or the hub does not give the model.
+        ConfigError: There is no such folder, the hub does not give the model, or `check` refuses it.
     """
     folder = Path(place)
     if folder.is_dir():
         return folder
     if folder.is_absolute() or place.startswith("."):
         raise ConfigError(f"there is no folder {place}, which is to hold a pretrained model")
-    with suppress(ConfigError):
-        known = _kept(place, PATTERNS, is_asked=False)
-        if not _missing(known, needed, weights):
-            return known
+    name, _, revision = place.partition("@")
+    # `main` after the pinned revision: earlier versions downloaded that, and a mirror may have nothing else.
+    revisions = [revision] if revision else [PINNED[name], "main"] if name in PINNED else ["main"]
+    for revision in revisions:
+        with suppress(ConfigError):
+            cached = _snapshot(name, revision, PATTERNS, downloads=False)
+            if not _missing(cached, needed, weights):
+                return cached
     _log.info("downloading a pretrained model", extra={"model": place})
-    missing: Sequence[str] = ()
-    for file in weights or PATTERNS[:1]:
-        known = _kept(place, [*PATTERNS, file], is_asked=True)
-        if not (missing := _missing(known, needed, weights)):
-            return known
-    raise _refusal(place, f"there is no {' and no '.join(missing)}")
+    for revision in revisions[:-1]:
+        with suppress(ConfigError):
+            return _download(name, revision, needed, weights, check)
+    return _download(name, revisions[-1], needed, weights, check)
+
+
+def model_name(folder: Path, place: str) -> str:
+    """Return what a model is called, without its publisher: on the hub, also if `place` is a folder in the hub's cache."""
+    cache = folder.absolute().parent
+    if cache.name == "snapshots" and cache.parent.name.startswith("models--"):
+        return cache.parent.name.rpartition("--")[2]
+    return Path(place).name
+
+
+def _download(
+    name: str, revision: str, needed: Sequence[str], weights: Sequence[str], check: Callable[[Path], object]
+) -> Path:
+    """Download the weights last: a model that cannot be used costs little, and a folder that has weights is complete."""
+    small = [*PATTERNS, TOKENIZER_CONFIG]
+    folder = _snapshot(name, revision, small, downloads=True)
+    if (folder / "config.json").exists():
+        check(folder)
+    if not _missing(folder, needed, ()):
+        for file in weights:
+            folder = _snapshot(name, revision, [*small, file], downloads=True)
+            if (folder / file).exists():
+                break
+    if missing := _missing(folder, needed, weights):
+        # Without a network the hub's client returns what it has, so the files may exist all the same.
+        raise UnsupportedModelError(_refusal(name, revision, f"there is no {' and no '.join(missing)}"))
+    return folder
 
 
 def _missing(folder: Path, needed: Sequence[str], weights: Sequence[str]) -> Sequence[str]:
@@ -59,8 +109,8 @@ def _missing(folder: Path, needed: Sequence[str], weights: Sequence[str]) -> Seq
     return [*lacking, *weights[:1]] if weights and not any((folder / name).exists() for name in weights) else lacking
 
 
-def _kept(name: str, files: Sequence[str], *, is_asked: bool) -> Path:
-    """Return a model's folder in the cache of the hub's client, with these `files`; with `is_asked`, ask the hub for them first.
+def _snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool) -> Path:
+    """Return a model's folder in the cache of the hub's client, with these `files`; with `downloads`, ask the hub for them first.
 
     Raises:
         ConfigError: It is not there.
@@ -68,16 +118,17 @@ def _kept(name: str, files: Sequence[str], *, is_asked: bool) -> Path:
     from huggingface_hub import snapshot_download  # noqa: PLC0415 - takes half a second, and most nodes never need it
 
     try:
-        return Path(snapshot_download(name, allow_patterns=[*files], local_files_only=not is_asked))
+        return Path(snapshot_download(name, revision=revision, allow_patterns=[*files], local_files_only=not downloads))
     except Exception as error:  # its HTTP client has other errors in each of its major versions
         reason = " ".join(str(error).split())[:REASON_CHARACTERS].rstrip(".")
-        raise _refusal(name, reason or type(error).__name__) from error
+        raise ConfigError(_refusal(name, revision, reason or type(error).__name__)) from error
 
 
-def _refusal(name: str, reason: str) -> ConfigError:
-    return ConfigError(
+def _refusal(name: str, revision: str, reason: str) -> str:
+    option = "" if revision == "main" else f" --revision {revision}"
+    return (
         f"the model hub does not give {name!r}: {reason}. Where there is no network: on another machine "
-        f"`hf download {name} --include '*.json' --include model.safetensors --local-dir FOLDER`, "
+        f"`hf download {name}{option} --include '*.json' --include model.safetensors --local-dir FOLDER`, "
         "then name a copy of that folder in place of the model, in ENGRAM_EMBEDDER_MODEL or RERANKER"
     )
 

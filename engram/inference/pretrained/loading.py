@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
@@ -38,24 +38,34 @@ class Loaded(NamedTuple):
     weights: Path
 
     @classmethod
-    def of(cls, place: str, needed: Sequence[str] = ()) -> Self:
-        """Load a model from a folder or, by its name, from the hub. `needed` are files that it must have besides.
+    def of(cls, place: str, check: Callable[[Path], object] = lambda _: None) -> Self:
+        """Load a model from a folder or, by its name, from the hub. `check` may refuse its files before the weights are downloaded.
 
         Raises:
             ConfigError: It cannot be loaded, or is of a kind that is not supported. The message names the file.
         """
-        folder = folder_of(place, ["config.json", "tokenizer.json", *needed], WEIGHTS)
+
+        def check_files(folder: Path) -> None:
+            shape_of(folder / "config.json")
+            check(folder)
+
+        folder = folder_of(place, ["config.json", "tokenizer.json"], WEIGHTS, check_files)
         shape = shape_of(folder / "config.json")
         weights = next((folder / name for name in WEIGHTS if (folder / name).exists()), folder / SAFETENSORS)
         tensors: TensorFile = OnnxTensors(weights) if weights.suffix == ".onnx" else Tensors(weights)
         return cls(folder, shape, Bert(tensors, shape), tensors, _encoder(folder / "tokenizer.json"), weights)
 
-    def digest(self, settings: object) -> str:
-        """Return a hash of the weights and `settings`: equal for equal models, wherever their files are from."""
+    def hasher(self) -> Callable[[object], str]:
+        """Read the weights, and return a function that hashes them with settings: equal for equal models, wherever their files are from."""
         with self.weights.open("rb") as file:
-            digest = hashlib.file_digest(file, "sha256")
-        digest.update(repr(settings).encode())
-        return digest.hexdigest()
+            of_weights = hashlib.file_digest(file, "sha256")
+
+        def digest(settings: object) -> str:
+            of_both = of_weights.copy()
+            of_both.update(repr(settings).encode())
+            return of_both.hexdigest()
+
+        return digest
 
 
 def _encoder(path: Path) -> Encode:

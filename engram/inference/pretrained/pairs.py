@@ -10,7 +10,8 @@ import numpy as np
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.bert import Linear
-from engram.inference.pretrained.family import NAMES
+from engram.inference.pretrained.family import ARCHITECTURES, NAMES
+from engram.inference.pretrained.files import UnsupportedModelError
 from engram.inference.pretrained.loading import Loaded
 from engram.inference.pretrained.tensors import Tensor
 
@@ -84,6 +85,8 @@ def pair_model(place: str) -> PairModel:
     """
     try:
         model = PairModel.loaded(place)
+    except UnsupportedModelError as error:
+        raise ConfigError(f"RERANKER is {place}: {error}. The supported architectures are {ARCHITECTURES}") from error
     except ConfigError as error:
         raise ConfigError(f"RERANKER is {place}: {error}") from error
     _log.info("reranker", extra={"from": Path(place).name})

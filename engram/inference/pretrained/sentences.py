@@ -1,18 +1,19 @@
 """Sentence embedding models: they make one vector of a text; that of a query depends on the weights of its words."""
 
-import logging
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
-from pathlib import Path
 from typing import Final, NamedTuple, Self
 
 import numpy as np
 from numpy.typing import NDArray
 
+from engram.errors import ConfigError
 from engram.inference.embedder import Matrix, normalized
+from engram.inference.pretrained.family import ARCHITECTURES
+from engram.inference.pretrained.files import UnsupportedModelError, model_name
 from engram.inference.pretrained.loading import MARKS, Loaded
-from engram.inference.pretrained.reading import Reading, reading_of
+from engram.inference.pretrained.reading import Prefixes, Reading, possible_prefixes, reading_of, takes_first
 from engram.inference.pretrained.tensors import Tensor
 
 MINILM: Final = "sentence-transformers/all-MiniLM-L6-v2"
@@ -40,8 +41,6 @@ QUERY_TOKENS_MAX: Final = 128
 
 RUN_TOKENS_MAX: Final = 1024
 """Tokens that are read at a time: bounds the working memory to some 30 MB."""
-
-_log = logging.getLogger(__name__)
 
 _before_spaces = re.compile("(?= )")
 _question_marks = re.compile("[?\u00bf\uff1f\u061f]")
@@ -71,13 +70,15 @@ class QueryTokens(NamedTuple):
 class SentenceModel:
     """A model with its settings and tokenizer. Any thread may call it, also several at a time."""
 
-    def __init__(self, name: str, model: Loaded, reading: Reading) -> None:
-        """Take what was loaded."""
-        self.name = name
+    def __init__(self, model: Loaded, reading: Reading, digest: Callable[[object], str]) -> None:
+        """Take what was loaded; `digest` is the model's `hasher`."""
+        self.name = _name(digest, reading)
         """The model name of its vectors."""
+        self.prefixes: Prefixes = (reading.before_queries, reading.before_messages)
         self.dimension = model.shape.hidden_size
         self.chunk_bytes_max = CHUNK_BYTES_MAX * min(reading.tokens_max, CHUNK_TOKENS) // CHUNK_TOKENS
         """UTF-8 bytes of the longest text that one vector describes well."""
+        self._model, self._digest = model, digest
         self._bert = model.bert
         self._reading = reading
         self._encode = model.encode
@@ -90,9 +91,24 @@ class SentenceModel:
         Raises:
             ConfigError: It cannot be loaded, or is of a kind that is not supported. The message names the file.
         """
-        model = Loaded.of(place)
-        reading = reading_of(model.folder, Path(place).name, model.shape.tokens_max)
-        return cls(_name(model, reading), model, reading)
+        try:
+            model = Loaded.of(place, takes_first)
+            reading = reading_of(model.folder, model_name(model.folder, place), model.shape.tokens_max)
+        except UnsupportedModelError as error:
+            raise ConfigError(
+                f"{error}. The supported architectures are {ARCHITECTURES}. Run any other model in a server such as Ollama, "
+                "vLLM or Text Embeddings Inference, and set EMBEDDER=openai, OPENAI_BASE_URL and EMBEDDING_MODEL"
+            ) from error
+        return cls(model, reading, model.hasher())
+
+    def with_prefixes(self, prefixes: Prefixes) -> Self:
+        """Return the same model with other prefixes; its vectors have another name."""
+        reading = self._reading._replace(before_queries=prefixes[0], before_messages=prefixes[1])
+        return type(self)(self._model, reading, self._digest)
+
+    def variants(self) -> Sequence[Self]:
+        """Return this model, and the same with each pair of prefixes that stored vectors may have been made with by default."""
+        return [self, *map(self.with_prefixes, possible_prefixes(self._model.folder))]
 
     def embed(self, texts: Sequence[str]) -> Matrix:
         """Return the L2-normalized vector of each text; zeros for a text without a character to read."""
@@ -161,15 +177,12 @@ def sentence_model(place: str) -> SentenceModel:
     Raises:
         ConfigError: It cannot be loaded; the next call tries again.
     """
-    model = SentenceModel.loaded(place)
-    _log.info("pretrained model", extra={"from": place, "called": model.name, "dimension": model.dimension})
-    return model
+    return SentenceModel.loaded(place)
 
 
-def _name(model: Loaded, reading: Reading) -> str:
+def _name(digest: Callable[[object], str], reading: Reading) -> str:
     """Return the model name of vectors that are made with this model and these settings."""
-    digest = model.digest((reading.takes_first, reading.before_queries, reading.before_messages))
-    name = f"bert-{digest[:12]}"
+    name = f"bert-{digest((reading.takes_first, reading.before_queries, reading.before_messages))[:12]}"
     return MINILM_NAME if name == MINILM_MADE_OF else name
 
 

@@ -3,9 +3,10 @@
 import asyncio
 import base64
 import binascii
+import logging
 import random
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -17,11 +18,18 @@ from engram.clock import Clock
 from engram.inference.embedder import EmbedderError, FailureKind, Matrix
 from engram.inference.remote.connection import OpenAIConnection
 from engram.inference.remote.fitting import Fitting, Known, Vector
-from engram.inference.remote.limits import ServerLimits
+from engram.inference.remote.limits import ServerLimits, estimated_tokens
 from engram.inference.remote.prefixes import prefixed, put_before
+from engram.inference.remote.truncation import WINDOWS, TruncationProbe
 
 CHUNK_BYTES_MAX = 2_000
 """About 450 tokens of English: within the window of small models, and little enough for one vector to describe."""
+
+TOKEN_BYTES: Final = 3
+"""A chunk has so many bytes for each token that the model reads, if the server cuts texts off: enough for most languages."""
+
+WINDOW_SHARE: Final = 7 / 8
+"""Tokens are only estimated: a text is sent in pieces if it has more than this part of what the model reads."""
 
 REQUEST_TEXTS_MAX = 128
 """An answer of 128 vectors of 1536 numbers is 1 MiB; most servers take more, and some fewer."""
@@ -50,6 +58,8 @@ BUSY_S_MAX: Final = 30.0
 
 REFUSALS_MAX = 2
 """A server that fails so often on a request that may be too large (500) gets smaller requests."""
+
+_log = logging.getLogger(__name__)
 
 
 class _Row(msgspec.Struct):
@@ -84,6 +94,7 @@ class OpenAIEmbedder:
         clock: Clock,
         rng: random.Random,
         is_foreign: bool = False,
+        chunk_bytes_max: int | None = None,
         failures: Counter[FailureKind] | None = None,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         deadline_s: float = DEADLINE_S,
@@ -93,7 +104,11 @@ class OpenAIEmbedder:
 
         `sends_dimension`: ask for that width, unless the server refuses that; not every model can be asked.
         `is_foreign`: the server is another one than that of the settings. Each request that fails is counted in `failures`.
+        Without `chunk_bytes_max` the server is tested for how much of a text it reads.
         """
+        self.chunk_bytes_max = chunk_bytes_max or CHUNK_BYTES_MAX
+        # OpenAI itself refuses a text that is too long.
+        self._probe = TruncationProbe(self._embed_once) if chunk_bytes_max is None and base_url is not None else None
         self.model = model
         self._served = prefixed(model)
         self.dimension = dimension
@@ -121,6 +136,32 @@ class OpenAIEmbedder:
 
     async def embed(self, texts: Sequence[str]) -> Matrix:
         return await self._embed([put_before(self._served.text, text) for text in texts], self._tries_max)
+
+    async def fit_chunks(self, texts: Iterable[str]) -> None:
+        """Before `texts` are cut into chunks: if one may be too long, lower `chunk_bytes_max` to what the server reads."""
+        if self._probe is None or self._limits.tokens_max is not None:
+            return
+        short = WINDOW_SHARE * WINDOWS[0]
+        if all(
+            len(text) <= short or (len(text) <= CHUNK_BYTES_MAX and estimated_tokens(text) <= short) for text in texts
+        ):
+            return
+        if (window := await self._probe.run()) is not None:
+            self.chunk_bytes_max = min(self.chunk_bytes_max, TOKEN_BYTES * window)
+            self._limits.tokens_max = int(WINDOW_SHARE * window)
+            _log.info(
+                "the embedding server cuts long texts off, so it gets shorter ones",
+                extra={"model": self.model, "tokens": window, "chunk_bytes": self.chunk_bytes_max},
+            )
+
+    async def _embed_once(self, text: str) -> Vector:
+        """Return a vector of the model's own width, by one request that changes no limit."""
+        client = await self._connection.client()
+        body = await client.embeddings(
+            [text], model=self._served.model, dimension=None, deadline_s=self._limits.deadline_s
+        )
+        vector: Vector = read_answer(body, 1, None)[0]
+        return vector
 
     async def look(self) -> None:
         """Check that the server can be reached; works before `prepare`.
@@ -252,8 +293,8 @@ def _pooled(cut: Sequence[str], known: Known) -> Vector:
     return (total / (norm or 1.0)).astype(np.float32)
 
 
-def read_answer(body: bytes, count: int, dimension: int) -> Matrix:
-    """Return the vectors of an answer in the order of the `count` texts, L2-normalized.
+def read_answer(body: bytes, count: int, dimension: int | None) -> Matrix:
+    """Return the vectors of an answer in the order of the `count` texts, L2-normalized. Without `dimension` any width will do.
 
     Raises:
         EmbedderError: The answer cannot be decoded, which may be temporary, or its vectors are not as asked for, which is permanent.
@@ -266,7 +307,7 @@ def read_answer(body: bytes, count: int, dimension: int) -> Matrix:
             f"the embedder sent {len(body)} bytes that are no embeddings", permanent=False, kind="unusable"
         ) from None
     for vector in vectors:
-        if len(vector) != dimension:
+        if dimension is not None and len(vector) != dimension:
             raise EmbedderError(
                 f"the embedder sends vectors of {len(vector)} numbers; the dimension is set to {dimension}",
                 permanent=True,

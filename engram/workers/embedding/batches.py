@@ -95,6 +95,8 @@ class Batches:
 
     async def plan(self, messages: Sequence[PendingEmbedding]) -> list[list[EmbeddingJob]]:
         """Return the messages in batches, in order; every message is whole in one of them."""
+        if isinstance(self._embedder, OpenAIEmbedder):
+            await self._embedder.fit_chunks(message.text for message in messages)
         if sum(len(message.text) for message in messages) <= INLINE_BYTES_MAX:
             return self._plan(messages)
         return await asyncio.to_thread(self._plan, messages)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,7 @@ from engram.inference.choice import AnyEmbedder, EmbedderSpec, InferenceServer
 from engram.inference.embedder import FailureKind, LocalEmbedder, RemoteEmbedder
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import TRIES_MAX, OpenAIEmbedder
+from engram.inference.remote.prefixes import Prefixed
 from engram.projections.primary.rows import Space
 
 FILE: Final = "embedder.json"
@@ -32,8 +34,8 @@ class Note(msgspec.Struct, frozen=True, kw_only=True):
     """The settings when it was written: ignored once they change."""
 
 
-def read_note(folder: Path, settings: Space) -> Note | None:
-    """Return the stored note; None when there is none, or the settings have changed since.
+def read_note(folder: Path, settings: Space, aliases: Collection[Space] = ()) -> Note | None:
+    """Return the stored note; None when there is none, or the settings have changed since. They may have meant one of `aliases` then.
 
     Raises:
         ConfigError: The file cannot be read.
@@ -45,7 +47,7 @@ def read_note(folder: Path, settings: Space) -> Note | None:
         return None
     except (OSError, msgspec.MsgspecError) as error:
         raise ConfigError(f"{path} cannot be read ({error}): delete it, and set EMBEDDER to what is stored") from error
-    return note if (note.settings_model, note.settings_dimension) == settings else None
+    return note if (note.settings_model, note.settings_dimension) in {settings, *aliases} else None
 
 
 class EmbedderSource:
@@ -58,14 +60,14 @@ class EmbedderSource:
         settings: Space,
         note: Note | None,
         clock: Clock,
-        pretrained: str | None = None,
+        pretrained: Prefixed | None = None,
     ) -> None:
         self._folder = folder
         self._server = server
         self._settings = settings
         self._clock = clock
         self.pretrained = pretrained
-        """Name or folder of the pretrained model that the settings name."""
+        """Name or folder of the pretrained model that the settings name, with their prefixes."""
         self.failures: Counter[FailureKind] = Counter()
         """Requests of all these embedders that failed."""
         self._addresses: dict[Space, str] = {}

@@ -79,13 +79,13 @@ def test_roberta_keeps_two_positions_for_padding(tmp_path: Path, kind: str) -> N
 @pytest.mark.parametrize(
     ("changed", "told"),
     [
-        ({"model_type": "gpt2"}, r"Invalid enum value 'gpt2' - at `\$.model_type`"),
+        ({"model_type": "gpt2"}, "has the model_type 'gpt2'"),
         ({"hidden_act": "relu"}, r"'relu' - at `\$.hidden_act`"),
         ({"position_embedding_type": "relative_key"}, r"relative_key"),
     ],
 )
 def test_a_model_that_computes_otherwise_is_refused(tmp_path: Path, changed: dict[str, Any], told: str) -> None:
-    with pytest.raises(ConfigError, match=rf"cannot be used: .*config\.json: .*{told}"):
+    with pytest.raises(ConfigError, match=rf"cannot be used: .*config\.json.*{told}"):
         encoder(tmp_path / "other", weights(), dict(CONFIG) | changed)
 
 

@@ -11,6 +11,7 @@ from huggingface_hub import constants
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.files import folder_of
+from engram.inference.pretrained.sentences import MINILM
 
 REVISION = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"
 
@@ -23,13 +24,13 @@ def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "kept"
 
 
-def keep(kept: Path, name: str, files: Sequence[str]) -> Path:
+def keep(kept: Path, name: str, files: Sequence[str], revision: str = REVISION) -> Path:
     """Put a model where a download would have."""
     model = kept / f"models--{name.replace('/', '--')}"
-    folder = model / "snapshots" / REVISION
+    folder = model / "snapshots" / revision
     folder.mkdir(parents=True)
     (model / "refs").mkdir()
-    (model / "refs" / "main").write_text(REVISION)
+    (model / "refs" / "main").write_text(revision)
     for file in files:
         (folder / file).write_text("{}")
     return folder
@@ -104,3 +105,21 @@ def test_the_rest_of_a_model_that_is_there_in_part_is_asked_for(kept: Path) -> N
 
     with pytest.raises(ConfigError, match="the model hub does not give 'someone/a-model'"):
         folder_of("someone/a-model", ["config.json", "model.safetensors"])
+
+
+def test_a_revision_can_be_named(kept: Path) -> None:
+    folder = keep(kept, "someone/a-model", ["config.json"])
+
+    assert folder_of(f"someone/a-model@{REVISION}", ["config.json"]) == folder
+    with pytest.raises(ConfigError, match="hf download someone/a-model --revision v2 "):
+        folder_of("someone/a-model@v2", ["config.json"])
+
+
+def test_a_default_model_is_of_its_pinned_revision_unless_only_another_was_downloaded(kept: Path) -> None:
+    other = keep(kept, MINILM, ["config.json"], "a" * 40)
+    before = folder_of(MINILM, ["config.json"])
+    pinned = other.with_name(REVISION)
+    pinned.mkdir()
+    (pinned / "config.json").write_text("{}")
+
+    assert (before, folder_of(MINILM, ["config.json"])) == (other, pinned)

@@ -22,6 +22,16 @@ def read(folder: Path, name: str = "mine", **files: Any) -> Reading:
     ("files", "differs"),
     [
         ({}, {}),
+        ({"tokenizer_config": {"model_max_length": 128}}, {}),
+        ({"sentence_bert_config": {}, "tokenizer_config": {"model_max_length": 128}}, {"tokens_max": 128}),
+        ({"sentence_bert_config": None, "tokenizer_config": {"model_max_length": int(1e30)}}, {"tokens_max": 512}),
+        ({"sentence_bert_config": {}, "tokenizer_config": {"model_max_length": float("inf")}}, {"tokens_max": 512}),
+        ({"modules": None, "1_Pooling__config": None}, {}),
+        ({"modules": None, "1_Pooling__config": {"pooling_mode": "cls"}}, {"takes_first": True}),
+        (
+            {"config_sentence_transformers": {"prompts": {"query": "query: ", "document": "", "passage": "passage: "}}},
+            E5,
+        ),
         ({"sentence_bert_config": None}, {"tokens_max": 512}),
         ({"sentence_bert_config": {"max_seq_length": 1024}}, {"tokens_max": 512}),
         (
@@ -49,10 +59,18 @@ def test_a_model_is_read_as_its_files_say(tmp_path: Path, files: dict[str, Any],
 
 @pytest.mark.parametrize(
     ("name", "before"),
-    [("e5-small-v2", "passage: "), ("multilingual-e5-base", "passage: "), ("E5-large", "passage: "), ("me5-x", "")],
+    [
+        ("e5-small-v2", "passage: "),
+        ("multilingual-e5-base", "passage: "),
+        ("E5-large", "passage: "),
+        ("me5-x", ""),
+        ("multilingual-e5-large-instruct", ""),
+    ],
 )
 def test_the_prefixes_of_e5_are_known_by_its_name(tmp_path: Path, name: str, before: str) -> None:
     assert read(tmp_path, name).before_messages == before
+    saved = {"prompts": {"query": "", "document": ""}}
+    assert read(tmp_path, name, config_sentence_transformers=saved).before_messages == before
     assert read(tmp_path, name, config_sentence_transformers={"prompts": {"query": "q "}}).before_messages == ""
 
 
@@ -60,12 +78,11 @@ def test_the_prefixes_of_e5_are_known_by_its_name(tmp_path: Path, name: str, bef
     ("files", "why"),
     [
         ({"config": None}, "has no config.json"),
-        ({"modules": None}, "has no modules.json"),
         ({"tokenizer": None}, "tokenizer.json"),
         ({"1_Pooling__config": None}, "has no config.json"),
         (
             {"config": {**CONFIG, "model_type": "mpnet"}},
-            r"config\.json: Invalid enum value 'mpnet' - at `\$\.model_type`",
+            "model_type 'mpnet'.* BERT, RoBERTa, XLM-RoBERTa and DistilBERT.* EMBEDDER=openai",
         ),
         ({"config": {**CONFIG, "hidden_act": "relu"}}, r"config\.json: .*hidden_act"),
         ({"config": {**CONFIG, "position_embedding_type": "relative_key"}}, r"config\.json: .*position_embedding_type"),
@@ -76,7 +93,7 @@ def test_the_prefixes_of_e5_are_known_by_its_name(tmp_path: Path, name: str, bef
         ),
         ({"modules": MODULES[:1]}, "modules.json names Transformer; it must name Transformer and Pooling"),
         ({"1_Pooling__config": {"pooling_mode_max_tokens": True}}, "wants the pooling 'pooling_mode_max_tokens'"),
-        ({"1_Pooling__config": {"pooling_mode": "lasttoken"}}, "wants the pooling 'lasttoken'"),
+        ({"1_Pooling__config": {"pooling_mode": "lasttoken"}}, "wants the pooling 'lasttoken'.* EMBEDDER=openai"),
         ({"1_Pooling__config": {"pooling_mode": "mean", "include_prompt": False}}, "with include_prompt"),
         ({"tokenizer": {}}, r"tokenizer\.json"),
         ({"tokenizer": {**TOKENIZER, "post_processor": None}}, r"tokenizer\.json puts 0 tokens around a text, not 2"),
@@ -87,3 +104,9 @@ def test_what_cannot_be_used_is_named(tmp_path: Path, files: dict[str, Any], why
 
     with pytest.raises(ConfigError, match=why):
         SentenceModel.loaded(place)
+
+
+def test_a_folder_in_the_hubs_cache_has_the_name_of_its_model(tmp_path: Path) -> None:
+    snapshot = write_model(tmp_path / "models--intfloat--e5-small-v2" / "snapshots" / "ffb93f3b")
+
+    assert SentenceModel.loaded(snapshot).name == SentenceModel.loaded(write_model(tmp_path / "e5-small-v2")).name

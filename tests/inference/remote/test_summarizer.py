@@ -70,6 +70,7 @@ async def test_a_long_message_is_read_to_a_point_and_the_model_told(
         "<think>\nLet me see.\n</think>",
         "Let me see.\n</think>",  # the template of Qwen3-Thinking and DeepSeek R1 has the opening mark
         "<think>One.</think> Two.\n</think>",
+        "<thought>Let me see.</thought>",
         "[THINK]Let me see.[/THINK]",
     ],
 )
@@ -87,6 +88,7 @@ async def test_what_a_model_thinks_first_is_no_part_of_the_summary(
         (refuses(400), True, "answered 400: it refuses the request"),
         (refuses(401), True, "answered 401: it refuses the key"),
         (refuses(429, "7"), False, "answered 429: too many requests"),
+        (refuses(424), False, "answered 424: it failed"),
         (refuses(500), False, "answered 500: it failed"),
         (resets, False, "cannot be reached"),
         (is_a_page, False, "bytes that are no answer"),
@@ -132,7 +134,9 @@ async def test_nothing_and_an_essay_are_no_summaries(
         await summarizer.summarize(MESSAGES)
 
 
-@pytest.mark.parametrize("says", ["<think>\nLet me see.\n</think>\n", "<think>\nLet me see: Ann moved"])
+@pytest.mark.parametrize(
+    "says", ["<think>\nLet me see.\n</think>\n", "<think>\nLet me see: Ann moved", "<thought>Ann moved"]
+)
 async def test_thoughts_alone_are_no_summary(server: FakeOpenAI, summarizer: OpenAISummarizer, says: str) -> None:
     server.says = says
 
@@ -140,7 +144,7 @@ async def test_thoughts_alone_are_no_summary(server: FakeOpenAI, summarizer: Ope
         await summarizer.summarize(MESSAGES)
 
 
-@pytest.mark.parametrize("reason", ["length", "content_filter"])
+@pytest.mark.parametrize("reason", ["length", "model_length", "error"])
 async def test_half_a_summary_is_none(server: FakeOpenAI, summarizer: OpenAISummarizer, reason: str) -> None:
     server.says, server.finish_reason = "Ann moved to", reason
 
@@ -188,3 +192,64 @@ async def test_the_mock_can_be_foretold() -> None:
     messages = [Said("user", "Ann", "a" * 100, AT_MS), Said("assistant", None, "Nice!", AT_MS)]
 
     assert await MockSummarizer().summarize(messages) == f"Summary of 2 messages: user: {'a' * 80}; assistant: Nice!"
+
+
+async def test_of_an_answer_in_parts_the_text_is_the_summary(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+    thoughts = {"type": "thinking", "thinking": [{"type": "text", "text": "Let me see."}]}
+    server.says = [thoughts, {"type": "text", "text": "Ann moved "}, {"type": "text", "text": "to Oslo."}]
+
+    assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
+
+
+async def test_a_filtered_answer_says_so_and_sets_no_limit(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+    server.finish_reason = "content_filter"
+    with pytest.raises(SummarizerError, match="content filter"):
+        await summarizer.summarize(MESSAGES)
+    server.finish_reason = "stop"
+
+    await summarizer.summarize(MESSAGES)
+
+    assert sent_limits(server) == [{}, {}]
+
+
+def sent_limits(server: FakeOpenAI) -> list[dict[str, int]]:
+    return [{name: value for name, value in chat.body.items() if name.startswith("max_")} for chat in server.chats]
+
+
+@pytest.fixture
+async def timed_out(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
+    """A summarizer whose only request has timed out, so that it sends a token limit."""
+    summarizer = connect(server, deadline_s=1.0)
+    server.chat_faults.append(hangs)
+    with pytest.raises(SummarizerError, match="did not answer"):
+        await summarizer.summarize(MESSAGES)
+    server.chats.clear()
+    server.chat_faults.clear()
+    yield summarizer
+    await summarizer.close()
+
+
+async def test_our_own_limit_grows_for_a_model_that_thinks(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+    server.thinks_tokens, server.refused_fields = 3000, {"max_tokens"}
+
+    assert [await timed_out.summarize(MESSAGES) for _ in range(2)] == ["Ann moved to Oslo."] * 2
+    assert sent_limits(server) == [
+        {"max_tokens": 1000},
+        *({"max_completion_tokens": limit} for limit in (1000, 4000, 4000)),
+    ]
+
+
+async def test_our_own_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+    server.thinks_tokens = 20_000
+    with pytest.raises(SummarizerError, match="did not finish"):
+        await timed_out.summarize(MESSAGES)
+
+    assert await timed_out.summarize(MESSAGES) == "Ann moved to Oslo."
+    assert sent_limits(server) == [*({"max_tokens": limit} for limit in (1000, 4000, 16_000)), {}]
+
+
+async def test_a_server_that_takes_no_limit_gets_none(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+    server.refused_fields = {"max_tokens", "max_completion_tokens"}
+
+    assert [await timed_out.summarize(MESSAGES) for _ in range(2)] == ["Ann moved to Oslo."] * 2
+    assert sent_limits(server) == [{"max_tokens": 1000}, {"max_completion_tokens": 1000}, {}, {}]

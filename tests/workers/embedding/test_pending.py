@@ -38,7 +38,9 @@ LONG_S = 10_000.0
 class Rig:
     """A worker with all that it needs."""
 
-    def __init__(self, server: FakeOpenAI, *, deadline_s: float = DEADLINE_S) -> None:
+    def __init__(
+        self, server: FakeOpenAI, *, deadline_s: float = DEADLINE_S, chunk_bytes_max: int | None = CHUNK_BYTES_MAX
+    ) -> None:
         self.server = server
         self.clock = Clock()
         self.notes = Notes()
@@ -54,6 +56,7 @@ class Rig:
             rng=random.Random(1),
             tries_max=1,
             deadline_s=deadline_s,
+            chunk_bytes_max=chunk_bytes_max,
         )
 
     def worker(
@@ -146,6 +149,51 @@ async def test_a_long_text_gets_a_vector_a_chunk_in_one_event(rig: Rig) -> None:
     assert [text[chunk.start : chunk.end] for chunk in chunks] == rig.server.texts
     assert "".join(rig.server.texts) == text
     assert max(len(chunk) for chunk in rig.server.texts) <= CHUNK_BYTES_MAX
+
+
+@pytest.mark.parametrize("window", [128, 256, 512])
+@pytest.mark.parametrize("sentence", ["Sentence {} of a few words. ", "{}, 17, 4; ", "我上周搬到了{}号。"])
+async def test_a_server_that_cuts_texts_off_silently_gets_only_what_it_reads(
+    rig: Rig, window: int, sentence: str
+) -> None:
+    rig.server.window = window
+    probing = Rig(rig.server, chunk_bytes_max=None)
+    text = "".join(map(sentence.format, range(300)))
+    await probing.worker(Memory([text])).embed_pending()
+    rig.server.requests.clear()
+
+    await probing.worker(Memory([text])).embed_pending()
+    await probing.embedder.close()
+
+    assert probing.embedder.chunk_bytes_max == 3 * window
+    assert [sent for sent in rig.server.texts if rig.server.read(sent) != sent] == []
+    assert "".join(rig.server.texts) == text
+
+
+@pytest.mark.parametrize(("limits", "probes"), [(Limits(), 2), (Limits(tokens=512), 1)])
+async def test_a_server_is_tested_once_and_only_for_a_long_text(rig: Rig, limits: Limits, probes: int) -> None:
+    rig.server.limits = limits
+    probing = Rig(rig.server, chunk_bytes_max=None)
+    long = "Many words. " * 100
+
+    for text in ("Few words.", long, long):
+        await probing.worker(Memory([text])).embed_pending()
+    await probing.embedder.close()
+
+    assert [rig.server.texts[0], *rig.server.texts[1 + probes :]] == ["Few words.", long, long]
+    assert probing.embedder.chunk_bytes_max == CHUNK_BYTES_MAX
+
+
+async def test_a_server_that_was_away_is_tested_later(rig: Rig) -> None:
+    rig.server.window = 128
+    rig.server.faults.extend([refuses(503)] * 5)
+    probing = Rig(rig.server, chunk_bytes_max=None)
+
+    for _ in range(6):
+        await probing.embedder.fit_chunks(["Many words. " * 100])
+    await probing.embedder.close()
+
+    assert probing.embedder.chunk_bytes_max == 384
 
 
 async def test_white_space_between_chunks_is_not_sent(rig: Rig) -> None:

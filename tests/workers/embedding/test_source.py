@@ -83,3 +83,12 @@ async def test_the_embedder_of_stored_vectors_is_found_where_it_was_noted(tmp_pa
 async def test_without_an_address_there_is_none(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="the model 'm' needs OPENAI_API_KEY or OPENAI_BASE_URL"):
         await source(tmp_path).make(MOVED)
+
+
+async def test_a_note_outlasts_a_new_name_for_the_model_of_the_settings(tmp_path: Path) -> None:
+    await source(tmp_path).note(MOVED)
+
+    note = await asyncio.to_thread(read_note, tmp_path, Space("renamed", 8), {SETTINGS})
+
+    assert note is not None
+    assert note.model == MOVED.model

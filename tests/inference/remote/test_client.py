@@ -1,0 +1,32 @@
+"""Where requests go, and how long to wait after a refusal."""
+
+import pytest
+
+from engram.inference.remote.addresses import with_version
+from engram.inference.remote.client import retry_after_s
+
+
+@pytest.mark.parametrize(
+    ("headers", "expected"),
+    [
+        ({"retry-after-ms": "20000"}, 20.0),
+        ({"retry-after-ms": "1500", "retry-after": "2"}, 1.5),
+        ({"retry-after-ms": "soon", "retry-after": "2"}, 2.0),
+        ({"retry-after-ms": "nan"}, None),
+        ({"retry-after-ms": "86400000"}, None),
+    ],
+)
+def test_a_wait_in_milliseconds_comes_first(headers: dict[str, str], expected: float | None) -> None:
+    assert retry_after_s(headers, 0) == expected
+
+
+@pytest.mark.parametrize(
+    ("base_url", "expected"),
+    [
+        ("https://mine.openai.azure.com/", "https://mine.openai.azure.com/openai/v1"),
+        ("https://mine.openai.azure.com/openai/v1/", "https://mine.openai.azure.com/openai/v1/"),
+        ("http://localhost:11434", "http://localhost:11434/v1"),
+    ],
+)
+def test_a_bare_host_means_its_version_1(base_url: str, expected: str) -> None:
+    assert with_version(base_url) == expected
