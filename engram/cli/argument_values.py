@@ -1,6 +1,7 @@
 """Types of command-line arguments: each function parses a text, or raises an error that says what is wrong with it."""
 
 import argparse
+from pathlib import Path
 from typing import get_args
 from urllib.parse import urlsplit
 
@@ -100,3 +101,16 @@ def index(value: str) -> int:
     if not value.isdecimal() or int(value) < 1:
         raise argparse.ArgumentTypeError(f"{value!r} is not a whole number of 1 or more")
     return int(value)
+
+
+def path(value: str) -> Path:
+    """Return the path of a file or folder for which no standard stream can stand in."""
+    if value == "-":
+        raise argparse.ArgumentTypeError("'-' (standard input or output) cannot be used here: name a path")
+    return Path(value).absolute() if Path(value) == Path("-") else Path(value)
+
+
+def folder(value: str) -> str:
+    """Return the name of a folder as it was given, for a setting."""
+    path(value)
+    return value

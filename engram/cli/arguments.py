@@ -89,7 +89,9 @@ def _add_serve(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") 
     )
     serve.add_argument("--host", help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
     serve.add_argument("--port", type=values.port, help="port to listen on, 0 for any free one; default: as above")
-    serve.add_argument("--data-dir", metavar="FOLDER", help="where everything is kept; default: ENGRAM_DATA_DIR")
+    serve.add_argument(
+        "--data-dir", type=values.folder, metavar="FOLDER", help="where everything is kept; default: ENGRAM_DATA_DIR"
+    )
     serve.add_argument(
         "--while-stdin",
         action="store_true",
@@ -127,7 +129,7 @@ def _add_replay(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
         replay, "print this session: facts, messages, and where they come from", "print the documents of this namespace"
     )
     replay.add_argument("--tenant", metavar="NAME", help="whose sessions; default: those of the default tenant")
-    replay.add_argument("--backup", type=Path, metavar="FILE", help="of this backup; default: the data folder")
+    replay.add_argument("--backup", type=values.path, metavar="FILE", help="of this backup; default: the data folder")
     add_decrypt_with(replay)
     replay.add_argument("--json", dest="is_json", action="store_true", help="print one JSON document")
     replay.add_argument("--serve", action="store_true", help="answer the reads of the HTTP interface until Ctrl-C")
@@ -163,7 +165,9 @@ def _add_reembed(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
 def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     where = argparse.ArgumentParser(add_help=False)
     where.add_argument("--url", type=values.url, help="of any running node; default: http:// and ENGRAM_BIND_ADDR")
-    where.add_argument("--key-file", type=Path, metavar="FILE", help="holds the key to ask with; default: ENGRAM_KEY")
+    where.add_argument(
+        "--key-file", type=values.path, metavar="FILE", help="holds the key to ask with; default: ENGRAM_KEY"
+    )
     cluster = commands.add_parser("cluster", help="look at a running cluster and change it, through any of its nodes")
     actions = cluster.add_subparsers(dest="action", required=True, metavar="COMMAND")
     status = actions.add_parser("status", parents=[where], help="show the members, and who leads")
@@ -194,7 +198,9 @@ def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     certs = actions.add_parser(
         "certs", help="make certificates, with which nodes know one another: for new nodes, or in the place of old ones"
     )
-    certs.add_argument("folder", type=Path, metavar="FOLDER", help="where they are put, and their authority is kept")
+    certs.add_argument(
+        "folder", type=values.path, metavar="FOLDER", help="where they are put, and their authority is kept"
+    )
     certs.add_argument("--nodes", type=values.indexes, required=True, metavar="ID,...", help="their NODE_IDs")
     certs.add_argument(
         "--days", type=values.days, default=730, metavar="N", help="how long they are valid; default: 730"
@@ -208,7 +214,9 @@ def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
 
 
 def _add_identity(command: argparse.ArgumentParser) -> None:
-    command.add_argument("--key-file", type=Path, metavar="FILE", help="with --url: holds the key; default: ENGRAM_KEY")
+    command.add_argument(
+        "--key-file", type=values.path, metavar="FILE", help="with --url: holds the key; default: ENGRAM_KEY"
+    )
     if command.get_default("tenant") is None and "--tenant" not in command.format_usage():
         command.add_argument("--tenant", metavar="NAME", help="with --url and an operator's key: whose memory")
 
@@ -216,7 +224,9 @@ def _add_identity(command: argparse.ArgumentParser) -> None:
 def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     where = argparse.ArgumentParser(add_help=False)
     where.add_argument("--url", type=values.url, help="of any running node; default: http:// and ENGRAM_BIND_ADDR")
-    where.add_argument("--key-file", type=Path, metavar="FILE", help="holds the key to ask with; default: ENGRAM_KEY")
+    where.add_argument(
+        "--key-file", type=values.path, metavar="FILE", help="holds the key to ask with; default: ENGRAM_KEY"
+    )
     where.add_argument("--tenant", metavar="NAME", help="with an operator's key: whose keys; default: default")
     key = commands.add_parser(
         "key", help="make, list and end the keys of a running node; make those of encrypted backups"
@@ -232,7 +242,9 @@ def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
     make.add_argument("--prefix", metavar="TEXT", help="it sees and makes only sessions whose ids begin like this")
     make.add_argument("--days", type=values.days, metavar="N", help="how long it is good; default: until it is revoked")
     token = actions.add_parser("token", help="sign a token with a key, and print it: it may do less, and ends soon")
-    token.add_argument("--key-file", type=Path, metavar="FILE", help="holds the key to sign with; default: ENGRAM_KEY")
+    token.add_argument(
+        "--key-file", type=values.path, metavar="FILE", help="holds the key to sign with; default: ENGRAM_KEY"
+    )
     token.add_argument(
         "--rights", type=values.rights, default=[], metavar="RIGHT,...", help="default: those of the key"
     )
@@ -255,13 +267,15 @@ def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
         help="how long the old one stays good; default: a day",
     )
     pair = actions.add_parser("pair", help="make two keys for backups, and print the public one; asks no node")
-    pair.add_argument("file", type=Path, metavar="FILE", help="a new file for the private one")
+    pair.add_argument("file", type=values.path, metavar="FILE", help="a new file for the private one")
 
 
 def _add_tenant(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     where = argparse.ArgumentParser(add_help=False)
     where.add_argument("--url", type=values.url, help="of any running node; default: http:// and ENGRAM_BIND_ADDR")
-    where.add_argument("--key-file", type=Path, metavar="FILE", help="holds an operator's key; default: ENGRAM_KEY")
+    where.add_argument(
+        "--key-file", type=values.path, metavar="FILE", help="holds an operator's key; default: ENGRAM_KEY"
+    )
     tenant = commands.add_parser("tenant", help="make, limit, list and delete the tenants of a running node")
     actions = tenant.add_subparsers(dest="action", required=True, metavar="COMMAND")
     change = actions.add_parser(

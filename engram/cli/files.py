@@ -86,14 +86,23 @@ async def new_file(path: Path) -> AsyncIterator[Output]:
 
 
 @asynccontextmanager
-async def output(name: str) -> AsyncIterator[Output]:
-    """Open the new file `name`, or standard output for `-`; raises like `new_file`."""
-    if name == STANDARD:
+async def output(name: str, *, must_arrive: bool = False) -> AsyncIterator[Output]:
+    """Open the new file `name`, or standard output for `-`; raises like `new_file`.
+
+    `must_arrive`: a reader that closes the pipe early is a StorageError, as a part of the data is of no use.
+    """
+    if name != STANDARD:
+        async with new_file(Path(name)) as file:
+            yield file
+        return
+    try:
         yield Output(sys.stdout.buffer, "standard output")
         await asyncio.to_thread(sys.stdout.buffer.flush)
-        return
-    async with new_file(Path(name)) as file:
-        yield file
+    except BrokenPipeError:
+        if not must_arrive:
+            raise
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # else the flush at the exit fails again
+        raise StorageError("standard output was closed before the end: what was written is incomplete") from None
 
 
 async def chunks(name: str, *, private_key: Path | None = None) -> AsyncGenerator[bytes]:

@@ -16,6 +16,7 @@ from tempfile import TemporaryFile
 from typing import IO, Final, NamedTuple, cast
 
 from engram.cli.files import CHUNK_BYTES, STANDARD, is_packed, read, standard_input, unpacked
+from engram.clock import SystemClock
 from engram.errors import ConfigError, CorruptionError
 
 DEPTH_MAX: Final = 4
@@ -87,7 +88,7 @@ def files_in(names: Sequence[str], room: ByteLimit) -> Iterator[Found]:
     for name in names:
         path = Path(name)
         if name == STANDARD:
-            yield from _of_stream(_Place("standard input", 0, 0), standard_input(), room)
+            yield from _of_stream(_Place("standard input", SystemClock().now_ms(), 0), standard_input(), room)
         elif path.is_dir():
             for each in _of_folder(path):
                 yield from _of_path(each, room, depth=1)

@@ -60,6 +60,8 @@ class RunningTarget:
             try:
                 async with self._client.get(url) as response:
                     data = await response.read()
+            except aiohttp.ClientConnectorCertificateError as error:  # waiting does not change that
+                raise silence(self._url, error) from None
             except (aiohttp.ClientError, OSError) as error:
                 failure = silence(self._url, error)
             else:

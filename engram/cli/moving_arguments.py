@@ -1,7 +1,6 @@
 """Arguments of `engram backup`, `export`, `restore` and `import`."""
 
 import argparse
-from pathlib import Path
 
 from engram.cli import argument_values as values
 from engram.moving.foreign.formats import FORMATS
@@ -31,10 +30,12 @@ def _add_backup(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
     of_running.add_argument(
         "--running", dest="is_running", action="store_true", help="of the node that runs with these settings"
     )
-    backup.add_argument("target", type=Path, metavar="FILE|FOLDER", help="a new file, or the folder to make one in")
+    backup.add_argument(
+        "target", metavar="FILE|FOLDER", help="a new file, the folder to make one in, or - for standard output"
+    )
     backup.add_argument(
         "--encrypt-to",
-        type=Path,
+        type=values.path,
         metavar="FILE",
         help="only who has a private key to one of the public ones in FILE can read it; `engram key pair` makes both",
     )
@@ -66,7 +67,7 @@ def _add_export(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
 def _add_restore(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     restore = commands.add_parser("restore", help="make a node of its own from a backup, where there is no data yet")
     restore.add_argument("file", metavar="FILE", help="what backup wrote")
-    restore.add_argument("--data-dir", metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
+    restore.add_argument("--data-dir", type=values.folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
     add_decrypt_with(restore)
     restore.add_argument(
         "--forgotten",
@@ -80,7 +81,7 @@ def _add_restore(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
 def add_decrypt_with(command: argparse.ArgumentParser) -> None:
     """Add the option for the private key of an encrypted backup."""
     command.add_argument(
-        "--decrypt-with", type=Path, metavar="FILE", help="holds the private key of an encrypted backup"
+        "--decrypt-with", type=values.path, metavar="FILE", help="holds the private key of an encrypted backup"
     )
 
 
@@ -97,7 +98,7 @@ def _add_import(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
     )
     where = imported.add_mutually_exclusive_group()
     where.add_argument("--url", type=values.url, help="of a running node; default: a new data folder")
-    where.add_argument("--data-dir", metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
+    where.add_argument("--data-dir", type=values.folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
     imported.add_argument(
         "--on-conflict",
         choices=("stop", "skip"),

@@ -1,6 +1,7 @@
 """`engram backup`: copies the log of a running or stopped node, consistent at one index and with checksums."""
 
 import asyncio
+import sys
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
 from datetime import UTC, datetime
@@ -10,11 +11,12 @@ import msgspec
 
 from engram import __version__
 from engram.cli.commands.cluster import own_url
-from engram.cli.files import checked, new_file
+from engram.cli.files import STANDARD, checked, output
 from engram.cli.progress import ShownProgress
 from engram.cli.remote import stream_from
 from engram.cli.stopped import open_clean_log
 from engram.clock import Clock, SystemClock
+from engram.errors import ConfigError
 from engram.moving.backup_format import BackupReader, Head
 from engram.moving.copying import backup
 from engram.moving.encryption import encrypted, public_keys
@@ -27,7 +29,8 @@ ENCRYPTED = f"{SUFFIX}.age"
 class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     """Where to write, and of which node."""
 
-    target: Path
+    target: str
+    """A file, a folder, or `-` for standard output."""
     url: str | None
     """None: of the node that the settings describe."""
     is_running: bool = False
@@ -44,19 +47,20 @@ async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
     Raises:
         ConfigError: There is no log, the file is there already, or there are no public keys where they should be.
         CorruptionError: The log, or what came over the network, is damaged.
-        StorageError: The node runs and no `--url` was given, or a disk failed.
+        StorageError: The node runs and no `--url` was given, a disk failed, or the reader of standard output closed it.
         RemoteError: The node that was named does not answer, or refuses.
     """
     keys = None if wanted.encrypt_to is None else await asyncio.to_thread(public_keys, wanted.encrypt_to)
     path = await asyncio.to_thread(_path, wanted.target, SystemClock(), SUFFIX if keys is None else ENCRYPTED)
     reader = BackupReader()
-    async with _source(config, wanted, progress) as parts, new_file(path) as file:
+    async with _source(config, wanted, progress) as parts, output(path, must_arrive=True) as file:
         sound = checked(parts, reader)
         async for part in sound if keys is None else encrypted(sound, keys):
             await file.write(part)
         tail = reader.finish()
     missing = "; writes that other nodes acknowledged after that are not in it" if wanted.is_stale else ""
-    progress.say(f"{path} holds the log up to entry {tail.index}, {tail.rows} rows{missing}")
+    name = "standard output" if path == STANDARD else path
+    progress.say(f"{name} holds the log up to entry {tail.index}, {tail.rows} rows{missing}")
     return 0
 
 
@@ -82,9 +86,11 @@ async def _source(config: Config, wanted: Wanted, progress: ShownProgress) -> As
             yield parts
 
 
-def _path(target: Path, clock: Clock, suffix: str) -> Path:
+def _path(target: str, clock: Clock, suffix: str) -> str:
     """Return the file to write: `target`, or one named after the time in it when it is a folder."""
-    if not target.is_dir():
+    if target == STANDARD and sys.stdout.isatty():
+        raise ConfigError("a backup is binary, and standard output is a terminal: redirect it, or name a file")
+    if target == STANDARD or not Path(target).is_dir():
         return target
     at = datetime.fromtimestamp(clock.now_ms() / 1000, UTC)
-    return target / f"engram-{at:%Y%m%dT%H%M%S}Z{suffix}"
+    return str(Path(target) / f"engram-{at:%Y%m%dT%H%M%S}Z{suffix}")

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from engram.cli.commands import import_
-from engram.cli.files import CHUNK_BYTES, STANDARD
+from engram.cli.files import CHUNK_BYTES, STANDARD, standard_input
 from engram.cli.foreign_files import ByteLimit, Found, files_in, size_of
 from engram.cli.import_target import open_target
 from engram.cli.progress import ShownProgress
@@ -121,7 +121,7 @@ def _are_foreign(names: Sequence[str]) -> bool:
 
     Files that cannot be read are left to the import of engram's own exports, which reports the error.
     """
-    if any(Path(name).is_dir() for name in names):
+    if any(_is_other_json(standard_input().peek()) if name == STANDARD else Path(name).is_dir() for name in names):
         return True
     room = ByteLimit()
     try:
@@ -135,7 +135,16 @@ def _is_foreign(found: Found, room: ByteLimit) -> bool:
     try:
         return _opened(found, room, None) is not None
     except CorruptionError:  # the conversion reports it, unless the file is a damaged export of engram
-        return b'"format"' not in found.beginning.replace(b"\0", b"")[:_FORMAT_BYTES]
+        return _is_other_json(found.beginning)
+
+
+def _is_other_json(beginning: bytes) -> bool:
+    """Return whether a file with this beginning is JSON, and certainly no export of engram."""
+    text = beginning.replace(b"\0", b"")[:_FORMAT_BYTES]
+    is_enough = len(text) == _FORMAT_BYTES or b"}" in text  # a pipe may have delivered only a few bytes yet
+    return is_list(beginning) or (
+        is_json(beginning) and is_enough and b'"format"' not in text and b'"index"' not in text
+    )
 
 
 @asynccontextmanager

@@ -1,0 +1,49 @@
+"""Commands and the Python client say why they do not accept a certificate."""
+
+import asyncio
+import ssl
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+
+from engram.cli.remote import RemoteError, stream_from
+from engram_client import AsyncEngram
+from engram_client.errors import StrangerError
+from tests.certificates import HOST, Pair, issue, new_authority
+
+AUTHORITY = new_authority()
+
+CERTIFICATES = {
+    "name": (issue(AUTHORITY, "memory.internal"), "for another name than 'localhost'", "Hostname mismatch"),
+    "expired": (issue(AUTHORITY, has_expired=True), "has expired", "has expired"),
+    "authority": (issue(new_authority()), r"not from an authority in .*ca\.crt", "issuer|signature"),
+}
+
+
+def server_context(folder: Path, problem: str) -> ssl.SSLContext:
+    (folder / "ca.crt").write_bytes(AUTHORITY.pem.certificate)
+    pair = Pair(folder / "tls.crt", folder / "tls.key")
+    pair.write(CERTIFICATES[problem][0])
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(pair.certificate, pair.key)
+    return context
+
+
+@pytest.mark.parametrize("problem", CERTIFICATES)
+async def test_the_reason_is_named(problem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    _, of_command, of_client = CERTIFICATES[problem]
+    monkeypatch.setenv("ENGRAM_CA_FILE", str(tmp_path / "ca.crt"))
+    server = TestServer(web.Application())
+    await server.start_server(ssl=await asyncio.to_thread(server_context, tmp_path, problem))
+    url = f"https://{HOST}:{server.port}"
+    try:
+        with pytest.raises(RemoteError, match=of_command):
+            async with stream_from(url, "/export"):
+                pass
+        async with await asyncio.to_thread(AsyncEngram, url) as client:
+            with pytest.raises(StrangerError, match=of_client):
+                await client.session("s").add("Hi")
+    finally:
+        await server.close()

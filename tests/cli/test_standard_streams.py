@@ -1,0 +1,106 @@
+"""`-` as a file: it is a standard stream, or is refused."""
+
+import asyncio
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import IO
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+
+from tests.cli.conftest import Run
+from tests.cli.data_folder import DataFolder, conversation
+from tests.server_process import PROJECT, ServerProcess, find_free_port
+
+
+def engram(
+    *argv: str, stdin: bytes = b"", stdout: int | IO[bytes] = subprocess.PIPE
+) -> subprocess.CompletedProcess[bytes]:
+    environ = {**os.environ, "PYTHONPATH": str(PROJECT)}
+    command = [sys.executable, "-m", "engram", *argv]
+    return subprocess.run(command, input=stdin, stdout=stdout, stderr=subprocess.PIPE, env=environ, check=False)
+
+
+@pytest.fixture(params=["stopped", "running"])
+def source(request: pytest.FixtureRequest, folder: DataFolder) -> Iterator[list[str]]:
+    """Yield the options that name a node with a conversation."""
+    asyncio.run(folder.write(conversation()))
+    if request.param == "stopped":
+        yield []
+        return
+    with ServerProcess(folder.path.parent, find_free_port(), {"SUMMARIZER": "off"}) as node:
+        yield ["--url", node.url]
+
+
+@pytest.mark.thorough
+def test_a_backup_in_a_pipe_is_restored_and_a_closed_pipe_fails(source: list[str], run: Run) -> None:
+    Path("a.pub").write_text(run("key", "pair", "a.key").out)
+    for name, encrypt, decrypt in (
+        ("plain", [], []),
+        ("sealed", ["--encrypt-to", "a.pub"], ["--decrypt-with", "a.key"]),
+    ):
+        result = engram("backup", *source, *encrypt, "-")
+        Path(name).write_bytes(result.stdout)
+        reading, writing = os.pipe()
+        os.close(reading)
+        with os.fdopen(writing, "wb") as closed:
+            failed = engram("backup", *source, *encrypt, "-", stdout=closed)
+
+        assert result.returncode == 0, result.stderr
+        assert result.stdout.startswith(b"age-encryption") == bool(encrypt)
+        assert run("restore", name, *decrypt, "--data-dir", f"{name}-data").code == 0
+        assert failed.returncode == 1
+        assert failed.stderr.endswith(b"closed before the end: what was written is incomplete\n")
+    assert not Path("-").exists()
+
+
+@pytest.mark.thorough
+async def test_a_backup_that_breaks_off_fails(folder: DataFolder) -> None:
+    await folder.write(conversation())
+    whole = (await asyncio.to_thread(engram, "backup", "-")).stdout
+
+    async def half(_: web.Request) -> web.Response:
+        return web.Response(body=whole[: len(whole) // 2])
+
+    app = web.Application()
+    app.router.add_get("/backup", half)
+    async with TestServer(app) as server:
+        result = await asyncio.to_thread(engram, "backup", "--url", f"http://127.0.0.1:{server.port}", "-")
+
+    assert (result.returncode, result.stdout) == (1, whole[: len(whole) // 2])
+
+
+@pytest.mark.thorough
+def test_messages_on_standard_input_are_detected_and_get_the_time_of_the_import(folder: DataFolder, run: Run) -> None:
+    result = engram("import", "-", "--user", "ann", stdin=b'{"role": "user", "content": "Hi"}\n')
+
+    assert result.returncode == 0, result.stderr
+    created, appended = map(json.loads, run("log", "show", "--text", "--format", "json").out.splitlines())
+    assert (created["user_id"], appended["text"]) == ("ann", "Hi")
+    assert appended["at_ms"] > 1_700_000_000_000
+
+
+@pytest.mark.parametrize(
+    "argv",
+    [
+        "key pair -",
+        "cluster certs - 1",
+        "backup a.backup --encrypt-to -",
+        "restore -",
+        "restore a.backup --decrypt-with -",
+        "restore a.backup --data-dir -",
+        "replay --backup -",
+        "key list --key-file -",
+    ],
+)
+def test_where_no_stream_can_stand_in_a_dash_is_refused(folder: DataFolder, run: Run, argv: str) -> None:
+    result = run(*argv.split())
+
+    assert result.code == 2
+    assert "'-'" in result.err
+    assert not Path("-").exists()
