@@ -4,14 +4,16 @@ The items of a run are messages of the Responses API, which a node accepts as th
 calls too.
 """
 
+import inspect
 from collections.abc import Mapping
 from typing import Any, Final, cast
 
 from agents.items import TResponseInputItem
-from agents.memory import await_session_mutation
+from agents.memory import OpenAIResponsesCompactionSession, await_session_mutation
 from agents.memory.session_settings import SessionSettings, coerce_session_settings, resolve_session_limit
 
 from engram_client.asynchronous.client import AsyncEngram
+from engram_client.compacted_history import CompactedHistory
 from engram_client.twins import refuse_twin
 from engram_client.wire import MessageView
 
@@ -20,11 +22,15 @@ ASIDE: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
 
 ROLES: Final = frozenset({"user", "assistant", "system"})
 
+JS_ITEM: Final = "openai_agents_js"
+"""The field in which the TypeScript client stores an item."""
+
 
 class EngramSession:
     """A conversation of the SDK, and what engram adds: `memory.context()` and `memory.search()` over all that the user said.
 
     A cancelled write is completed first, as the SDK requires: else it could take effect after the next run has read the history.
+    Compaction shortens the history, and all messages stay in `memory`.
     """
 
     def __init__(
@@ -40,6 +46,8 @@ class EngramSession:
         refuse_twin(AsyncEngram, client)
         self.session_id = session_id
         self.memory = client.session(session_id, user_id=user_id, agent_id=agent_id)
+        self._history = CompactedHistory(self.memory, _item, _message)
+        self._is_compacting = False
         self.session_settings: SessionSettings | None = (
             SessionSettings() if session_settings is None else coerce_session_settings(session_settings)
         )
@@ -49,24 +57,52 @@ class EngramSession:
         count = resolve_session_limit(limit, self.session_settings)
         if count is not None and count <= 0:
             return []
-        found = await (self.memory.messages().all() if count is None else self.memory.latest(count))
-        return [item for item in map(_item, found) if item is not None]
+        return [cast("TResponseInputItem", entry.item) for entry in await self._history.latest(count)]
 
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Add items, in order; those of one request are written together, all or none."""
         if items:
-            await await_session_mutation(
-                self.memory.add_all(_message(cast("Mapping[str, Any]", item)) for item in items)
-            )
+            await await_session_mutation(self._add(cast("list[Mapping[str, Any]]", items)))
 
     async def pop_item(self) -> TResponseInputItem | None:
         """Erase the newest item and return it. Concurrent calls get different items."""
-        newest = await await_session_mutation(self.memory.pop())
-        return None if newest is None else _item(newest)
+        return cast("TResponseInputItem | None", await await_session_mutation(self._pop()))
 
     async def clear_session(self) -> None:
-        """Erase all items; pinned facts stay."""
-        await await_session_mutation(self.memory.clear())
+        """Erase all items, also those that compaction took out of the history; pinned facts stay."""
+        self._is_compacting = _is_called_by_compaction()
+        await await_session_mutation(self._history.replace([]) if self._is_compacting else self.memory.clear())
+
+    async def _atomic_replace_items(self, items: list[TResponseInputItem]) -> bool:
+        """Replace the history. `OpenAIResponsesCompactionSession` calls this, if it exists, instead of clearing and adding."""
+        await self._history.replace(cast("list[Mapping[str, Any]]", items))
+        return True
+
+    async def _add(self, items: list[Mapping[str, Any]]) -> None:
+        if self._is_compacting:  # the history is empty, unless clearing it failed
+            await self._history.replace([*(entry.item for entry in await self._history.latest()), *items])
+            self._is_compacting = False
+        else:
+            await self.memory.add_all(map(_message, items))
+
+    async def _pop(self) -> Mapping[str, Any] | None:
+        while newest := await self._history.latest(1):
+            if await self.memory.forget(newest[0].message_id):
+                return newest[0].item
+        return None
+
+
+def _is_called_by_compaction() -> bool:
+    """Return whether the SDK is clearing the session in order to replace or restore its history.
+
+    It does so when another session stands between its own and this one, since that hides `_atomic_replace_items`. Only the
+    call stack then tells a compaction from the program's own `clear_session`.
+    """
+    frame = inspect.currentframe()
+    while frame := frame and frame.f_back:
+        if frame.f_globals.get("__name__") == OpenAIResponsesCompactionSession.__module__:
+            return frame.f_code.co_name != "clear_session"
+    return False
 
 
 def _message(item: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -80,12 +116,14 @@ def _message(item: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**sent, "role": "assistant", "data": {"aside": aside, "has_no_role": True}}
 
 
-def _item(message: MessageView) -> TResponseInputItem | None:
+def _item(message: MessageView) -> Mapping[str, Any] | None:
     """Return the item for a message; None if it has none, such as a tool's message that another program wrote."""
     sent = message.original or {"role": message.role, "content": message.content}
     if not isinstance(message.data, dict) or "aside" not in message.data:
+        if (item := sent.get(JS_ITEM, {})).get("type") == "compaction":  # it stands for all that came before it
+            return {key: item[key] for key in ("type", "id", "encrypted_content") if key in item}
         plain = {"role": message.role, "content": message.content}
-        return cast("TResponseInputItem", plain) if message.role in ROLES and message.content else None
+        return plain if message.role in ROLES and message.content else None
     if message.data.get("has_no_role"):
         sent = {key: value for key, value in sent.items() if key != "role"}
-    return cast("TResponseInputItem", {**sent, **message.data["aside"]})
+    return {**sent, **message.data["aside"]}

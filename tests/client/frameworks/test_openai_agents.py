@@ -1,6 +1,7 @@
 """EngramSession with the SDK's real Runner, and a model that says what the test wants."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -10,6 +11,8 @@ import pytest
 pytest.importorskip("agents", reason="openai-agents is not installed: make frameworks")
 
 from agents import Agent, Model, ModelResponse, RunConfig, Runner, Usage, function_tool
+from agents.memory import OpenAIResponsesCompactionSession
+from openai import AsyncOpenAI
 from openai.types.responses import ResponseFunctionToolCall, ResponseOutputMessage, ResponseOutputText
 
 from engram_client import AsyncEngram, Engram
@@ -51,7 +54,7 @@ class Scripted(Model):
 
     async def get_response(self, system_instructions: Any, input: Any, *args: Any, **kwargs: Any) -> ModelResponse:  # noqa: A002
         self.given = list(input)
-        return ModelResponse(output=[next(self.outputs)], usage=Usage(), response_id=None)
+        return ModelResponse(output=[next(self.outputs)], usage=Usage(), response_id="resp_1")
 
     def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         raise NotImplementedError
@@ -154,3 +157,161 @@ async def test_a_run_knows_what_was_said_in_the_one_before(client: AsyncEngram, 
         "user", "function_call", "function_call_output", "assistant", "user"
     ]  # fmt: skip
     assert "At the lake." in (await session.memory.context("Where is the boat?")).context
+
+
+DENTIST = "My dentist is Dr Lopes in Porto."
+ANSWER = "Dr Lopes has a practice by the harbour."
+EXCHANGE: list[Any] = [{"role": "user", "content": DENTIST}, {"role": "assistant", "content": ANSWER}]
+COMPACTION = {"type": "compaction", "id": "cmp_1", "encrypted_content": "opaque"}
+
+
+def text_of(item: Any) -> str:
+    content = item.get("content", item.get("type"))
+    return content if isinstance(content, str) else str(content[0]["text"])
+
+
+def retained(text: str) -> Any:
+    content = [{"type": "input_text", "text": text}]
+    return {"type": "message", "id": f"msg_{len(text)}", "role": "user", "status": "completed", "content": content}
+
+
+def compact(request: httpx2.Request) -> httpx2.Response:
+    """Answer as OpenAI's `/responses/compact` does: the user's messages, then one compaction item."""
+    users = [retained(text_of(item)) for item in json.loads(request.content)["input"] if item.get("role") == "user"]
+    return httpx2.Response(200, json={"id": "resp_2", "object": "response.compaction", "output": [*users, COMPACTION]})
+
+
+def compacting(session: Any) -> OpenAIResponsesCompactionSession:
+    openai = AsyncOpenAI(api_key="none", http_client=httpx2.AsyncClient(transport=httpx2.MockTransport(compact)))
+    return OpenAIResponsesCompactionSession("s", session, client=openai, compaction_mode="input")
+
+
+class Forwarding:
+    """A program's own session around ours, which can refuse to add a compaction item."""
+
+    def __init__(self, session: EngramSession, *, fails: bool = False) -> None:
+        self._session = session
+        self._fails = fails
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._session, name)
+
+    async def add_items(self, items: list[Any]) -> None:
+        if self._fails and COMPACTION in items:
+            raise ConnectionError("refused")
+        await self._session.add_items(items)
+
+
+async def hits(session: EngramSession) -> list[str]:
+    return sorted(hit.text for hit in (await session.memory.search("Dr Lopes")).results)
+
+
+@pytest.fixture(params=["direct", "wrapped"])
+async def compacted(request: pytest.FixtureRequest, client: AsyncEngram, session_id: str) -> Any:
+    """Return our session and the SDK's around it, after two compactions of one exchange."""
+    session = EngramSession(session_id, client)
+    outer = compacting(session if request.param == "direct" else Forwarding(session))
+    await outer.add_items(EXCHANGE)
+    await outer.run_compaction({"force": True})
+    await outer.run_compaction({"force": True})
+    return session, outer
+
+
+async def test_compaction_shortens_the_history_and_each_message_is_still_found_once(compacted: Any) -> None:
+    session, outer = compacted
+    thanks = {"role": "user", "content": "Thanks."}
+
+    await outer.add_items([thanks])
+
+    assert await session.get_items() == [retained(DENTIST), COMPACTION, thanks]
+    assert await session.get_items(limit=2) == [COMPACTION, thanks]
+    assert [hit for hit in await hits(session) if "Lopes" in hit] == [ANSWER, DENTIST]
+    context = await session.memory.context("Who is my dentist?")
+    assert context.context == f"Conversation:\nuser: {DENTIST}\nassistant: {ANSWER}\nuser: Thanks."
+    for dialect in ("openai", "anthropic"):
+        assert (await session.memory.context("Who is my dentist?", format=dialect)).messages == [*EXCHANGE, thanks]
+
+
+async def test_popping_stops_at_the_start_of_a_compacted_history(compacted: Any) -> None:
+    session, outer = compacted
+
+    assert [await outer.pop_item() for _ in range(3)] == [COMPACTION, retained(DENTIST), None]
+    assert await session.get_items() == []
+    assert await hits(session) == [ANSWER]
+
+
+async def test_concurrent_pops_of_a_compacted_history_get_different_items(compacted: Any) -> None:
+    session, _ = compacted
+
+    popped = await asyncio.gather(*(session.pop_item() for _ in range(3)))
+
+    assert sorted(text_of(item) for item in popped if item) == [DENTIST, "compaction"]
+
+
+async def test_a_retained_message_that_is_forgotten_leaves_no_copy(compacted: Any) -> None:
+    session, _ = compacted
+
+    await session.memory.forget((await session.memory.messages().all())[0].id)
+
+    assert await session.get_items() == [COMPACTION]
+    assert "dentist" not in repr(await session.memory.messages().all())
+
+
+async def test_the_programs_own_clear_also_erases_what_was_compacted(compacted: Any) -> None:
+    session, outer = compacted
+
+    await outer.clear_session()
+
+    assert await session.memory.messages().all() == []
+
+
+async def test_the_rollback_of_a_failed_compaction_stores_nothing_twice(client: AsyncEngram, session_id: str) -> None:
+    session = EngramSession(session_id, client)
+    outer = compacting(Forwarding(session, fails=True))
+    await outer.add_items([*EXCHANGE, *EXCHANGE])
+
+    with pytest.raises(ConnectionError):
+        await outer.run_compaction({"force": True})
+
+    assert await session.get_items() == [*EXCHANGE, *EXCHANGE]
+    assert [each.content for each in await session.memory.messages().all() if each.content] == [DENTIST, ANSWER] * 2
+
+
+async def test_a_session_that_the_typescript_client_compacted_has_the_same_history(
+    client: AsyncEngram, session_id: str
+) -> None:
+    session = EngramSession(session_id, client)
+    references = [{"id": "u", "js": {"type": "message", "content": {"$from": ["content"]}}}, {"id": "c"}]
+    silent = {"role": "assistant", "content": None, "data": {}}
+    await session.memory.add_all([
+        {"id": "u", **EXCHANGE[0], "openai_agents_js": EXCHANGE[0]},
+        {**EXCHANGE[1], "openai_agents_js": EXCHANGE[1]},
+        {"id": "c", **silent, "openai_agents_js": {**COMPACTION, "providerData": {}}},
+        {**silent, "openai_agents_history": references},
+    ])  # fmt: skip
+
+    assert await session.get_items() == [EXCHANGE[0], COMPACTION]
+
+
+async def test_a_limit_counts_items_not_other_programs_tool_output(client: AsyncEngram, session_id: str) -> None:
+    session = EngramSession(session_id, client)
+    await session.add_items(EXCHANGE)
+    await session.memory.add("14 degrees", role="tool")
+
+    assert await session.get_items(limit=2) == EXCHANGE
+    assert await session.pop_item() == EXCHANGE[1]
+
+
+async def test_the_twentieth_turn_gets_the_compacted_history(client: AsyncEngram, session_id: str) -> None:
+    questions = [DENTIST, *(f"Question {number}?" for number in range(2, 21))]
+    model = Scripted(says(ANSWER), *(says(f"Answer {number}.") for number in range(2, 21)))
+    session = EngramSession(session_id, client)
+    outer = compacting(session)
+
+    for question in questions:
+        await Runner.run(Agent(name="Ben", model=model), question, session=outer, run_config=QUIET)
+
+    since = [text for number in range(11, 20) for text in (f"Question {number}?", f"Answer {number}.")]
+    assert list(map(text_of, model.given)) == [*questions[:10], "compaction", *since, "Question 20?"]
+    assert list(map(text_of, await session.get_items())) == [*questions, "compaction"]
+    assert [hit for hit in await hits(session) if "Lopes" in hit] == [ANSWER, DENTIST]
