@@ -84,6 +84,12 @@ class TooLargeError(RequestError):
         self.limit_bytes = limit_bytes
 
 
+class AnswerTooLargeError(RequestError):
+    """The answer would be over its limit: ask for less at a time."""
+
+    code = "answer_too_large"
+
+
 class UnauthenticatedError(RequestError):
     """The request has no key, or one that is unknown, revoked or expired."""
 

@@ -4,6 +4,7 @@ It is told by the read models at both, and by the events of the timeline between
 """
 
 from collections.abc import AsyncIterator, Mapping, Sequence
+from itertools import compress
 from typing import Final, NamedTuple
 
 from engram.errors import InvalidError, NotFoundError
@@ -16,7 +17,9 @@ from engram.events import (
     RecordDeleted,
     RecordPut,
 )
+from engram.limits import AnswerSize
 from engram.projections.entries import Log, decoded, entries_at
+from engram.projections.ledger.fold import Decoded
 from engram.projections.past.reads import PastReads
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow
 from engram.projections.primary.store import PrimaryStore
@@ -25,7 +28,12 @@ CHANGES_MAX: Final = 10_000
 """Entries of a session's timeline that a difference goes through: about two seconds, and some megabytes of an answer."""
 
 PAGE_ENTRIES: Final = 512
-PAGE_MESSAGES: Final = 200
+PAGE_MESSAGES: Final = 32
+
+DECODED_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Entries are decoded and compared in batches of about this size."""
+
+_ADVICE: Final = "choose from and to closer together"
 
 
 class EmbeddingChange(NamedTuple):
@@ -84,6 +92,7 @@ async def difference(
     """Return what changed in a session after the index of `before`, up to that of `after`.
 
     Raises:
+        AnswerTooLargeError: The texts that changed are too long together.
         InvalidError: There are more than `CHANGES_MAX` changes.
         NotFoundError: The session was not there at the later index, or is forgotten.
     """
@@ -107,14 +116,16 @@ async def difference(
                 unpinned[event.fact_id] = index
             case _:
                 pass
-    facts = await after.facts(there.session_key)
+    pinned = [fact for fact in await after.facts(there.session_key) if fact.log_index > before.applied_index]
+    size = AnswerSize(_ADVICE)
+    size.add(*(fact.text for fact in pinned), *(summary.text for summary in summarized))
     return Difference(
         before=None if was is None else await before.whole_session(was),
         after=await after.whole_session(there),
-        added=[row async for row in _added(after, there, -1 if was is None else was.next_ordinal - 1)],
+        added=[row async for row in _added(after, there, -1 if was is None else was.next_ordinal - 1, size)],
         deleted=_up_to(after.applied_index, deleted),
         embedded=embedded,
-        pinned=[fact for fact in facts if fact.log_index > before.applied_index],
+        pinned=pinned,
         unpinned=_up_to(after.applied_index, unpinned),
         summarized=summarized,
     )
@@ -126,6 +137,7 @@ async def difference_of_documents(
     """Return which documents of the namespace `session` have another value at the index of `after` than at that of `before`.
 
     Raises:
+        AnswerTooLargeError: The texts that changed are too long together.
         InvalidError: There are more than `CHANGES_MAX` changes.
     """
     put: dict[str, None] = {}
@@ -138,11 +150,13 @@ async def difference_of_documents(
                 deleted[event.name] = index
             case _:
                 pass
-    changed = [
-        DocumentChange(await before.record_row(session.session_key, name), row)
-        for name in put
-        if (row := await after.record_row(session.session_key, name)) is not None
-    ]
+    changed: list[DocumentChange] = []
+    size = AnswerSize(_ADVICE)
+    for name in put:
+        if (row := await after.record_row(session.session_key, name)) is not None:
+            previous = await before.record_row(session.session_key, name)
+            size.add(row.value, None if previous is None else previous.value)
+            changed.append(DocumentChange(previous, row))
     there = {change.after.name for change in changed}
     gone = {name: index for name, index in _up_to(after.applied_index, deleted).items() if name not in there}
     return DocumentsDifference(sorted(changed, key=lambda change: change.after.changed_slot), gone)
@@ -165,19 +179,30 @@ async def _changes(
                 f"from and to have more than {CHANGES_MAX} changes of the session between them, which is the limit: "
                 "choose them closer together"
             )
-        entries = [decoded(entry) async for entry in entries_at(log, places)]
-        held = [entry for entry in entries if entry.events]
-        for entry, counts in zip(held, await reads.effective(held), strict=True):
-            for event, counted in zip(entry.events, counts, strict=True):
-                if counted:
+        async for batch in _decoded_batches(log, places):
+            for entry, counts in zip(batch, await reads.effective(batch), strict=True):
+                for event in compress(entry.events, counts):
                     yield entry.log_index, event
         after = places[-1]
 
 
-async def _added(reads: PastReads, row: SessionRow, after: int) -> AsyncIterator[MessageRow]:
+async def _decoded_batches(log: Log, log_indexes: Sequence[int]) -> AsyncIterator[Sequence[Decoded]]:
+    batch: list[Decoded] = []
+    size_bytes = 0
+    async for entry in entries_at(log, log_indexes):
+        batch.append(decoded(entry))
+        size_bytes += len(entry.data)
+        if size_bytes > DECODED_BYTES_MAX:
+            yield batch
+            batch, size_bytes = [], 0
+    yield batch
+
+
+async def _added(reads: PastReads, row: SessionRow, after: int, size: AnswerSize) -> AsyncIterator[MessageRow]:
     while True:
         page = await reads.messages(row.session_key, after=after, limit=PAGE_MESSAGES)
         for message in page:
+            size.add(message.text, message.data, message.original)
             yield message
         if len(page) < PAGE_MESSAGES:
             return

@@ -121,7 +121,7 @@ _NOTHING: Final = DocumentsDifference([], {})
 ROUTES: Sequence[Route] = (
     Route(
         "GET", "/namespaces/{namespace}/diff", get_documents_difference, needs="read", tag="documents", answer=DocumentsDifferenceView,
-        problems=READ_PROBLEMS,
+        problems=["answer_too_large", *READ_PROBLEMS],
     ),
     Route(
         "GET", "/namespaces/{namespace}/history", get_documents_history, needs="read", tag="documents", answer=EventHistory,

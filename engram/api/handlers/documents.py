@@ -44,8 +44,8 @@ from engram.events import Right
 from engram.limits import check_id, check_namespace, check_text
 from engram.projections.primary.rows import RecordRow
 from engram.recall.documents.budget import ReadBudget
-from engram.recall.documents.paths import read_path
-from engram.recall.documents.search import DocumentHit, DocumentsAsked, answer_bytes
+from engram.recall.documents.paths import check_index_paths
+from engram.recall.documents.search import DocumentHit, DocumentsAsked, count_in_answer
 from engram.session_ids import labels_of, namespace_id
 
 IF_MATCH, IF_NONE_MATCH, ETAG = "If-Match", "If-None-Match", "ETag"
@@ -176,14 +176,14 @@ async def _answered(call: Call, op: DocumentOp, budget: ReadBudget) -> OpResult:
         row = await documents.find(labels, check_id("key", op.get.key))
         if row is None:
             return OpResult(document=None)
-        budget.spend_bytes(answer_bytes(namespace_id(labels), row))
+        count_in_answer(budget, namespace_id(labels), row)
         return OpResult(document=_view(labels, row))
     if op.search is not None:
         return OpResult(results=(await _searched(documents, op.search, budget)).results)
     query = op.namespaces or NamespacesQuery()
     selection = NamespacesAsked(query.prefix, query.suffix, query.max_depth, _owner(query))
     page = list((await documents.namespaces(selection, budget))[query.offset : query.offset + query.limit])
-    budget.spend_bytes(len(compact.encode(page)))
+    budget.answer.add(compact.encode(page).decode())
     return OpResult(namespaces=page)
 
 
@@ -251,8 +251,7 @@ def _put(wanted: NewDocument, key: str, expected_index: int | None) -> Put:
     if wanted.user_id is not None or wanted.agent_id is not None:
         owner = SessionIfNew(user_id=wanted.user_id, agent_id=wanted.agent_id)
     paths = () if wanted.index is False else None if wanted.index is None else tuple(wanted.index)
-    for path in paths or ():
-        read_path(path)
+    check_index_paths(wanted.value, paths or ())
     return Put(
         RecordDraft(
             key,

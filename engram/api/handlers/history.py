@@ -234,8 +234,8 @@ def _is_full(found: Sequence[Happened], limit: int) -> bool:
 
 
 def _characters(happened: Happened) -> int:
-    """Return the length of what may be long in an event: the text of a message, or the value of a document."""
-    return len(getattr(happened.event, "text", "")) + len(getattr(happened.event, "value", ""))
+    """Return the length of what may be long in an event: the parts of a message, or the value of a document."""
+    return sum(len(getattr(happened.event, name, None) or "") for name in ("text", "data", "original", "value"))
 
 
 def _views(found: Sequence[Happened], wanted: EventsWanted) -> list[EventView]:

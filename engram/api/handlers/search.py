@@ -19,7 +19,7 @@ from engram.api.schemas.filters import FIELDS, TEXT_CHARACTERS_MAX, Filter, Filt
 from engram.api.schemas.resources import TOP_K, HitView, OwnersQuery, SearchQuery, SearchResults
 from engram.errors import InvalidError
 from engram.events import Role, Scalar
-from engram.limits import TIME_MS_MAX, TIME_MS_MIN, check_id, check_text
+from engram.limits import TIME_MS_MAX, TIME_MS_MIN, AnswerSize, check_id, check_text
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.answer import Context, ContextFormat
 from engram.recall.context.reader import ContextAsked, Owner, Scope
@@ -168,6 +168,7 @@ async def _search(
             repeats=bool(wanted.repeats),
             relevant_only=bool(wanted.relevant_only),
             rerank=wanted.rerank is not False,
+            answer_size=AnswerSize("use a lower `top_k`"),
         ),
     )
     results = [_view(hit) for hit in found.hits]
@@ -387,11 +388,11 @@ ROUTES: Sequence[Route] = (
     Route("GET", "/context", get_context_of_owner, needs="read", tag="memory", answer=Context, problems=READ_PROBLEMS),
     Route(
         "POST", "/search", search_of_owner, needs="read", tag="memory", request=[OwnersQuery], answer=SearchResults, anywhere=True,
-        problems=READ_PROBLEMS, example={"query": "where does Ann live?", "user_id": "ann"},
+        problems=["answer_too_large", *READ_PROBLEMS], example={"query": "where does Ann live?", "user_id": "ann"},
     ),
     Route(
         "POST", "/sessions/{session_id}/search", search, needs="read", tag="memory", request=[SearchQuery], answer=SearchResults,
-        anywhere=True, problems=READ_PROBLEMS,
+        anywhere=True, problems=["answer_too_large", *READ_PROBLEMS],
         example={"query": "where does Ann live?", "top_k": 5},
     ),
 )  # fmt: skip

@@ -7,7 +7,7 @@ import msgspec
 
 from engram.api.calls import Call, QueryCall
 from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
-from engram.api.handlers.facts import FACT_ID, pin
+from engram.api.handlers.facts import FACT_ID, pin, reply_with_facts
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.responses import DELETED, Reply, say
 from engram.api.http.times import format_time
@@ -15,7 +15,6 @@ from engram.api.queries import PageQuery, PastQuery, ReadQuery
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import FactList, FactView, NewFact, SessionIfNew
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
-from engram.api.schemas.views import view_fact
 from engram.errors import TimedOutError
 from engram.projections.primary.rows import SessionRow
 from engram.session_ids import is_of_client, labels_of
@@ -72,7 +71,7 @@ async def pin_user_fact(call: Call) -> Reply:
 async def list_user_facts(call: QueryCall[PastQuery]) -> Reply:
     """List the facts of a user in the order in which they were pinned, without those of single sessions."""
     facts = await call.memory.core(call.memory.users.home(call.segments[0]))
-    return say(FactList(facts=[view_fact(row) for row in facts or ()]))
+    return reply_with_facts(facts or ())
 
 
 async def unpin_user_fact(call: Call) -> Reply:
@@ -132,7 +131,7 @@ ROUTES: Sequence[Route] = (
     ),
     Route(
         "GET", "/users/{user_id}/core-memory", list_user_facts, needs="read", tag="users", answer=FactList,
-        problems=["user_not_found", *READ_PROBLEMS],
+        problems=["answer_too_large", "user_not_found", *READ_PROBLEMS],
     ),
     Route(
         "DELETE", "/users/{user_id}/core-memory/{fact_id}", unpin_user_fact, needs="forget", tag="users",

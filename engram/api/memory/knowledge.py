@@ -9,6 +9,7 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from engram.api.memory.records import Records
+from engram.api.schemas.knowledge_views import QUOTE_CHARACTERS
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, NotFoundError
@@ -32,7 +33,7 @@ INLINE_MAX: Final = 1_000
 """More statements are compared in a thread, so that other requests go on."""
 
 MESSAGES_MAX: Final = 200_000
-"""Messages of all shared sessions that are read for one answer, as many as a search ranks."""
+"""Messages and statements of all shared sessions that are read for one answer, as many as a search ranks."""
 
 
 class Shared(NamedTuple):
@@ -82,7 +83,7 @@ class Knowledge(Records):
         speakers: dict[str, str] = {}
         left_out = 0
         for session in filter(self._sees, await self._services.reads.shared_sessions(self.tenant)):
-            left -= session.message_count
+            left -= session.message_count + session.record_count
             if left < 0 and speakers:
                 left_out += 1
                 continue
@@ -131,7 +132,7 @@ class Knowledge(Records):
         return await self.delete(session_id, {record_name(COLLECTION, statement_id): None})
 
     async def messages_of(self, said: Iterable[Said]) -> Mapping[tuple[str, str], MessageRow]:
-        """Return the messages that say these statements, by session id and message id. Those that are gone are missing."""
+        """Return the beginnings of the messages that say these statements, by session id and message id. Those that are gone are missing."""
         places = {(each.session_id, each.message_id) for each in said if each.message_id is not None}
         sessions = {session_id: await self.session(session_id) for session_id in {place[0] for place in places}}
         found: dict[tuple[str, str], MessageRow] = {}
@@ -139,7 +140,7 @@ class Knowledge(Records):
             session = sessions[session_id]
             message = None if session is None else await self.message(session, message_id)
             if message is not None:
-                found[session_id, message_id] = message
+                found[session_id, message_id] = message.excerpt(QUOTE_CHARACTERS)
         return found
 
     async def _rows(self, session: SessionRow) -> Sequence[RecordRow]:

@@ -30,6 +30,9 @@ WHERE f.session_key > 0 AND tenant = ? {narrowed} ORDER BY slot DESC LIMIT ?
 CHANGED_ROWS: Final = 256
 """Sessions that are looked at together."""
 
+EXCERPT_CHARACTERS: Final = 4_000
+"""Of the messages in `Ends`: more than a title or a preview reads."""
+
 ENDS: Final = 3
 """Messages at the beginning and at the end of a conversation among which one has words: calls of tools have none."""
 
@@ -87,8 +90,11 @@ def ends(connection: Connection, session_keys: Iterable[int]) -> dict[int, Ends]
     with snapshot(connection):
         return {
             key: Ends(
-                messages(connection, PRESENT, key, limit=ENDS),
-                messages(connection, PRESENT, key, limit=ENDS, descending=True),
+                [row.excerpt(EXCERPT_CHARACTERS) for row in messages(connection, PRESENT, key, limit=ENDS)],
+                [
+                    row.excerpt(EXCERPT_CHARACTERS)
+                    for row in messages(connection, PRESENT, key, limit=ENDS, descending=True)
+                ],
             )
             for key in session_keys
         }

@@ -23,6 +23,9 @@ CHARACTERS_MAX: Final = 1024
 BRANCHES_MAX: Final = 64
 """Plain paths that one with `{a,b}` stands for: they multiply."""
 
+INDEX_STEPS_MAX: Final = 500_000
+"""Values that the paths of one document select, each counted once more for every 8 characters: overlapping paths multiply."""
+
 _STEP: Final = re.compile(r'\[(\*|-?\d+)\]|\{([^{}]*)\}|\[("(?:[^"\\]|\\.)*")\]|([^.\[\]{}]+)')
 _SEPARATORS: Final = re.compile(r"\.?")
 
@@ -110,18 +113,38 @@ def _parts(value: Any, step: str | int | EllipsisType) -> Iterator[Any]:
 def searched_texts(value: Mapping[str, Any], paths: Sequence[str] | None) -> list[str]:
     """Return the texts that a document is found by: those at `paths`, or with None all texts and numbers, each with its field."""
     if paths is not None:
-        return list(dict.fromkeys(text for path in paths for text in _texts_at(value, path)))
+        texts: dict[str, None] = {}
+        budget = ReadBudget(INDEX_STEPS_MAX)
+        for path in paths:
+            # An import brings paths unchecked: one document must not end every search of its namespace.
+            with suppress(InvalidError):
+                texts |= dict.fromkeys(_texts_at(value, read_path(path), budget))
+        return list(texts)
     leaves = list(_leaves(value, ""))
     if len(leaves) == 1:
         return [leaves[0][1]]
     return [f"{field}: {text}" if field else text for field, text in leaves]
 
 
-def _texts_at(value: Mapping[str, Any], path: str) -> Iterator[str]:
-    with suppress(
-        InvalidError
-    ):  # an import brings paths unread: one document must not end every search of its namespace
-        yield from (_text(part) for part in at_path(value, read_path(path)) if part is not None)
+def check_index_paths(value: Mapping[str, Any], paths: Sequence[str]) -> None:
+    """Raise InvalidError if one of the paths that a document is to be found by is malformed, or if they select too much."""
+    parsed, budget = [read_path(path) for path in paths], ReadBudget(INDEX_STEPS_MAX)
+    try:
+        for path in parsed:
+            _texts_at(value, path, budget)
+    except InvalidError:
+        raise InvalidError(
+            f"index selects the same values again and again, more than {INDEX_STEPS_MAX} in all, which is the limit"
+        ) from None
+
+
+def _texts_at(value: Mapping[str, Any], path: Path, budget: ReadBudget) -> list[str]:
+    texts: list[str] = []
+    for part in at_path(value, path, budget):
+        if part is not None:
+            texts.append(_text(part))
+            budget.spend_steps(len(texts[-1]) // 8)
+    return texts
 
 
 def _leaves(value: Any, field: str) -> Iterator[tuple[str, str]]:

@@ -52,8 +52,8 @@ SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 Ranks = Callable[..., Sequence[Fit]]
 """Ranks the documents of some indexes for the query of a search."""
 
-_FIELDS_BYTES: Final = 200
-"""Of a document in an answer, beside its name and its value."""
+_OTHER_FIELDS: Final = " " * 200
+"""Stands for the field names, times and version of a document in an answer."""
 
 _value = msgspec.json.Decoder(dict[str, Any])
 
@@ -265,7 +265,7 @@ async def _page(batches: HitBatches, asked: DocumentsAsked, budget: ReadBudget) 
     while len(page) < asked.limit and (batch := await anext(batches, None)) is not None:
         hits = await _filter(batch, asked, budget)
         for hit in hits[to_skip:][: asked.limit - len(page)]:
-            budget.spend_bytes(answer_bytes(hit.session.session_id, hit.row))
+            count_in_answer(budget, hit.session.session_id, hit.row)
             page.append(hit)
         to_skip = max(0, to_skip - len(hits))
         if len(page) < asked.limit:
@@ -273,9 +273,9 @@ async def _page(batches: HitBatches, asked: DocumentsAsked, budget: ReadBudget) 
     return page
 
 
-def answer_bytes(session_id: str, row: RecordRow) -> int:
-    """Return about how much of an answer a document takes."""
-    return len(f"{session_id}{row.key}{row.value}".encode("utf-8", "surrogatepass")) + _FIELDS_BYTES
+def count_in_answer(budget: ReadBudget, session_id: str, row: RecordRow) -> None:
+    """Count a document towards the size of an answer; raises what `AnswerSize.add` does."""
+    budget.answer.add(session_id, row.key, row.value, _OTHER_FIELDS)
 
 
 async def _filter(hits: Sequence[DocumentHit], asked: DocumentsAsked, budget: ReadBudget) -> Sequence[DocumentHit]:

@@ -21,7 +21,8 @@ def stated(
         subject=subject, relation=relation, object=thing, replaces=replaces, valid_from_ms=TODAY_MS - since * DAY_MS
     )
     return RecordRow(
-        1, slot, f"n{slot}", COLLECTION, f"st-{slot}", msgspec.json.encode(value).decode(), None, None, None, 0, slot, 0
+        1, slot, f"n{slot}", COLLECTION, f"st-{slot}", msgspec.json.encode(value).decode(), None, None, None, 0, slot, 0,
+        slot, 0,
     )  # fmt: skip
 
 

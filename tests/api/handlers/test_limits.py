@@ -1,4 +1,4 @@
-"""A small request for documents causes neither much work nor a large answer."""
+"""A small request causes neither much work nor a large answer."""
 
 from typing import Any
 
@@ -71,3 +71,34 @@ async def test_a_batch_with_a_large_answer_is_refused_before_it_writes(http: Cli
 
     assert await ask(http, "POST", "/documents/batch", body) == (413, "answer_too_large")
     assert (await http.get("/documents/a/k0")).status == 200
+
+
+async def test_answers_without_pages_have_a_limit(http: ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("engram.limits.ANSWER_BYTES_MAX", 3000)
+    for number in range(2):
+        text = f"tea {number} " + "é" * 1000
+        await ask(
+            http, "POST", "/sessions/s/messages", {"role": "user", "content": text, "session": {"user_id": "ann"}}
+        )
+        await ask(http, "PUT", "/documents/a/k", {"value": {"text": text}})
+        for holder in ("/sessions/facts", "/users/ann"):
+            await ask(http, "PUT", f"{holder}/core-memory", {"fact": text})
+    search = {"query": "tea", "repeats": True}
+    paths = ("/sessions/s/diff", "/sessions/facts/diff", "/namespaces/a/diff?from=2", "/sessions/facts/core-memory")
+
+    responses = [
+        await ask(http, "POST", "/sessions/s/search", search),
+        await ask(http, "POST", "/search", {**search, "user_id": "ann"}),
+        *[await ask(http, "GET", path) for path in (*paths, "/users/ann/core-memory", "/core-memory")],
+    ]
+
+    assert responses == [(413, "answer_too_large")] * 8
+    assert len((await ask(http, "POST", "/sessions/s/search", {**search, "top_k": 1}))["results"]) == 1
+
+
+@pytest.mark.parametrize("path", ["{" + ",".join(["n[*]"] * 32) + "}", "{" + ",".join("n" * 64) + "}"])
+async def test_index_paths_that_multiply_a_document_are_refused(http: ClientSession, path: str) -> None:
+    value = {"n": [0] * 100_000}
+
+    assert await ask(http, "PUT", "/documents/a/k", {"value": value, "index": [path]}) == (400, "invalid_value")
+    assert await ask(http, "PUT", "/documents/a/k", {"value": value, "index": ["n[*]", "$"]}) is None
