@@ -1,6 +1,7 @@
 /** A call: the parts of a request that are the same for every node and every retry. */
 
 import { InvalidError } from "./errors.ts";
+import type { OwnerIds } from "./questions.ts";
 import type { Route } from "./routes.ts";
 
 /** A `Date` is sent with the offset of this machine, which says whose "yesterday" is meant; a text is sent as it is. */
@@ -29,6 +30,8 @@ export interface Call extends CallOptions {
   /** JSON as a text, or a value to encode. */
   body?: unknown;
   headers?: Record<string, string>;
+  /** The user and agent that the session or namespace in the path must have. */
+  owner?: OwnerIds;
   /** The ids of what it writes. */
   written?: readonly string[];
 }
@@ -37,14 +40,21 @@ export interface Call extends CallOptions {
 const QUESTION_BYTES_MAX = 4_000;
 
 /** Return path and query. */
-export function targetOf({ route: [, path], inside = [], query = {} }: Call): string {
+export function targetOf({ route: [, path], inside = [], query = {}, owner }: Call): string {
   const parameters = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) {
-    if (value !== undefined && value !== null) parameters.set(name, value instanceof Date ? when(value) : String(value));
+  for (const [name, value] of Object.entries({ ...query, ...owner })) {
+    if (value !== undefined && value !== null) parameters.set(name, parameterOf(name, value));
   }
   const ids = inside.map(segment);
   const said = parameters.toString();
   return path.replace(/{}/g, () => ids.shift()!) + (said && `?${said}`);
+}
+
+function parameterOf(name: string, value: unknown): string {
+  if (value instanceof Date) return when(value);
+  if (typeof value !== "function" && !String(value).startsWith("[object ")) return String(value);
+  if (typeof value === "string") return value;
+  throw new InvalidError(`${name} is ${shown(value)}; it takes a single value, and options are the last argument`);
 }
 
 /** Return an id as a path segment. `fetch` takes dots for steps in the path, even percent-encoded ones. */
@@ -64,6 +74,11 @@ function segment(id: string): string {
 export function identifierOf(name: string, id: unknown): string {
   if (typeof id === "string") return id;
   throw new InvalidError(`${name} is ${shown(id)}; it takes a text, such as ${JSON.stringify(String(id).slice(0, 200))}`);
+}
+
+/** Return an id that was given as such, or as the object that has it. */
+export function idOf(value: string | { id: string }): string {
+  return identifierOf("id", (value as { id?: string } | null)?.id ?? value);
 }
 
 /** Return the beginning of a value as JSON, for an error. */

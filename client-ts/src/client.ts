@@ -1,5 +1,6 @@
 /** The client: sessions, and searches and contexts across them. */
 
+import { CALL, checkNoMore, checkOptions, checkType, listOf, OWNER_IDS, READ } from "./arguments.ts";
 import { type CallOptions, shown } from "./call.ts";
 import { Documents } from "./documents.ts";
 import { InvalidError } from "./errors.ts";
@@ -9,11 +10,13 @@ import { SharedGraph } from "./graph.ts";
 import { newId } from "./identifiers.ts";
 import { Pages } from "./pages.ts";
 import {
+  CONTEXT_OPTIONS,
   contextOf,
   type ContextOptions,
   type ModelContext,
   type OwnerIds,
   readyFor,
+  SEARCH_OPTIONS,
   searchOf,
   type SearchOptions,
 } from "./questions.ts";
@@ -24,9 +27,11 @@ import type * as wire from "./wire.ts";
 
 const URL_USUAL = "http://127.0.0.1:3000";
 
+const OWNER_OPTIONS = [...OWNER_IDS, "metadata"];
+
 export interface EngramOptions {
   /** The address of a node, or those of several of a cluster; else ENGRAM_URL, with commas; else http://127.0.0.1:3000. */
-  url?: string | readonly string[];
+  url?: string | URL | readonly string[];
   /** Else ENGRAM_KEY. A function is called for each request, for tokens that expire. */
   key?: string | (() => string | Promise<string>);
   /** Whose memory an operator's key is used for. */
@@ -39,7 +44,7 @@ export interface EngramOptions {
   seesOwnWrites?: boolean;
   /** Your own `fetch`, for proxies and certificate authorities. */
   fetch?: typeof fetch;
-  /** Gets a line when a call takes more than a second, and why; else `console.warn`. */
+  /** Gets warnings, and a line when a call takes more than a second; else `console.warn`. */
   log?: (line: string) => void;
 }
 
@@ -53,15 +58,17 @@ export class Engram {
   readonly shared: SharedGraph;
   #exchange: Exchange;
 
-  constructor(options: EngramOptions = {}) {
-    const { timeoutMs = 30_000, consistency = "local", seesOwnWrites = true } = options;
+  constructor(options?: EngramOptions);
+  constructor(url: string | URL | readonly string[] | undefined, options?: Omit<EngramOptions, "url">);
+  constructor(first?: EngramOptions | string | URL | readonly string[], second?: EngramOptions) {
+    const options = clientOptions(first, second);
+    const { consistency = "local", seesOwnWrites = true } = options;
     const url = options.url ?? (environment("ENGRAM_URL") || URL_USUAL);
-    if (!(timeoutMs > 0)) throw new InvalidError(`timeoutMs is ${shown(timeoutMs)}; it takes milliseconds, more than 0`);
     this.#exchange = new Exchange({
-      urls: typeof url === "string" ? url.split(",") : url,
+      urls: typeof url === "string" || url instanceof URL ? String(url).split(",") : listOf("url", url),
       headers: headersOf(options.key || environment("ENGRAM_KEY"), options.tenant),
       readHeaders: consistency === "local" ? {} : { "Engram-Consistency": consistency },
-      timeoutMs,
+      timeoutMs: options.timeoutMs ?? 30_000,
       seesOwnWrites,
       fetch: options.fetch,
       log: options.log ?? ((line) => console.warn(line)),
@@ -71,11 +78,12 @@ export class Engram {
 
   /** Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist. */
   session(id: string, owner: wire.Owner = {}): Session {
-    return new Session(this.#exchange, id, owner);
+    return new Session(this.#exchange, id, checkOptions("engram.session", owner, OWNER_OPTIONS));
   }
 
   /** Create a session, with a generated id if none is given. */
   async createSession(options: { session_id?: string } & wire.Owner & CallOptions = {}): Promise<Session> {
+    options = checkOptions("engram.createSession", options, ["session_id", ...OWNER_OPTIONS, ...CALL]);
     const { session_id = newId(), signal, timeoutMs, ...owner } = options;
     const body = { session_id, ...owner };
     await this.#exchange.ask({ route: routes.CREATE_SESSION, body, written: [session_id], signal, timeoutMs });
@@ -84,6 +92,7 @@ export class Engram {
 
   /** The sessions of a user or agent, or all, in the order in which they were created. `prefix` is what their ids begin with. */
   sessions(options: OwnerIds & { prefix?: string; order?: "asc" | "desc" } & CallOptions = {}): Pages<wire.SessionView> {
+    options = checkOptions("engram.sessions", options, [...OWNER_IDS, "prefix", "order", "preview", ...READ]);
     const { signal, timeoutMs, ...query } = options;
     return new Pages(
       this.#exchange,
@@ -93,8 +102,9 @@ export class Engram {
   }
 
   /** Return the messages that fit a question best, of all sessions of a user, an agent, or both; best first. */
-  search(query: string, options: OwnerIds & SearchOptions = {}): Promise<wire.SearchResults> {
-    return this.#exchange.ask(searchOf(routes.SEARCH_OF_OWNER, [], query, options));
+  async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<wire.SearchResults> {
+    options = checkOptions("engram.search", options, [...OWNER_IDS, "everybody", ...SEARCH_OPTIONS]);
+    return await this.#exchange.ask(searchOf(routes.SEARCH_OF_OWNER, [], query, options));
   }
 
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
@@ -104,6 +114,7 @@ export class Engram {
   ): Promise<ModelContext>;
   context(query?: string, options?: OwnerIds & ContextOptions): Promise<wire.Context>;
   async context(query?: string, options: OwnerIds & ContextOptions = {}): Promise<wire.Context | ModelContext> {
+    options = checkOptions("engram.context", options, [...OWNER_IDS, ...CONTEXT_OPTIONS]);
     return readyFor(options, await this.#exchange.ask(contextOf(routes.GET_CONTEXT_OF_OWNER, [], query, options)));
   }
 
@@ -116,13 +127,14 @@ export class Engram {
   }
 
   /** Return a user without sending a request: facts and knowledge for all sessions of that user, and what is kept. */
-  user(id: string): User {
+  user(id: string, ...extra: never[]): User {
+    checkNoMore("engram.user", extra);
     return new User(this.#exchange, id);
   }
 
   /** Return the ids of the users who have sessions, facts or documents, in no particular order. */
   users(options: CallOptions = {}): Pages<string> {
-    const call = { ...options, route: routes.LIST_USERS };
+    const call = { ...checkOptions("engram.users", options), route: routes.LIST_USERS };
     return new Pages(this.#exchange, call, (page: wire.UserList) => page.users.map((user) => user.user_id));
   }
 
@@ -131,22 +143,49 @@ export class Engram {
    * have `vectors`, and `refused`: events that changed nothing.
    */
   events(options: { after?: number | string; session_id?: string; include?: readonly string[] } & CallOptions = {}): Events {
+    options = checkOptions("engram.events", options, ["after", "session_id", "include", ...CALL]);
+    checkType("after", options.after, "number", "string");
     const { after = 0, session_id, include, signal, timeoutMs } = options;
-    return new Events(this.#exchange, { session_id, include: include?.join() || undefined }, String(after), {
-      signal,
-      timeoutMs,
-    });
+    return new Events(
+      this.#exchange,
+      { session_id, include: listOf("include", include ?? []).join() || undefined },
+      String(after),
+      {
+        signal,
+        timeoutMs,
+      },
+    );
   }
 
   /** Return the state of the node's dependencies. */
-  ready(options: CallOptions = {}): Promise<wire.Ready> {
-    return this.#exchange.ask({ ...options, route: routes.READY });
+  async ready(options: CallOptions = {}): Promise<wire.Ready> {
+    return await this.#exchange.ask({ ...checkOptions("engram.ready", options), route: routes.READY });
   }
 
   /** Return the cluster, as one of its nodes knows it. */
-  cluster(options: CallOptions = {}): Promise<wire.ClusterView> {
-    return this.#exchange.ask({ ...options, route: routes.GET_CLUSTER });
+  async cluster(options: CallOptions = {}): Promise<wire.ClusterView> {
+    return await this.#exchange.ask({ ...checkOptions("engram.cluster", options), route: routes.GET_CLUSTER });
   }
+}
+
+/** Return the checked options of a client. The address may come first, as in Python. */
+function clientOptions(first: unknown, second: EngramOptions | undefined): EngramOptions {
+  const names = ["key", "tenant", "timeoutMs", "consistency", "seesOwnWrites", "fetch", "log"];
+  let options: EngramOptions;
+  if (first === undefined || typeof first === "string" || first instanceof URL || Array.isArray(first)) {
+    options = { ...checkOptions("new Engram(url)", second, names), url: first };
+  } else {
+    options = checkOptions("new Engram", first as EngramOptions, ["url", ...names]);
+    checkNoMore("new Engram({...})", [second]);
+  }
+  checkType("key", options.key || undefined, "string", "function");
+  checkType("tenant", options.tenant, "string", "number");
+  checkType("seesOwnWrites", options.seesOwnWrites, "boolean");
+  checkType("fetch", options.fetch, "function");
+  checkType("log", options.log, "function");
+  const { consistency = "local" } = options;
+  if (consistency === "local" || consistency === "linearizable") return options;
+  throw new InvalidError(`consistency is ${shown(consistency)}; it takes "local" or "linearizable"`);
 }
 
 /** Return what gives the headers of each request. */

@@ -41,10 +41,21 @@ export class Exchange {
   seenIndex = 0;
   #settings: Settings;
   #nodes: Nodes;
+  #warnings = new Set<string>();
 
   constructor(settings: Settings) {
     this.#settings = settings;
     this.#nodes = new Nodes(settings.urls);
+  }
+
+  warn(warning: string): void {
+    this.#settings.log(`engram: ${warning}`);
+  }
+
+  /** Log a warning about the program's code, unless this client has logged it before. */
+  warnOnce(warning: string): void {
+    if (!this.#warnings.has(warning)) this.warn(warning);
+    this.#warnings.add(warning);
   }
 
   /** Return the JSON of an answer. */
@@ -58,6 +69,12 @@ export class Exchange {
     const body = parsed<T>(text);
     if (text && body === undefined) throw stranger(node, response.status, text);
     return { body: body as T, headers: response.headers, mayBeOlder };
+  }
+
+  /** Return whether a delete found something, or an earlier attempt, whose answer was lost, may have. */
+  async delete(call: Call): Promise<boolean> {
+    const { headers, mayBeOlder } = await this.settle(call);
+    return headers.get("Engram-Deleted") !== "false" || mayBeOlder; // older nodes do not send it
   }
 
   /** Return an answer whose body the caller reads, and closes. */

@@ -11,7 +11,10 @@
 
 // deno-lint-ignore-file no-explicit-any
 
+import { checkNoMore, checkSession, listOf } from "./arguments.ts";
+import { shown } from "./call.ts";
 import type { Drafted, Role } from "./drafts.ts";
+import { InvalidError } from "./errors.ts";
 import type { Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
 
@@ -30,14 +33,21 @@ export interface LangChain<History extends abstract new (...values: any[]) => an
 /** Return the messages of a session as a `BaseListChatMessageHistory`. */
 export function engramHistory<History extends abstract new (...values: any[]) => any>(
   session: Session,
-  { BaseListChatMessageHistory, mapStoredMessagesToChatMessages }: LangChain<History>,
+  langChain: LangChain<History>,
 ): InstanceType<History> {
+  checkSession("engramHistory", session);
+  for (const name of ["BaseListChatMessageHistory", "mapStoredMessagesToChatMessages"] as const) {
+    if (typeof langChain?.[name] === "function") continue;
+    throw new InvalidError(`engramHistory got no ${name}; its second argument takes it, from @langchain/core`);
+  }
+  const { BaseListChatMessageHistory, mapStoredMessagesToChatMessages } = langChain;
   const Base = BaseListChatMessageHistory as unknown as new () => object;
   class EngramHistory extends Base {
     lc_namespace = ["engram"];
 
     /** Return all messages, oldest first. */
-    async getMessages(): Promise<any[]> {
+    async getMessages(...extra: never[]): Promise<any[]> {
+      checkNoMore("getMessages", extra);
       return mapStoredMessagesToChatMessages((await session.messages().all()).map(storedOf));
     }
 
@@ -46,12 +56,13 @@ export function engramHistory<History extends abstract new (...values: any[]) =>
     }
 
     async addMessages(messages: any[]): Promise<void> {
-      await session.addAll(messages.map(messageOf));
+      await session.addAll(listOf("messages", messages).map(messageOf));
     }
 
     /** Erase all messages; pinned facts stay. */
-    clear(): Promise<void> {
-      return session.clear();
+    async clear(...extra: never[]): Promise<void> {
+      checkNoMore("clear", extra);
+      await session.clear();
     }
   }
   return new EngramHistory() as InstanceType<History>;
@@ -59,7 +70,10 @@ export function engramHistory<History extends abstract new (...values: any[]) =>
 
 /** Return the engram message for one of LangChain's, with its tool calls in the format of Chat Completions. */
 function messageOf(message: any): Drafted {
-  const stored = message.toDict();
+  if (typeof message?.toDict !== "function") {
+    throw new InvalidError(`a message is ${shown(message)}; it takes one of LangChain's, such as new HumanMessage("Hi")`);
+  }
+  const stored = withContent(message.toDict(), message);
   const text = message.text.trim() ? message.text : null;
   const role = ROLES[stored.type] ?? "assistant";
   const calls = (message.tool_calls ?? []).filter((call: any) => call.id).map((call: any) => ({
@@ -80,7 +94,19 @@ function messageOf(message: any): Drafted {
 /** Return a message as LangChain stores it; one that another program wrote has only a role and a text. */
 function storedOf({ original, role, content }: MessageView): any {
   const kept = (original as Record<string, unknown> | undefined)?.[KIND];
-  if (kept) return kept;
+  if (kept) return withContent(kept);
   const type = { user: "human", system: "system", assistant: "ai", tool: "ai" }[role]; // a tool's would need the id of a call
   return { type, data: { content, role: undefined, name: undefined, tool_call_id: undefined } };
+}
+
+/**
+ * Return a stored message with `content`. Of one made with `contentBlocks`, `toDict` writes `content_blocks` instead, which
+ * LangChain does not read back. Without the `message` itself, these are the content: sessions have such messages.
+ */
+function withContent(stored: any, message?: any): any {
+  const { content_blocks, ...data } = stored.data;
+  if (!content_blocks) return stored;
+  const version = data.content === undefined ? { output_version: "v1" } : {}; // tells LangChain that the content is blocks
+  const content = message?.content ?? data.content ?? content_blocks;
+  return { ...stored, data: { ...data, content, response_metadata: { ...version, ...data.response_metadata } } };
 }

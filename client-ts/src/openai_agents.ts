@@ -5,22 +5,35 @@
  * what contexts and searches use: the text, or a tool call or result in the format of OpenAI's Responses API.
  */
 
+import { checkNoMore, checkNumber, checkSession, listOf } from "./arguments.ts";
+import { shown } from "./call.ts";
+import { CompactedHistory, exactKey, type Item } from "./compacted_history.ts";
 import type { Drafted } from "./drafts.ts";
+import { InvalidError } from "./errors.ts";
 import type { Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
 
 /** The field of a message that has the item. */
 const KIND = "openai_agents_js";
 
-// deno-lint-ignore no-explicit-any -- the SDK's `AgentInputItem`, without a dependency on it
-type Item = any;
+const NOT_ERASED =
+  "engram: clearSession() empties the history and keeps the messages searchable, because the SDK also calls it " +
+  "to compact; session.memory.clear() erases them";
 
-/** A conversation of the SDK, and what engram adds: `memory.context()` and `memory.search()`. */
+let hasWarned = false;
+
+/** A conversation of the SDK, and what engram adds: `memory.context()` and `memory.search()`. Compaction erases nothing in `memory`. */
 export class EngramSession {
   readonly memory: Session;
+  #history: CompactedHistory;
+  /** How the last `clearSession` ended, while the next `addItems` may be the rest of a compaction, or its rollback. */
+  #clearing: "done" | "failed" | undefined;
+  #warning: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(memory: Session) {
-    this.memory = memory;
+  constructor(memory: Session, ...extra: never[]) {
+    this.memory = checkSession("new EngramSession", memory);
+    checkNoMore("new EngramSession", extra);
+    this.#history = new CompactedHistory(memory, itemOf, messageOf);
   }
 
   /** Return the id of the session. */
@@ -30,30 +43,62 @@ export class EngramSession {
 
   /** Return the newest items, or all, oldest first. */
   async getItems(limit?: number): Promise<Item[]> {
-    if (limit !== undefined && limit <= 0) return [];
-    const found = await (limit === undefined ? this.memory.messages().all() : this.memory.latest(limit));
-    return found.map(itemOf).filter((item) => item !== undefined);
+    checkNumber("limit", limit ??= Infinity);
+    if (this.#clearing === "done") this.#clearing = undefined; // a compaction adds its items without reading first
+    return limit <= 0 ? [] : (await this.#history.latest(limit)).map((entry) => entry.item);
   }
 
   /** Add items, in order; those of one request are written together, all or none. */
   async addItems(items: Item[]): Promise<void> {
-    await this.memory.addAll(items.map(messageOf));
+    items = listOf("items", items);
+    if (!this.#clearing) return void await this.memory.addAll(items.map(messageOf));
+    this.#clearing = undefined;
+    clearTimeout(this.#warning);
+    await this.#history.replace([...await this.getItems(), ...items]); // the history is empty, unless clearing it failed
+  }
+
+  /** Replace the history. The runner calls this when a model returns a compaction item; what follows that is mostly new. */
+  async replaceHistoryWithCompaction(items: Item[]): Promise<void> {
+    await this.#history.replace(listOf("items", items), exactKey);
   }
 
   /** Erase the newest item and return it. Concurrent calls get different items. */
-  async popItem(): Promise<Item | undefined> {
-    const newest = await this.memory.pop();
-    return newest && itemOf(newest);
+  async popItem(...extra: never[]): Promise<Item | undefined> {
+    checkNoMore("popItem", extra);
+    while (true) {
+      const [newest] = await this.#history.latest(1);
+      if (!newest || await this.memory.forget(newest.messageId)) return newest?.item;
+    }
   }
 
-  /** Erase all items; pinned facts stay. */
-  clearSession(): Promise<void> {
-    return this.memory.clear();
+  /**
+   * Empty the history, and keep the messages searchable: `OpenAIResponsesCompactionSession` makes the same call to compact.
+   * `memory.clear()` erases them.
+   */
+  async clearSession(...extra: never[]): Promise<void> {
+    checkNoMore("clearSession", extra);
+    this.#clearing = "failed";
+    clearTimeout(this.#warning);
+    if ((await this.#history.latest(1)).length) {
+      await this.#history.replace([]);
+      this.#warnUnlessCompacting();
+    }
+    this.#clearing = "done";
+  }
+
+  /** A program that clears in order to erase must learn that it did not. A compaction adds its items before any timer fires. */
+  #warnUnlessCompacting(): void {
+    if (hasWarned) return;
+    this.#warning = setTimeout(() => {
+      hasWarned = true;
+      console.warn(NOT_ERASED);
+    });
   }
 }
 
 /** Return the engram message for an item. */
 function messageOf(item: Item): Drafted {
+  if (typeof item !== "object" || item === null) throw new InvalidError(`an item is ${shown(item)}; it takes an object`);
   const { type, callId: call_id, name } = item;
   if (type === "function_call") return { type, call_id, name, arguments: item.arguments, [KIND]: item };
   if (type === "function_call_result") {
@@ -64,8 +109,12 @@ function messageOf(item: Item): Drafted {
 }
 
 /** Return the item of a message; undefined if it has none, such as a tool's message that another program wrote. */
-function itemOf({ original, role, content }: MessageView): Item | undefined {
-  const item = (original as Record<string, unknown> | undefined)?.[KIND];
+function itemOf({ original, role, content, data }: MessageView): Item | undefined {
+  const { [KIND]: item, type, encrypted_content } = (original ?? {}) as Item;
+  if (type === "compaction") { // the Python client wrote it, and it stands for all that came before it
+    const id = (data as Item)?.aside?.id;
+    return { type, encrypted_content, ...(id ? { id } : {}) };
+  }
   if (item || role === "tool" || !content) return item;
   if (role !== "assistant") return { role, content };
   return { role, status: "completed", content: [{ type: "output_text", text: content }] };

@@ -1,5 +1,6 @@
 /** Paginated lists. */
 
+import { checkNoMore, checkOptions } from "./arguments.ts";
 import type { Call } from "./call.ts";
 import { NotFoundError } from "./errors.ts";
 import type { Exchange } from "./exchange.ts";
@@ -35,7 +36,8 @@ export class Pages<T> implements AsyncIterable<T> {
    * Return the first page, or the one at `cursor`, which is `next_cursor` of the page before. `limit` is 1 to 200. A page may have
    * fewer items although another one follows.
    */
-  async page(cursor?: string | null, { limit = 50 }: { limit?: number } = {}): Promise<Page<T>> {
+  async page(cursor?: string | null, options: { limit?: number } = {}): Promise<Page<T>> {
+    const { limit = 50 } = checkOptions("page", options, ["limit"]);
     const call = { ...this.#call, query: { ...this.#call.query, limit, cursor } };
     try {
       const page = await this.#exchange.ask<{ next_cursor: string | null }>(call);
@@ -47,7 +49,8 @@ export class Pages<T> implements AsyncIterable<T> {
   }
 
   /** Return the whole list. */
-  async all(): Promise<T[]> {
+  async all(...extra: never[]): Promise<T[]> {
+    checkNoMore("all", extra);
     const items: T[] = [];
     for await (const item of this) items.push(item);
     return items;

@@ -1,5 +1,6 @@
 /** Searches and contexts: of a session, or over all sessions of a user or an agent. */
 
+import { CALL, checkType, namesOf, READ } from "./arguments.ts";
 import { type AsOf, brief, type Call, type CallOptions, type Time, when } from "./call.ts";
 import type { Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
@@ -11,6 +12,11 @@ export type Scope = "session" | "agent" | "user";
 export interface OwnerIds {
   user_id?: string;
   agent_id?: string;
+}
+
+/** Return the ids that an owner has. */
+export function ownerIdsOf({ user_id, agent_id }: wire.Owner): OwnerIds {
+  return Object.fromEntries(Object.entries({ user_id, agent_id }).filter(([, id]) => id !== undefined && id !== null));
 }
 
 export interface SearchOptions extends Omit<wire.SearchQuery, "query" | "now" | "scope">, CallOptions {
@@ -32,7 +38,40 @@ export interface ContextOptions extends CallOptions {
   today?: boolean;
   as_of?: AsOf;
   explain?: boolean;
+  /** False: without the node's reranker. */
+  rerank?: boolean;
 }
+
+export const SEARCH_OPTIONS: readonly string[] = [
+  ...namesOf<Omit<SearchOptions, keyof CallOptions>>({
+    top_k: true,
+    filter: true,
+    min_score: true,
+    relevant_only: true,
+    repeats: true,
+    rerank: true,
+    explain: true,
+    now: true,
+    as_of: true,
+  }),
+  ...CALL,
+];
+
+export const CONTEXT_OPTIONS: readonly string[] = [
+  ...namesOf<Omit<ContextOptions, keyof CallOptions>>({
+    max_tokens: true,
+    format: true,
+    long_term_top_k: true,
+    similarity_threshold: true,
+    now: true,
+    today: true,
+    as_of: true,
+    explain: true,
+    rerank: true,
+  }),
+  "query",
+  ...READ,
+];
 
 /** A context whose `messages`, and `system` for Anthropic, go into the next request to a model as they are. */
 export interface ModelContext extends Omit<wire.Context, "messages" | "system"> {
@@ -44,6 +83,7 @@ export interface ModelContext extends Omit<wire.Context, "messages" | "system"> 
 
 /** Return the call for a search. */
 export function searchOf(route: Route, inside: string[], query: string, asked: SearchOptions & { scope?: Scope }): Call {
+  checkType("query", query, "string");
   const { signal, timeoutMs, as_of, now, ...rest } = asked;
   const body = { query, ...rest, ...(now === undefined ? {} : { now: when(now) }) };
   return { route, inside, query: { as_of }, body, signal, timeoutMs };
@@ -56,6 +96,7 @@ export function contextOf(
   query: string | undefined,
   asked: ContextOptions & OwnerIds & { scope?: Scope },
 ): Call {
+  checkType("query", query, "string", "number");
   const { signal, timeoutMs, ...rest } = asked;
   return { route, inside, query: { query: brief(query), ...rest }, signal, timeoutMs };
 }

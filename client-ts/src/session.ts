@@ -1,25 +1,28 @@
 /** One conversation: what was said in it, and what is remembered of it. */
 
-import { type AsOf, brief, type CallOptions, identifierOf, shown, type Time, when } from "./call.ts";
+import { CALL, checkNumber, checkOptions, listOf, nearestName, OWNER_IDS, READ, unknownOptions } from "./arguments.ts";
+import { type AsOf, brief, type Call, type CallOptions, identifierOf, idOf, shown, type Time, when } from "./call.ts";
 import { batches, type Draft, type Drafted, type Role } from "./drafts.ts";
 import { EngramError, InvalidError } from "./errors.ts";
 import type { Exchange } from "./exchange.ts";
 import { Graph, IN_SESSION } from "./graph.ts";
-import { isNewId } from "./identifiers.ts";
 import { Knowledge, OF_SESSION } from "./knowledge.ts";
 import { ifUnwritten, Pages } from "./pages.ts";
 import {
+  CONTEXT_OPTIONS,
   contextOf,
   type ContextOptions,
   type ModelContext,
   type OwnerIds,
+  ownerIdsOf,
   readyFor,
   type Scope,
+  SEARCH_OPTIONS,
   searchOf,
   type SearchOptions,
 } from "./questions.ts";
 import * as routes from "./routes.ts";
-import { pin, type PinOptions } from "./user.ts";
+import { pin, PIN_OPTIONS, type PinOptions, unpin } from "./user.ts";
 import type * as wire from "./wire.ts";
 
 const PAGE = 200;
@@ -38,6 +41,8 @@ export interface MessageOptions extends CallOptions {
   data?: unknown;
 }
 
+const MESSAGE_OPTIONS = ["role", "id", "name", "at", "metadata", "data", "timestamp", "tool_calls", "tool_call_id", ...CALL];
+
 export interface ListOptions extends CallOptions {
   order?: "asc" | "desc";
   as_of?: AsOf;
@@ -46,7 +51,8 @@ export interface ListOptions extends CallOptions {
 /**
  * A conversation. It need not exist: the first message or fact creates it, for its user and agent.
  *
- * Until then it has no messages, and searches and contexts of it are empty, so that an agent's first turn needs no special case.
+ * Until then it has no messages, and searches and contexts of it are empty, so that an agent's first turn needs no special case. If
+ * it was given a user or an agent, every call throws a `ConflictError` when the session belongs to someone else.
  */
 export class Session {
   readonly id: string;
@@ -55,19 +61,21 @@ export class Session {
   readonly graph: Graph;
   #exchange: Exchange;
   #owner: wire.Owner;
+  #ownerIds: OwnerIds;
 
   /** `owner` is for the session, if a write creates it. */
   constructor(exchange: Exchange, id: string, owner: wire.Owner) {
     this.id = identifierOf("session_id", id);
     this.#exchange = exchange;
     this.#owner = Object.fromEntries(Object.entries(owner).filter(([, value]) => value !== undefined && value !== null));
-    this.knowledge = new Knowledge(exchange, OF_SESSION, this.id, this.#claim());
-    this.graph = new Graph(exchange, IN_SESSION, [this.id]);
+    this.#ownerIds = ownerIdsOf(owner);
+    this.knowledge = new Knowledge(exchange, OF_SESSION, this.id, this.#claim(), this.#ownerIds);
+    this.graph = new Graph(exchange, IN_SESSION, [this.id], this.#ownerIds);
   }
 
   /** Add a message. It is durable, and is found by searches, when this resolves. */
   async add(content: string, options: MessageOptions = {}): Promise<wire.Written> {
-    const { signal, timeoutMs, at, role = "user", ...rest } = options;
+    const { signal, timeoutMs, at, role = "user", ...rest } = this.#messageOptions(options);
     if (typeof content !== "string") {
       throw new InvalidError(`content is ${shown(content)}; it takes a text. addAll([...]) takes whole messages`);
     }
@@ -75,11 +83,31 @@ export class Session {
     return (await this.addAll([message], { signal, timeoutMs }))[0]!;
   }
 
+  /** A node keeps unknown fields of a message, so only those are refused that look like a mistake. */
+  #messageOptions(options: MessageOptions): MessageOptions {
+    const unknown = unknownOptions(options ?? {}, MESSAGE_OPTIONS);
+    const owner = unknown.map((name) => [name, nearestName(name, OWNER_IDS)]).find(([, nearest]) => nearest);
+    if (owner) {
+      throw new InvalidError(
+        `session.add has no option "${owner[0]}"; the session takes it: engram.session(id, { ${owner[1]} })`,
+      );
+    }
+    const fields = unknown.filter((name) => !nearestName(name, MESSAGE_OPTIONS));
+    const checked = checkOptions("session.add", options, MESSAGE_OPTIONS, fields);
+    for (const name of fields) {
+      this.#exchange.warnOnce(
+        `session.add has no option ${shown(name)}; it is stored in the message's \`original\` and has no effect`,
+      );
+    }
+    return checked;
+  }
+
   /**
    * Add messages, in order. Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them
    * ids if you may have to add the same again.
    */
   async addAll(messages: Iterable<Drafted>, options: CallOptions = {}): Promise<wire.Written[]> {
+    options = checkOptions("session.addAll", options);
     const written: wire.Written[] = [];
     for (const batch of batches(messages)) {
       try {
@@ -112,11 +140,14 @@ export class Session {
 
   /** The messages, in the order in which they were written, or with `desc` the other way round. */
   messages(options: ListOptions = {}): Pages<wire.MessageView> {
+    options = checkOptions("session.messages", options, ["order", "as_of", "after", ...READ]);
     return this.#list(routes.LIST_MESSAGES, (page: wire.MessageList) => page.messages, options);
   }
 
   /** Return the last `count` messages, oldest first. */
   async latest(count: number, options: CallOptions = {}): Promise<wire.MessageView[]> {
+    options = checkOptions("session.latest", options, ["as_of", "after", ...READ]);
+    checkNumber("count", count);
     const found: wire.MessageView[] = [];
     const pages = this.messages({ order: "desc", ...options });
     let cursor: string | null | undefined;
@@ -129,24 +160,33 @@ export class Session {
   }
 
   /** Return a message. */
-  message(id: string, options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.MessageView> {
-    return this.#read(routes.GET_MESSAGE, options, id);
+  async message(id: string, options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.MessageView> {
+    options = checkOptions("session.message", options, ["as_of", ...READ]);
+    return await this.#read(routes.GET_MESSAGE, options, id);
   }
 
-  /** Erase a message, from every file. Its id cannot be used again. */
-  forget(id: string, options: CallOptions = {}): Promise<void> {
-    return this.#exchange.ask({ ...options, route: routes.DELETE_MESSAGE, inside: [this.id, id] });
+  /**
+   * Erase a message from every file, and return whether it was there. Its id cannot be used again. It takes the id, or what `add`,
+   * `messages` or `search` returned; a hit can be of another session of the same owner.
+   */
+  async forget(message: string | { id: string; session_id?: string }, options: CallOptions = {}): Promise<boolean> {
+    const id = idOf(message);
+    const call = { ...checkOptions("session.forget", options), ...this.#call(routes.DELETE_MESSAGE, id) };
+    const sessionId = (typeof message === "object" && message.session_id) || this.id;
+    if (sessionId === this.id) return await this.#exchange.delete(call);
+    const owner = this.#ownerIn("user") ?? this.#ownerIn("agent");
+    return await this.#exchange.delete({ ...call, inside: [sessionId, id], owner });
   }
 
   /** Erase the newest message and return it; undefined when there is none. Concurrent calls get different messages. */
   async pop(options: CallOptions = {}): Promise<wire.MessageView | undefined> {
+    options = checkOptions("session.pop", options);
     while (true) {
       const [latest] = await this.latest(1, options);
       if (!latest) return undefined;
       const taken = await this.#exchange.settle<wire.MessageView | undefined>({
         ...options,
-        route: routes.DELETE_MESSAGE,
-        inside: [this.id, latest.id],
+        ...this.#call(routes.DELETE_MESSAGE, latest.id),
         headers: { Prefer: "return=representation" },
       });
       if (taken.body) return taken.body;
@@ -154,35 +194,38 @@ export class Session {
     }
   }
 
-  /** Erase all messages. Pinned facts and the owner of the session stay. */
-  clear(options: CallOptions = {}): Promise<void> {
-    return this.#exchange.ask({ ...options, route: routes.DELETE_MESSAGES, inside: [this.id] });
+  /** Erase all messages, and return whether there were any. Pinned facts and the owner of the session stay. */
+  async clear(options: CallOptions = {}): Promise<boolean> {
+    options = checkOptions("session.clear", options);
+    return await this.#exchange.delete({ ...options, ...this.#call(routes.DELETE_MESSAGES) });
   }
 
   /**
    * Put a fact into every context of the session, and return its id. The same text again is the same fact.
    */
-  pin(fact: string, options: PinOptions = {}): Promise<string> {
-    return pin(this.#exchange, routes.PIN_FACT, this.id, { fact, ...this.#claim() }, options);
+  async pin(fact: string, options: PinOptions = {}): Promise<string> {
+    options = checkOptions("session.pin", options, PIN_OPTIONS);
+    return await pin(this.#exchange, routes.PIN_FACT, this.id, { fact, ...this.#claim() }, options);
   }
 
-  /** Erase a pinned fact; it is no error if there is none with this id. */
-  async unpin(id: string, options: CallOptions = {}): Promise<void> {
-    if (!isNewId(id) && (await this.facts(options)).some((each) => each.fact === id && each.id !== id)) {
-      throw new InvalidError(`id is ${shown(id)}, the text of a fact; it takes its id: what pin() returned, or facts() has`);
-    }
-    await this.#exchange.ask({ ...options, route: routes.UNPIN_FACT, inside: [this.id, id] });
+  /** Erase a pinned fact, given by its id, its text or as `facts` has it; return whether there was one. */
+  async unpin(fact: string | wire.FactView, options: CallOptions = {}): Promise<boolean> {
+    options = checkOptions("session.unpin", options);
+    return await unpin(this.#exchange, { ...options, ...this.#call(routes.UNPIN_FACT) }, fact, () => this.facts(options));
   }
 
   /** Return the pinned facts, in the order of pinning. */
   async facts(options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.FactView[]> {
+    options = checkOptions("session.facts", options, ["as_of", ...READ]);
     const found = this.#read<wire.FactList>(routes.LIST_FACTS, options);
     return (await found.catch((error) => ifUnwritten(error, { facts: [] }))).facts;
   }
 
   /** Return the messages that fit a question best, best first. `scope`: also those of all sessions of its agent or user. */
   async search(query: string, options: SearchOptions & { scope?: Scope } = {}): Promise<wire.SearchResults> {
-    const found = await this.#exchange.ask<wire.SearchResults>(searchOf(routes.SEARCH, [this.id], query, options));
+    options = checkOptions("session.search", options, ["scope", ...SEARCH_OPTIONS]);
+    const call = searchOf(routes.SEARCH, [this.id], query, options);
+    const found = await this.#exchange.ask<wire.SearchResults>({ ...call, owner: this.#ownerIds });
     const owner = this.#ownerIn(options.scope);
     if (found.results.length || !owner) return found;
     const asked = { ...options, ...owner, scope: undefined };
@@ -199,7 +242,9 @@ export class Session {
   ): Promise<ModelContext>;
   context(query?: string, options?: ContextOptions & { scope?: Scope }): Promise<wire.Context>;
   async context(query?: string, options: ContextOptions & { scope?: Scope } = {}): Promise<wire.Context | ModelContext> {
-    const asked = this.#exchange.ask<wire.Context>(contextOf(routes.GET_CONTEXT, [this.id], query, options));
+    options = checkOptions("session.context", options, ["scope", ...CONTEXT_OPTIONS]);
+    const call = contextOf(routes.GET_CONTEXT, [this.id], query, options);
+    const asked = this.#exchange.ask<wire.Context>({ ...call, owner: this.#ownerIds });
     const found = await asked.catch((error) => ifUnwritten(error, undefined)) ?? await this.#contextBefore(query, options);
     return readyFor(options, found);
   }
@@ -217,49 +262,61 @@ export class Session {
 
   /** The summaries of the older part of a long conversation. */
   summaries(options: ListOptions = {}): Pages<wire.SummaryView> {
+    options = checkOptions("session.summaries", options, ["order", "as_of", ...READ]);
     return this.#list(routes.LIST_SUMMARIES, (page: wire.SummaryList) => page.summaries, options);
   }
 
   /** Start to summarize the conversation, except its newest messages; return how many messages are summarized. */
   async summarize(options: CallOptions = {}): Promise<number> {
-    const call = { ...options, route: routes.CONSOLIDATE, inside: [this.id] };
+    options = checkOptions("session.summarize", options);
+    const call = { ...options, ...this.#call(routes.CONSOLIDATE) };
     return (await this.#exchange.ask<wire.Consolidation>(call)).messages;
   }
 
   /** The events of the session. `include` can have `vectors`, and `refused`: events that changed nothing. */
   history(options: { include?: readonly string[]; order?: "asc" | "desc" } & CallOptions = {}): Pages<wire.EventView> {
-    const asked = { ...options, include: options.include?.join() || undefined };
+    options = checkOptions("session.history", options, ["include", "order", "types", ...READ]);
+    const asked = { ...options, include: listOf("include", options.include ?? []).join() || undefined };
     return this.#list(routes.GET_HISTORY, (page: wire.EventHistory) => page.events, asked);
   }
 
   /** Return what changed between two moments; with `query` also how the context for it changed. */
-  diff(since: AsOf, until?: AsOf, options: { query?: string } & CallOptions = {}): Promise<wire.DifferenceView> {
+  async diff(since: AsOf, until?: AsOf, options: { query?: string } & CallOptions = {}): Promise<wire.DifferenceView> {
+    options = checkOptions("session.diff", options, ["query", ...READ]);
     const asked = { ...options, from: since, to: until, query: brief(options.query) };
-    return this.#read(routes.GET_DIFFERENCE, asked);
+    return await this.#read(routes.GET_DIFFERENCE, asked);
   }
 
   /** Return the session's owner, the counts of what it holds, and its pending work. */
-  view(options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.SessionView> {
-    return this.#read(routes.GET_SESSION, options);
+  async view(options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.SessionView> {
+    options = checkOptions("session.view", options, ["as_of", "preview", ...READ]);
+    return await this.#read(routes.GET_SESSION, options);
   }
 
   /** Open the session to its tenant's shared knowledge, or close it. */
-  setVisibility(visibility: wire.VisibilityWanted["visibility"], options: CallOptions = {}): Promise<void> {
-    return this.#exchange.ask({ ...options, route: routes.PUT_VISIBILITY, inside: [this.id], body: { visibility } });
+  async setVisibility(visibility: wire.VisibilityWanted["visibility"], options: CallOptions = {}): Promise<void> {
+    options = checkOptions("session.setVisibility", options);
+    return await this.#exchange.ask({ ...options, ...this.#call(routes.PUT_VISIBILITY), body: { visibility } });
   }
 
-  /** Erase the session with all that is in it, from every file. */
-  delete(options: CallOptions = {}): Promise<void> {
-    return this.#exchange.ask({ ...options, route: routes.DELETE_SESSION, inside: [this.id] });
+  /** Erase the session with all that is in it, from every file; return whether it was there. */
+  async delete(options: CallOptions = {}): Promise<boolean> {
+    options = checkOptions("session.delete", options);
+    return await this.#exchange.delete({ ...options, ...this.#call(routes.DELETE_SESSION) });
+  }
+
+  /** Return a call about this session that the node refuses if the session has another owner. */
+  #call(route: routes.Route, ...ids: string[]): Call {
+    return { route, inside: [this.id, ...ids], owner: this.#ownerIds };
   }
 
   #read<T>(route: routes.Route, { signal, timeoutMs, ...query }: object & CallOptions, ...ids: string[]): Promise<T> {
-    return this.#exchange.ask({ route, inside: [this.id, ...ids], query, signal, timeoutMs });
+    return this.#exchange.ask({ ...this.#call(route, ...ids), query, signal, timeoutMs });
   }
 
   #list<P, T>(route: routes.Route, read: (page: P) => T[], options: object & CallOptions): Pages<T> {
     const { signal, timeoutMs, ...query } = options;
-    return new Pages(this.#exchange, { route, inside: [this.id], query, signal, timeoutMs }, read, true);
+    return new Pages(this.#exchange, { ...this.#call(route), query, signal, timeoutMs }, read, true);
   }
 
   /** The owner whose sessions are in a scope; undefined if the caller did not give this id. */
