@@ -157,7 +157,7 @@ def _asks(clause: str) -> bool:
     first, second, *_ = (*words, "")
     if first in _ENGLISH_QUESTION_WORDS and second in _SUBJECTS:
         return False  # "when I was young"
-    if end[-1] in _FULL_STOPS:
+    if end[-1:] in _FULL_STOPS:
         return first in _ENGLISH_QUESTION_WORDS and second in _AUXILIARIES
     is_inverted = any(verb in _AUXILIARIES and subject in _SUBJECTS for verb, subject in pairwise(words[:3]))
     starts = range(1 if first in _SUBJECTS else 2)

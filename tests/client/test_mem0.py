@@ -344,11 +344,12 @@ class TestAConversation:
         memory.add("I row.", user_id="ann", infer=False)
         assert texts(memory.get_all(user_id="ann")) == ["I row."] * 4
 
-    def test_repeats_are_compared_with_the_text_after_an_update(self, memory: Memory) -> None:
+    @pytest.mark.parametrize("times", [1, 10])
+    def test_repeats_are_compared_with_the_text_after_an_update(self, memory: Memory, times: int) -> None:
         [added] = memory.add("I row.", user_id="ann")["results"]
         memory.update(added["id"], "I sail.")
 
-        memory.add(["I row.", "I sail.", "I row."], user_id="ann")
+        memory.add(["I row.", "I sail.", "I row."] * times, user_id="ann")
 
         assert sorted(texts(memory.get_all(user_id="ann"))) == ["I row.", "I sail."]
 

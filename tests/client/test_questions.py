@@ -58,6 +58,7 @@ def test_a_question_is_recognized_with_or_without_its_mark(text: str) -> None:
         "我对核桃过敏",
         "私はくるみアレルギーです。",
         "👍",
+        "___",
     ],
 )
 def test_a_statement_is_none_even_beside_a_question(text: str) -> None:

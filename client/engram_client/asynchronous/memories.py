@@ -42,6 +42,10 @@ from engram_client.wire import DocumentHitView, DocumentView
 
 INDEXED = ["data"]
 
+LOOKUPS_MAX = 10
+"""Up to so many texts are looked up in the search index, one by one. For more it pays to read all memories of the user once."""
+LOOKUP_HITS = 10
+
 
 class AsyncMemories:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
@@ -328,7 +332,9 @@ async def _add_once(documents: AsyncDocuments, payloads: Sequence[Payload]) -> l
     """Store the payloads that are new, and merge the others into the memories that they repeat."""
     for attempt in count():
         try:
-            existing = await _with_same_text(documents, payloads)
+            existing = await (
+                _look_up(documents, payloads, attempt) if len(payloads) <= LOOKUPS_MAX else _scan(documents, payloads)
+            )
         except DeniedError:  # a key that only writes
             break
         stored, writes = _plan(payloads, existing, attempt)
@@ -343,7 +349,7 @@ async def _add_once(documents: AsyncDocuments, payloads: Sequence[Payload]) -> l
 
 
 def _plan(
-    payloads: Sequence[Payload], existing: Mapping[str, DocumentHitView], attempt: int
+    payloads: Sequence[Payload], existing: Mapping[str, DocumentView | DocumentHitView], attempt: int
 ) -> tuple[list[tuple[str, str]], list[Payload]]:
     """Return the key and the event of each payload, and the writes."""
     stored: list[tuple[str, str]] = []
@@ -362,7 +368,18 @@ def _plan(
     return stored, list(writes.values())
 
 
-async def _with_same_text(documents: AsyncDocuments, payloads: Sequence[Payload]) -> Mapping[str, DocumentHitView]:
+async def _look_up(
+    documents: AsyncDocuments, payloads: Sequence[Payload], attempt: int
+) -> Mapping[str, DocumentView | DocumentHitView]:
+    """Return memories that the payloads may repeat, by their identity. The search finds those that have another key."""
+    gets = [{"get": {"key": derived_key(payload, attempt)}} for payload in payloads]
+    searches = [{"search": {"query": payload["data"], "limit": LOOKUP_HITS}} for payload in payloads]
+    results = checked(await documents.batch([*searches, *gets]))
+    candidates = [each for result in results for each in (*(result.results or ()), result.document) if each is not None]
+    return {identity_of(each.value): each for each in candidates}
+
+
+async def _scan(documents: AsyncDocuments, payloads: Sequence[Payload]) -> Mapping[str, DocumentHitView]:
     """Return the memories that the payloads, which have the same owners, may repeat; by their identity."""
     hashes = sorted({payload["hash"] for payload in payloads})
     existing: dict[str, DocumentHitView] = {}
