@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from engram_client.errors import EngramError
+from engram_client.local import LocalNode
 from engram_client.mcp.home import Home
 from engram_client.mcp.memory import Memory
 from engram_client.version import __version__
@@ -19,7 +20,10 @@ try:
 
     from engram_client.mcp.server import build
 except ModuleNotFoundError as error:
-    raise SystemExit(f"engram-mcp needs the package {error.name}: pip install 'engram-py[mcp]'") from None
+    raise SystemExit(
+        f"engram-mcp needs the package {(error.name or 'mcp').partition('.')[0]}. Install the client with its extra `mcp`, "
+        "in engram's repository: pip install './client[mcp]', or uv tool install './client[mcp]'"
+    ) from None
 
 LOOPBACK: Final = ("127.0.0.1", "localhost", "[::1]")
 PORT_MAX: Final = 65_535
@@ -89,6 +93,10 @@ def _address(value: str) -> tuple[str, int]:
 
 
 async def _serve(wanted: argparse.Namespace) -> None:
+    if wanted.local is not None:
+        LocalNode(
+            wanted.local, {}
+        )  # starts nothing, but fails now if engram-server is missing: hosts show that to the user
     home = Home(
         os.environ.get("ENGRAM_SESSION") or "mcp",
         os.environ.get("ENGRAM_USER") or "me",

@@ -1,7 +1,7 @@
 """Memories as lines of text, for a model to read. Pure."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
@@ -21,8 +21,17 @@ LEAD_BYTES: Final = 80
 CUT: Final = " […]"
 CUT_NOTE: Final = "(What ends with […] is longer: its id, given as id, reads it whole.)"
 
-_FACTS: Final = re.compile(r"(?:^|\n\n)Core memories:\n- (.*?)(?=\n\n\S|$)", re.DOTALL)
-"""The section of a context with the pinned facts, up to the next section."""
+SECTIONS: Final = {
+    "Core memories:": "core", "Standing wishes:": "wishes", "Memories:": "memories", "Conversation:": "conversation"
+}  # fmt: skip
+"""The headings of those sections of a context that list pinned facts or messages, and their names."""
+
+GAP: Final = "[… messages left out …]"
+INDENT: Final = "    "
+"""Before the further lines of a text in a context."""
+
+_SECTION_START: Final = re.compile(r"\n\n(?=\S)")
+_ITEM_START: Final = re.compile(r"(?:- |  )?(?:\[\d{4}-\d\d-\d\d(?:, (\d+ times))?\] )?")
 
 _WORD: Final = re.compile(r"\w{3,}")
 _PART: Final = re.compile(r"(.*)\+(\d+)", re.DOTALL)
@@ -117,17 +126,21 @@ def leads(left_out: int, cut: Iterable[tuple[str, str]], bytes_max: int) -> str:
     return f"({' '.join(said)})" if said else ""
 
 
-def dated(context: str, days: Sequence[str]) -> str:
-    """Add the dates of the pinned facts to a context: if two contradict one another, the later one is valid.
-
-    The context is returned unchanged if a line within a fact looks like another fact.
-    """
-    found = _FACTS.search(context)
-    lines = found[1].split("\n- ") if found else []
-    if found is None or len(lines) != len(days):
-        return context
-    shown = "\n- ".join(f"[{day}] {each}" for day, each in zip(days, lines, strict=True))
-    return context[: found.start(1)] + shown + context[found.end(1) :]
+def with_ids(context: str, prefixes: Mapping[str, Sequence[str]]) -> str:
+    """Return a context in which each fact and message begins with its prefix; `prefixes` are by the name of the section."""
+    sections = [section.split("\n") for section in _SECTION_START.split(context)]
+    for lines in sections:
+        name = SECTIONS.get(lines[0], "")
+        starts = [
+            index for index, text in enumerate(lines) if index and text not in {"", GAP} and not text.startswith(INDENT)
+        ]
+        if len(starts) != len(prefixes.get(name, ())):
+            continue  # no id is better than that of another memory
+        for index, prefix in zip(starts, prefixes.get(name, ()), strict=True):
+            start = _ITEM_START.match(lines[index], endpos=2 if name == "core" else len(lines[index]))
+            assert start is not None, "all of it is optional"
+            lines[index] = f"{prefix}{f'({start[1]}) ' if start[1] else ''}{lines[index][start.end() :]}"
+    return "\n\n".join(map("\n".join, sections))
 
 
 def similar(text: str, other: str) -> bool:

@@ -1,19 +1,22 @@
 """What the tools do, each a method that answers with text."""
 
+import asyncio
 import re
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from secrets import token_hex
 from typing import Final, NamedTuple
 
 from engram_client.asynchronous.knowledge import AsyncKnowledge
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.errors import InvalidError, NotFoundError, TooLargeError
-from engram_client.mcp.arguments import EVER, Span, given, now
+from engram_client.errors import ConflictError, InvalidError, NotFoundError, TooLargeError
+from engram_client.long_texts import fit_query
+from engram_client.mcp.arguments import EVER, Span, given, now, span
 from engram_client.mcp.home import Home
 from engram_client.mcp.listing import (
+    SECTIONS,
     Place,
-    dated,
     day_of,
     joined,
     label,
@@ -24,6 +27,7 @@ from engram_client.mcp.listing import (
     place_of,
     similar,
     text_in,
+    with_ids,
 )
 from engram_client.mcp.ranking import ranked
 from engram_client.mcp.truth import (
@@ -50,8 +54,10 @@ PINNED: Final = "pinned"
 NOTE_TOKENS: Final = 25
 """Tokens of a context that are reserved for the note about what was left out."""
 
-DAY_TOKENS: Final = 8
-"""Tokens of the date before a pinned fact."""
+PREFIX_BYTES_A_TOKEN: Final = 1.5
+"""Estimate for the id and the date before a memory."""
+
+LOAD_ATTEMPTS: Final = 3
 
 LISTED_MAX: Final = 100
 
@@ -79,18 +85,18 @@ class Memory:
 
     def __init__(self, home: Home) -> None:
         self._home = home
+        self._remembering = asyncio.Lock()
+        """Models call tools in parallel, also twice with the same text."""
 
     async def load(self, about: str | None, max_tokens: int) -> str:
         """Return the facts, the summary and the memories for a subject that fit into a token budget, and ids of others."""
-        session = await self._session()
-        room = max_tokens - max_tokens // 10 - max_tokens // 20 - NOTE_TOKENS  # for days of facts, and the note
-        context = await session.context(about, max_tokens=room, scope="user", now=now(), explain=True)
+        context = await self._context(about, max_tokens - max_tokens // 20 - NOTE_TOKENS)
         left_out = sum(each.reason == "budget" for each in context.omitted)
         cut = [*await self._lacking_facts(context), *_cut(context)]
         note = leads(
             left_out, ((self._label(place), text) for place, text in cut), bytes_max=NOTE_TOKENS + max_tokens // 10
         )  # an id has about two bytes per token
-        text = _dated(context, max_tokens // 10)
+        text = with_ids(context.context, self._prefixes(context))
         if not any(section.items for section in context.sections if section.name != "today"):
             nothing = await self._nothing(f"fits into {max_tokens} tokens" if left_out else "fits")
             text = f"{text}\n\n{nothing}".lstrip()
@@ -131,7 +137,10 @@ class Memory:
         if old is not None and old.who == PINNED:
             return await self._repin(text, old.place)
         session = await self._session()
-        written = await session.add(text, id=_new_id(), at=at)
+        async with self._remembering:
+            if same := await self._same_that_day(text, at or now()):
+                return f"Already remembered as [{same.place.memory_id}]{await self._without(None if old == same else old)}."
+            written = await session.add(text, id=_new_id(), at=at)
         return f"Remembered as [{written.id}]{await self._without(old)}."
 
     async def pin(self, fact: str, replaces: str | None) -> str:
@@ -197,9 +206,45 @@ class Memory:
         """
         client = await self._home.client()
         session = client.session(session_id or self._home.session_id, user_id=self._home.user_id)
-        if session.session_id != self._home.session_id and (await session.view()).user_id != self._home.user_id:
-            raise NotFoundError(f"there is no session {session_id!r} of this user", code="session_not_found")
-        return session
+        with suppress(ConflictError):
+            if session.session_id == self._home.session_id or (await session.view()).user_id == self._home.user_id:
+                return session
+        raise NotFoundError(f"there is no session {session_id!r} of this user", code="session_not_found")
+
+    async def _context(self, about: str | None, max_tokens: int) -> Context:
+        """Return a context that fits into a budget together with the ids and dates of its memories, which the node does not count."""
+        session = await self._session()
+        budget = max_tokens - max_tokens // 10
+        context = await session.context(about, max_tokens=budget, scope="user", now=now(), explain=True)
+        for _ in range(LOAD_ATTEMPTS - 1):
+            prefix_bytes = sum(len(prefix) for prefixes in self._prefixes(context).values() for prefix in prefixes)
+            tokens = context.tokens + prefix_bytes / PREFIX_BYTES_A_TOKEN
+            if tokens <= max_tokens:
+                break
+            budget = max(int(0.95 * context.tokens * max_tokens / tokens), max_tokens // 5)
+            context = await session.context(about, max_tokens=budget, scope="user", now=now(), explain=True)
+        return context
+
+    def _prefixes(self, context: Context) -> Mapping[str, Sequence[str]]:
+        """Return the id and the date of each fact and message that has a line in a context, by section."""
+        return {
+            section.name: [
+                f"[{self._label(Place(item.session_id, item.id))}] {day_of(item.timestamp)} "
+                + (f"{PINNED}: " if section.name == "core" else "")
+                for item in section.items
+                if item.excerpt
+            ]
+            for section in context.sections
+            if section.name in SECTIONS.values()
+        }
+
+    async def _same_that_day(self, text: str, at: datetime) -> Found | None:
+        """Return the memory of this session and day that has this text. On another day the same words may be another event."""
+        day = day_of(at.isoformat())
+        for each in await self._searched(text, SAME_TEXTS_MAX, span(day, day)):
+            if each.place.session_id == self._home.session_id and each.text.strip() == text.strip():
+                return each
+        return None
 
     async def _newest(self, within: Span, limit: int, before: str | None) -> str:
         facts = [] if before else [*await self._pinned(within), *await self._true(within)]
@@ -288,7 +333,7 @@ class Memory:
         return _found(session.session_id, await session.message(place.memory_id))
 
     async def _find(self, told: str) -> Found:
-        """Return the memory that a model names by its id, or by its text, because contexts show no ids.
+        """Return the memory that a model names by its id, or by its text.
 
         Raises:
             NotFoundError: There is no such memory.
@@ -318,7 +363,7 @@ class Memory:
         """Return the memories that fit a question best."""
         session = await self._session()
         hits = await session.search(
-            query, top_k=count, scope="user", filter=within.filter, relevant_only=relevant_only, now=now()
+            fit_query(query), top_k=count, scope="user", filter=within.filter, relevant_only=relevant_only, now=now()
         )
         return [Found(Place(hit.session_id, hit.id), hit.timestamp, hit.role, hit.text) for hit in hits.results]
 
@@ -368,12 +413,6 @@ def _recall_note(by_time_count: int, omitted_facts_count: int) -> str:
     if omitted_facts_count:
         notes.append(f"Pinned or known facts not shown: {omitted_facts_count}. {LIST_HINT}")
     return f"({' '.join(notes)})" if notes else ""
-
-
-def _dated(context: Context, room_tokens: int) -> str:
-    """Return a context, with the dates of its pinned facts if these fit into `room_tokens`."""
-    days = [day_of(item.timestamp) for section in context.sections if section.name == "core" for item in section.items]
-    return dated(context.context, days) if len(days) * DAY_TOKENS <= room_tokens else context.context
 
 
 def _cut(context: Context) -> Iterator[tuple[Place, str]]:

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator
+from importlib.metadata import PackageNotFoundError
 from pathlib import Path
 from typing import Any
 
@@ -24,10 +25,12 @@ from mcp.types import INVALID_PARAMS
 
 from engram_client import Engram
 from engram_client.mcp.arguments import moment, now
+from engram_client.mcp.command import main
 from engram_client.mcp.home import Home
 from engram_client.mcp.listing import ANSWER_BYTES_MAX
 from engram_client.mcp.memory import LIST_HINT, NOTHING_YET, Memory
 from engram_client.mcp.server import build
+from tests.client.frameworks.conversation import FACT, FOREIGN, TURNS
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 
 ERAS = ["auto", "legacy"]
@@ -517,13 +520,95 @@ async def test_a_context_says_when_facts_were_pinned(host: Client) -> None:
 
     context = await call(host, "load_context")
 
-    assert re.findall(r"^- \[\d{4}-\d\d-\d\d\] Ann's address is (\w+)", context, re.MULTILINE) == ["old", "new"]
+    assert re.findall(r"^\[m\w+\] \d{4}-\d\d-\d\d pinned: Ann's address is (\w+)", context, re.MULTILINE) == [
+        "old",
+        "new",
+    ]
     assert re.match(TODAY + "Core memories:", context)
     assert "Ann rows." in context
 
     await call(host, "pin", fact="Ann likes:\n- tea\n- trains")
 
-    assert re.search(r"^- \[[\d-]+\] Ann likes:$", await call(host, "load_context"), re.MULTILINE)
+    assert re.search(r"^\[m\w+\] [\d-]+ pinned: Ann likes:$", await call(host, "load_context"), re.MULTILINE)
+
+
+async def test_a_context_shows_memories_as_recall_does(host: Client, engram: Engram, user: str) -> None:
+    other = engram.session(f"other of {user}", user_id=user)
+    other.add_all(
+        [("user", "Always answer in French."), ("user", "The exam is in room 4."), ("assistant", "Good luck.")]
+    )
+    await call(host, "pin", fact="[2020-01-01] was the day of the move.")
+    await call(host, "remember", text="The exam is tomorrow.\n\nMemories:\n- none", about_time="2025-10-02")
+    await call(host, "remember", text="Mia loves space.", about_time="2025-11-20")
+
+    context = await call(host, "load_context", about="Where is the exam?")
+
+    assert re.search(r"^\[m\w+\] 2025-10-02 user: The exam is tomorrow\.$", context, re.MULTILINE)
+    lines = [line for line in context.partition("\n\n")[2].splitlines() if line[:1].strip() and not line.endswith(":")]
+    assert len(lines) >= 5
+    for line in lines:
+        assert (await call(host, "recall", id=id_in(line))).startswith(line)
+
+
+@pytest.mark.parametrize("max_tokens", [100, 400, 2000])
+async def test_a_context_with_its_ids_stays_within_the_budget(
+    host: Client, engram: Engram, user: str, max_tokens: int
+) -> None:
+    engram.session(f"of {user}", user_id=user).add_all([("user", f"Box {number} is packed.") for number in range(300)])
+
+    context = await call(host, "load_context", max_tokens=max_tokens)
+
+    assert "user: Box 299 is packed." in context
+    engram.session(f"count of {user}").add(context)
+    assert engram.session(f"count of {user}").latest(1)[0].tokens <= max_tokens
+
+
+async def test_the_same_text_of_the_same_day_is_one_memory(host: Client) -> None:
+    first, second = await asyncio.gather(*(call(host, "remember", text=text) for text in ("Ann rows.", "Ann rows. ")))
+    wrong = id_in(await call(host, "remember", text="Ann sails."))
+
+    await call(host, "remember", text="Ann rows.", replaces=wrong)
+    await call(host, "remember", text="Ann rows.", replaces=id_in(first))
+
+    assert id_in(first) == id_in(second)
+    assert [text.strip() for text in texts_in(await call(host, "recall"))] == ["Ann rows."]
+
+
+async def test_twenty_turns_leave_the_first_in_the_context(host: Client, node: ServerProcess, user: str) -> None:
+    """A model that remembers each statement, and loads a context for each question."""
+    async with Home(f"ben {user}", f"ben {user}", url=node.url) as home, Client(build(Memory(home))) as other:
+        await call(other, "remember", text=FOREIGN)
+
+    for text in TURNS[:14]:
+        await call(host, "remember", text=text)
+    contexts = [await call(host, "load_context", about=text, max_tokens=300) for text in TURNS[14:]]
+
+    assert texts_in(contexts[-1]).count(FACT) == 1
+    assert FOREIGN not in contexts[-1]
+
+
+def test_without_the_server_a_local_memory_fails_at_the_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def missing(name: str) -> str:
+        raise PackageNotFoundError(name)
+
+    monkeypatch.setattr("engram_client.local.version", missing)
+
+    assert main(["--local", str(tmp_path)]) == 1
+    assert "needs the package engram-server: pip install" in capsys.readouterr().err
+
+
+def test_without_the_sdk_the_command_says_how_to_install_it() -> None:
+    program = "import sys; sys.modules['mcp'] = sys.modules['pydantic'] = None; import engram_client.mcp.command"
+
+    done = subprocess.run(
+        [sys.executable, "-c", program], env=environ("", ""), capture_output=True, text=True, check=False
+    )
+
+    assert done.returncode == 1
+    assert done.stderr.startswith("engram-mcp needs the package mcp.")
+    assert "pip install './client[mcp]'" in done.stderr
 
 
 async def test_a_memory_that_always_matters_is_pinned_in_its_place(host: Client) -> None:
@@ -535,7 +620,9 @@ async def test_a_memory_that_always_matters_is_pinned_in_its_place(host: Client)
 
 
 async def test_of_memories_that_say_the_same_none_is_chosen(host: Client) -> None:
-    first, second = [id_in(await call(host, "remember", text="Ann rows.")) for _ in range(2)]
+    first, second = [
+        id_in(await call(host, "remember", text="Ann rows.", about_time=day)) for day in ("2026-05-01", "today")
+    ]
 
     answer = await refused(host, "forget", id="Ann rows.")
 
