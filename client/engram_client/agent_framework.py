@@ -1,24 +1,43 @@
 """History for Microsoft's Agent Framework: `Agent(client, context_providers=[EngramHistoryProvider(engram, user_id="ann")])`."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from hashlib import sha256
+from itertools import takewhile
 from typing import Any, Final
 
 from agent_framework import HistoryProvider, Message
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.carried import carried, carry
+from engram_client.carried import carried
+from engram_client.errors import DeniedError
+from engram_client.history import Entry, History, to_messages, with_boundary
+from engram_client.identifiers import new_id
 from engram_client.twins import refuse_twin
 from engram_client.wire import MessageView, Role
 
 KIND: Final = "agent_framework"
 
+DEFAULT_SOURCE: Final = "engram"
+
 ROLES: Final[dict[str, Role]] = {"user": "user", "system": "system", "tool": "tool"}
 """All other roles are `assistant`."""
 
+ID_CHARACTERS_MAX: Final = 200
+
+SOURCE: Final = "source_id"
+"""In the `data` of a message: the provider that wrote it. Messages of version 0.1.0 have none."""
+IS_SUMMARY: Final = "is_summary"
+"""In the `data` of a message that compaction wrote."""
+
+STORED_ID: Final = "engram_message_id"
+"""Property of the copies that compaction works on."""
+IS_NEW_TURN: Final = "engram_is_new_turn"
+"""In the state, while a run is saved that cannot repeat a transcript."""
+
 
 class EngramHistoryProvider(HistoryProvider):
-    """Stores the messages of each of the framework's sessions in one of engram, under the same id."""
+    """Stores the messages of each of the framework's sessions in one of engram; each `source_id` has its own."""
 
     def __init__(
         self,
@@ -26,7 +45,7 @@ class EngramHistoryProvider(HistoryProvider):
         *,
         user_id: str | None = None,
         agent_id: str | None = None,
-        source_id: str = "engram",
+        source_id: str = DEFAULT_SOURCE,
         **stored: Any,
     ) -> None:
         """`stored`: what the framework stores and loads, such as `store_outputs=False`."""
@@ -35,6 +54,15 @@ class EngramHistoryProvider(HistoryProvider):
         self._client = client
         self._owner: dict[str, Any] = {"user_id": user_id, "agent_id": agent_id}
 
+    def session(self, session_id: str | None) -> AsyncSession:
+        """Return the session that this provider writes to: with the default `source_id` it has the framework's id."""
+        if session_id is None:
+            raise ValueError("run the agent with a session: `agent.run(text, session=agent.create_session())`")
+        name = session_id if self.source_id == DEFAULT_SOURCE else f"{session_id}#{self.source_id}"
+        if name != session_id and len(name) > ID_CHARACTERS_MAX:
+            name = sha256(name.encode()).hexdigest()
+        return self._client.session(name, **self._owner)
+
     async def get_messages(
         self,
         session_id: str | None,
@@ -42,32 +70,121 @@ class EngramHistoryProvider(HistoryProvider):
         state: dict[str, Any] | None = None,  # noqa: ARG002 - its base asks for it
         **_others: Any,
     ) -> list[Message]:
-        """Return all messages of a session, oldest first."""
-        return [_read(message) async for message in self._session(session_id).messages()]
+        """Return the history of a session, oldest first."""
+        return list(map(_read, (await self._history(session_id)).entries))
 
     async def save_messages(
         self,
         session_id: str | None,
         messages: Sequence[Message],
         *,
-        state: dict[str, Any] | None = None,  # noqa: ARG002 - its base asks for it
+        state: dict[str, Any] | None = None,
         **_others: Any,
     ) -> None:
-        """Add messages, in order."""
-        await self._session(session_id).add_all(
-            carry(KIND, message.to_dict(), role=ROLES.get(message.role, "assistant"), text=message.text)
-            for message in messages
-        )
+        """Add messages, in order. Of a transcript that is sent again, only those after the stored ones are added."""
+        if messages and not (state or {}).get(IS_NEW_TURN):
+            messages = messages[_overlap(await self._transcript(session_id), messages) :]
+        await self.session(session_id).add_all(each for message in messages for each in self._write(message))
 
-    def _session(self, session_id: str | None) -> AsyncSession:
-        if session_id is None:
-            raise ValueError("run the agent with a session: `agent.run(text, session=agent.create_session())`")
-        return self._client.session(session_id, **self._owner)
+    async def before_run(self, *, agent: Any, session: Any, context: Any, state: dict[str, Any]) -> None:
+        """Load the history. If a `CompactionProvider` compacts it after the run, put a copy into the state, where that looks for it."""
+        await self._store_compaction(context.session_id, state)
+        await super().before_run(agent=agent, session=session, context=context, state=state)
+        if any(self._is_compacted_by(provider) for provider in getattr(agent, "context_providers", ())):
+            state["messages"] = list(map(_copy, (await self._history(context.session_id)).entries))
+
+    async def after_run(self, *, agent: Any, session: Any, context: Any, state: dict[str, Any]) -> None:
+        """Store the run, and what compaction did to the history."""
+        await self._store_compaction(context.session_id, state)
+        # One input and its answer are new even if they equal the last turn: "Go on." - "Done."
+        state[IS_NEW_TURN] = len(context.input_messages) <= 1 and not self.store_context_messages
+        try:
+            await super().after_run(agent=agent, session=session, context=context, state=state)
+        finally:
+            del state[IS_NEW_TURN]
+
+    def _is_compacted_by(self, provider: Any) -> bool:
+        is_for_this = getattr(provider, "history_source_id", None) == self.source_id
+        return is_for_this and getattr(provider, "after_strategy", None) is not None
+
+    async def _store_compaction(self, session_id: str | None, state: dict[str, Any]) -> None:
+        """Take the messages out of the history that compaction excluded from the copy, and add its summaries."""
+        copies: Sequence[Message] = state.get("messages", ())
+        included = [each for each in copies if not each.additional_properties.get("_excluded")]
+        if len(included) == len(copies):
+            return
+        current = dict.fromkeys(entry.message.id for entry in (await self._history(session_id)).entries)
+        copied = {each.additional_properties.get(STORED_ID) for each in copies}
+        if not copied.isdisjoint(current):  # else the session was cleared, and a summary would bring it back
+            parts = [
+                each.additional_properties.get(STORED_ID) or self._write(_renamed(each), is_summary=True)
+                for each in included
+            ]
+            later = [message_id for message_id in current if message_id not in copied]
+            await self.session(session_id).add_all(with_boundary([*parts, *later]))
+        del state["messages"]
+
+    async def _history(self, session_id: str | None) -> History:
+        messages = await self.session(session_id).messages().all()
+        if self.source_id != DEFAULT_SOURCE and self.load_messages and session_id is not None:
+            # Version 0.1.0 wrote to the session with the framework's id, whatever the source.
+            shared = await self._client.session(session_id, **self._owner).messages().all()
+            earlier = list(takewhile(lambda message: SOURCE not in _data(message), shared))
+            if any(carried(KIND, message) for message in earlier):
+                messages = earlier + messages
+        return History(KIND, messages)
+
+    async def _transcript(self, session_id: str | None) -> list[Message]:
+        """Return all that was said in a session, whatever compaction did to its history."""
+        try:
+            history = await self._history(session_id)
+        except DeniedError:  # a key that only writes
+            return []
+        return [_read(entry) for entry in history.stored if IS_SUMMARY not in _data(entry.message)]
+
+    def _write(self, message: Message, *, is_summary: bool = False) -> list[Mapping[str, Any]]:
+        messages = to_messages(KIND, message.to_dict(), role=ROLES.get(message.role, "assistant"), text=message.text)
+        marks = {SOURCE: self.source_id, **({IS_SUMMARY: True} if is_summary else {})}
+        return [{**each, "data": {**each["data"], **marks}} for each in messages]
 
 
-def _read(message: MessageView) -> Message:
-    kept = carried(KIND, message)
-    if kept is not None:
-        return Message.from_dict(kept)
-    role = "assistant" if message.role == "tool" else message.role  # a tool's message would need the id of a call
-    return Message(role, [message.content])
+def _data(message: MessageView) -> Mapping[str, Any]:
+    return message.data if isinstance(message.data, dict) else {}
+
+
+def _read(entry: Entry) -> Message:
+    if entry.value is not None:
+        return Message.from_dict(entry.value)
+    role = entry.message.role
+    return Message(
+        "assistant" if role == "tool" else role, [entry.message.content]
+    )  # a tool's would need the id of a call
+
+
+def _copy(entry: Entry) -> Message:
+    message = _read(entry)
+    message.additional_properties[STORED_ID] = entry.message.id
+    return message
+
+
+def _renamed(summary: Message) -> Message:
+    """Return a summary with a unique id and no group: the framework names both by the length of the history, which now repeats."""
+    properties = {name: value for name, value in summary.additional_properties.items() if name != "_group"}
+    return Message.from_dict({**summary.to_dict(), "message_id": new_id(), "additional_properties": properties})
+
+
+def _overlap(stored: Sequence[Message], incoming: Sequence[Message]) -> int:
+    """Return how many incoming messages are not new: they end as the stored ones do, for the whole length of the shorter list."""
+    old, new = [message.to_dict() for message in stored], [message.to_dict() for message in incoming]
+    for end in range(len(new) if old else 0, 0, -1):
+        if all(map(_is_same, reversed(old), (new[index] for index in reversed(range(end))))):
+            is_one_input = min(end, len(old)) == 1 and stored[-1].role == "user" and not old[-1].get("message_id")
+            if not is_one_input:  # a user may well say the same again
+                return end
+    return 0
+
+
+def _is_same(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    if one.get("message_id") and other.get("message_id"):
+        return bool(one["message_id"] == other["message_id"])
+    return (one["role"], one["contents"]) == (other["role"], other["contents"])

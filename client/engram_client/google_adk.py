@@ -3,7 +3,7 @@
 The tools `load_memory` and `preload_memory` search all sessions between the user and this app that were added.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Any, Final
@@ -19,6 +19,7 @@ from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
+from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
 from engram_client.twins import refuse_twin
 from engram_client.wire import Item, MessageView, Role
 
@@ -29,6 +30,9 @@ EXCERPT_CHARACTERS: Final = 300
 
 INVOCATION: Final = "invocation_id"
 """Metadata key of a message's invocation id: a rewind names the first invocation that it undoes."""
+
+PIECE: Final = "#piece"
+"""In the ids of the further pieces of a long text, after the id of the event."""
 
 KEPT: Final = frozenset({"message_conflict", "message_deleted"})
 """Conflicts that are ignored: sessions are added repeatedly, and an event that was stored with another text, or erased, stays so."""
@@ -75,7 +79,8 @@ class EngramMemoryService(BaseMemoryService):
             for entry in memories
             if (text := _text(entry.content))
         ]
-        await _write(await self._session(app_name, user_id, None), messages)
+        pieces = [piece for message in messages for piece in _pieces(message)]
+        await _write(await self._session(app_name, user_id, None), pieces)
 
     async def search_memory(self, *, app_name: str, user_id: str, query: str) -> SearchMemoryResponse:
         """Return the messages between the user and this app that match a query best, best first."""
@@ -126,7 +131,7 @@ async def _is_of(session: AsyncSession, app_name: str, user_id: str) -> bool:
     """Return whether the session exists and belongs to this user and app."""
     try:
         owner = await session.view()
-    except (InvalidError, NotFoundError):
+    except (ConflictError, InvalidError, NotFoundError):
         return False
     return (owner.agent_id, owner.user_id) == (app_name, user_id)
 
@@ -143,14 +148,14 @@ async def _add(session: AsyncSession, stored: Sequence[Event], events: Sequence[
     active = get_active_events([*events])
     gone = {event.id for event in events} - {event.id for event in active}
     for event in stored:
-        if event.id in gone:
+        if event.id.partition(PIECE)[0] in gone:
             await session.forget(event.id)
     messages = [
         _message(event.id, text, _role(event.content, event.author), event.author, event.timestamp, event.invocation_id)
         for event in active
         if not event.partial and (text := _text(event.content))
     ]
-    await _write(session, messages)
+    await _write(session, [piece for message in messages for piece in _pieces(message)])
 
 
 async def _write(session: AsyncSession, messages: Sequence[Mapping[str, Any]]) -> None:
@@ -163,6 +168,15 @@ async def _write(session: AsyncSession, messages: Sequence[Mapping[str, Any]]) -
         half = len(messages) // 2
         for some in (messages[:half], messages[half:]) if half else ():
             await _write(session, some)
+
+
+def _pieces(message: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """Yield a message; in pieces if its text is over a node's limit."""
+    if len(message["content"].encode()) <= MESSAGE_BYTES_MAX:
+        yield message
+        return
+    for number, text in enumerate(filter(str.strip, split_text(message["content"], MESSAGE_PIECE_CHARACTERS))):
+        yield {**message, "id": message["id"] + (f"{PIECE}{number}" if number else ""), "content": text}
 
 
 def _event(message: MessageView) -> Event:

@@ -6,10 +6,10 @@ from typing import Final
 from langchain_core.chat_history import BaseChatMessageHistory
 from langchain_core.messages import BaseMessage, convert_to_messages, message_to_dict, messages_from_dict
 
-from engram_client.carried import carried, carry
+from engram_client.history import Entry, History, Json, to_messages
 from engram_client.synchronous.session import Session
 from engram_client.twins import refuse_twin
-from engram_client.wire import MessageView, Role
+from engram_client.wire import Role
 
 KIND: Final = "langchain"
 
@@ -27,24 +27,31 @@ class EngramChatMessageHistory(BaseChatMessageHistory):
 
     @property
     def messages(self) -> list[BaseMessage]:  # type: ignore[override]
-        """All messages, oldest first."""
-        return [_read(message) for message in self.session.messages()]
+        """The history, oldest first. Assign to it to trim or summarize it: what is taken out stays searchable."""
+        return list(map(_read, History(KIND, self.session.messages()).entries))
+
+    @messages.setter
+    def messages(self, messages: Sequence[BaseMessage]) -> None:
+        self.session.add_all(History(KIND, self.session.messages()).replace(messages, _read, _write))
 
     def add_messages(self, messages: Sequence[BaseMessage]) -> None:
         """Add messages, in order."""
-        self.session.add_all(
-            carry(KIND, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text))
-            for message in messages
-        )
+        self.session.add_all(each for message in messages for each in _write(message))
 
     def clear(self) -> None:
-        """Erase all messages; pinned facts stay."""
+        """Erase all messages, also from searches; pinned facts stay."""
         self.session.clear()
 
 
-def _read(message: MessageView) -> BaseMessage:
-    kept = carried(KIND, message)
-    if kept is not None:
-        return messages_from_dict([kept])[0]
+def _write(message: BaseMessage) -> list[Json]:
+    return to_messages(
+        KIND, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text)
+    )
+
+
+def _read(entry: Entry) -> BaseMessage:
+    message, value = entry
+    if value is not None:
+        return messages_from_dict([value])[0]
     role = "assistant" if message.role == "tool" else message.role  # a `ToolMessage` would need the id of a call
     return convert_to_messages([(role, message.content)])[0]

@@ -1,6 +1,6 @@
 """Memory for LlamaIndex: a chat history, and a block for `Memory` that adds relevant memories from all the user's conversations."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, Self
 
 from llama_index import core
@@ -10,9 +10,10 @@ from pydantic import ConfigDict, Field
 
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.call import encode
-from engram_client.carried import carried, carry
+from engram_client.carried import carried
+from engram_client.history import Entry, History, Json, is_plain, to_messages
 from engram_client.synchronous.session import Session
-from engram_client.wire import MessageView, Role
+from engram_client.wire import Role
 
 KIND: Final = "llama_index"
 
@@ -75,19 +76,19 @@ class EngramMemory(BaseMemory):
         room = self.token_limit - initial_token_count
         if room < 0:
             raise ValueError("Initial token count exceeds token limit")  # word for word as LlamaIndex says it
-        shown: list[MessageView] = []
-        for message in self.session.messages(order="desc"):
-            room -= _tokens(message)
+        shown: list[Entry] = []
+        for entry in self._newest_first():
+            room -= _tokens(entry)
             if room < 0 and shown:
                 break
-            shown.append(message)
-        while room < 0 and len(shown) > 1 and shown[-1].role in {"assistant", "tool"}:
+            shown.append(entry)
+        while room < 0 and len(shown) > 1 and shown[-1].message.role in {"assistant", "tool"}:
             shown.pop()
-        return [_read(message) for message in reversed(shown)]
+        return list(map(_read, reversed(shown)))
 
     def get_all(self) -> list[ChatMessage]:
-        """Return all messages, oldest first."""
-        return [_read(message) for message in self.session.messages()]
+        """Return the whole history, oldest first."""
+        return list(map(_read, History(KIND, self.session.messages()).entries))
 
     def put(self, message: ChatMessage) -> None:
         """Add a message."""
@@ -95,19 +96,26 @@ class EngramMemory(BaseMemory):
 
     def put_messages(self, messages: list[ChatMessage]) -> None:
         """Add messages, in order."""
-        self.session.add_all(map(_written, messages))
+        self.session.add_all(each for message in messages for each in _written(message))
 
     def set(self, messages: list[ChatMessage]) -> None:
-        """Replace the history. Chat engines set all messages in order to append some: then only the new ones are written."""
-        there = self.get_all()
-        if there != messages[: len(there)]:
-            self.reset()
-            there = []
-        self.put_messages(messages[len(there) :])
+        """Replace the history, as agents and chat engines do with a `chat_history`. What is taken out stays searchable."""
+        self.session.add_all(History(KIND, self.session.messages()).replace(messages, _read, _written))
 
     def reset(self) -> None:
-        """Erase all messages; pinned facts stay."""
+        """Erase all messages, also from searches; pinned facts stay."""
         self.session.clear()
+
+    def _newest_first(self) -> Iterator[Entry]:
+        """Yield the history backwards, without reading the whole session unless it must be."""
+        newer: set[str] = set()
+        for message in self.session.messages(order="desc"):
+            if not is_plain(message):
+                entries = History(KIND, self.session.messages()).entries
+                yield from (entry for entry in reversed(entries) if entry.message.id not in newer)
+                return
+            newer.add(message.id)
+            yield Entry(message, carried(KIND, message))
 
 
 class EngramMemoryBlock(BaseMemoryBlock[str]):
@@ -123,26 +131,26 @@ class EngramMemoryBlock(BaseMemoryBlock[str]):
         return context.context
 
     async def _aput(self, messages: Sequence[ChatMessage]) -> None:
-        await self.session.add_all(map(_written, messages))
+        await self.session.add_all(each for message in messages for each in _written(message))
 
 
-def _tokens(message: MessageView) -> int:
+def _tokens(entry: Entry) -> int:
     """Return how many tokens a message has: the node counts its text, and the rest is estimated, rather too high."""
-    kept = carried(KIND, message) or {}
+    kept = entry.value or {}
     others = [block for block in kept.get("blocks") or () if block.get("block_type") != "text"]
     aside = kept.get("additional_kwargs")
     return (
-        message.tokens
+        entry.message.tokens
         + sum(MEDIA_TOKENS.get(block.get("block_type")) or len(encode(block)) // BYTES_A_TOKEN for block in others)
         + (len(encode(aside)) // BYTES_A_TOKEN if aside else 0)
     )
 
 
-def _written(message: ChatMessage) -> Any:
+def _written(message: ChatMessage) -> list[Json]:
     role = ROLES.get(message.role.value, "assistant")
-    return carry(KIND, message.model_dump(mode="json"), role=role, text=message.content or "")
+    return to_messages(KIND, message.model_dump(mode="json"), role=role, text=message.content or "")
 
 
-def _read(message: MessageView) -> ChatMessage:
-    kept = carried(KIND, message)
+def _read(entry: Entry) -> ChatMessage:
+    message, kept = entry
     return ChatMessage(message.content, role=message.role) if kept is None else ChatMessage.model_validate(kept)

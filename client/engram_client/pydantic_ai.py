@@ -18,9 +18,10 @@ from pydantic_ai.messages import (
 )
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.carried import carried, carry
+from engram_client.errors import DeniedError
+from engram_client.history import Entry, History, Json, is_plain, to_messages
 from engram_client.twins import refuse_twin
-from engram_client.wire import MessageView, Role
+from engram_client.wire import Role
 
 KIND: Final = "pydantic_ai"
 
@@ -28,18 +29,37 @@ KIND: Final = "pydantic_ai"
 async def load(session: AsyncSession, *, latest: int | None = None) -> list[ModelMessage]:
     """Return the messages of a session for `message_history`: all, or the newest, oldest first."""
     refuse_twin(AsyncSession, session)
-    found = await (session.messages().all() if latest is None else session.latest(latest))
-    return [_read(message) for message in found]
+    if latest is not None and all(map(is_plain, messages := await session.latest(latest))):
+        return list(map(_read, History(KIND, messages).entries))
+    entries = History(KIND, await session.messages().all()).entries
+    return list(map(_read, entries if latest is None else entries[-latest:]))
 
 
 async def save(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
-    """Add messages of a run: `result.new_messages()`."""
+    """Add messages of a run: `result.new_messages()`. Those that the history has already, as `all_messages()` does, are skipped."""
+    try:
+        existing = await load(session, latest=len(messages))
+    except DeniedError:  # a key that only writes
+        existing = []
+    # Messages have timestamps, so equal ones are the same, and not something that was said twice.
+    stored = set(map(_json, existing))
+    await session.add_all(each for message in messages if _json(message) not in stored for each in _write(message))
+
+
+async def replace(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
+    """Make `messages` the history: `result.all_messages()` after a history processor. What is taken out stays searchable."""
     refuse_twin(AsyncSession, session)
-    dumped = ModelMessagesTypeAdapter.dump_python(list(messages), mode="json")
-    await session.add_all(
-        carry(KIND, value, role=_role(message), text="\n".join(_texts(message)))
-        for message, value in zip(messages, dumped, strict=True)
-    )
+    await session.add_all(History(KIND, await session.messages().all()).replace(messages, _read, _write))
+
+
+def _json(message: ModelMessage) -> bytes:
+    data: bytes = ModelMessagesTypeAdapter.dump_json([message])
+    return data
+
+
+def _write(message: ModelMessage) -> list[Json]:
+    [value] = ModelMessagesTypeAdapter.dump_python([message], mode="json")
+    return to_messages(KIND, value, role=_role(message), text="\n".join(_texts(message)))
 
 
 def _role(message: ModelMessage) -> Role:
@@ -60,8 +80,8 @@ def _texts(message: ModelMessage) -> Iterator[str]:
             yield from (piece for piece in pieces if isinstance(piece, str))
 
 
-def _read(message: MessageView) -> ModelMessage:
-    kept = carried(KIND, message)
+def _read(entry: Entry) -> ModelMessage:
+    message, kept = entry
     if kept is not None:
         return ModelMessagesTypeAdapter.validate_python([kept])[0]
     if message.role == "assistant":

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from typing import Any
 
 import pytest
 
@@ -9,14 +10,20 @@ WHERE = "is not installed: make frameworks"
 pytest.importorskip("langchain_core", reason=f"langchain-core {WHERE}")
 pytest.importorskip("pydantic_ai", reason=f"pydantic-ai-slim {WHERE}")
 
-from langchain_core.messages import AIMessage, HumanMessage, SystemMessage, ToolMessage
+from langchain_core.language_models import FakeListChatModel
+from langchain_core.messages import AIMessage, HumanMessage, SystemMessage, ToolMessage, trim_messages
+from langchain_core.runnables import RunnableLambda
+from langchain_core.runnables.history import RunnableWithMessageHistory
 from pydantic_ai import Agent, BinaryContent
-from pydantic_ai.messages import ModelMessagesTypeAdapter
+from pydantic_ai.capabilities import ProcessHistory
+from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter, ModelResponse, TextPart
+from pydantic_ai.models.function import AgentInfo, FunctionModel
 from pydantic_ai.models.test import TestModel
 
-from engram_client import AsyncEngram, Session
+from engram_client import AsyncEngram, Engram, Session
 from engram_client.langchain import EngramChatMessageHistory
-from engram_client.pydantic_ai import load, save
+from engram_client.pydantic_ai import load, replace, save
+from tests.client.frameworks.conversation import FACT, FOREIGN, LAST_PROMPT, LONG_TEXT, REPLY, TURNS
 from tests.server_process import ServerProcess
 
 
@@ -78,3 +85,83 @@ def test_each_adapter_refuses_the_client_of_the_other_kind_of_program(session: S
         asyncio.run(load(session))  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="a session of an AsyncEngram, not of an Engram"):
         asyncio.run(save(session, []))  # type: ignore[arg-type]
+
+
+@pytest.mark.filterwarnings("ignore:.*RunnableWithMessageHistory")
+def test_twenty_turns_through_langchain(engram: Engram, session_id: str) -> None:
+    prompts: list[list[str]] = []
+
+    def record(messages: Any) -> Any:
+        prompts.append([message.text for message in messages])
+        return messages
+
+    def history_of(user_id: str) -> EngramChatMessageHistory:
+        return EngramChatMessageHistory(engram.session(f"{session_id} of {user_id}", user_id=user_id))
+
+    chain = RunnableWithMessageHistory(RunnableLambda(record) | FakeListChatModel(responses=[REPLY]), history_of)
+    for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
+        chain.invoke([HumanMessage(text)], {"configurable": {"session_id": user_id}})
+
+    assert prompts[-1] == LAST_PROMPT
+
+
+def test_langchains_trimmed_messages_stay_searchable_until_they_are_cleared(session: Session) -> None:
+    history = EngramChatMessageHistory(session)
+    history.add_messages([HumanMessage(text) for text in TURNS[:4]])
+
+    history.messages = [SystemMessage("A summary."), *trim_messages(history.messages, max_tokens=2, token_counter=len)]
+    history.add_message(HumanMessage("Next."))
+
+    assert [message.text for message in history.messages] == ["A summary.", *TURNS[2:4], "Next."]
+    assert session.search("walnuts").results[0].text == FACT
+    assert all(turn.content for turn in session.context(format="openai").messages or ())
+    session.forget(session.search(TURNS[3]).results[0].id)
+    assert [message.text for message in history.messages] == ["A summary.", TURNS[2], "Next."]
+    history.clear()
+    assert (history.messages, session.search("walnuts").results) == ([], [])
+
+
+def test_langchains_long_messages_come_back_equal_with_their_neighbours(session: Session) -> None:
+    image = {"type": "image", "base64": "A" * 3_000_000, "mime_type": "image/png"}
+    messages = [HumanMessage(FACT), ToolMessage(LONG_TEXT, tool_call_id="c1"), HumanMessage([image]), AIMessage(REPLY)]
+    history = EngramChatMessageHistory(session)
+
+    history.add_messages(messages)
+
+    assert history.messages == messages
+    assert session.search("reactor overheated").results[0].text.endswith("The reactor overheated.")
+
+
+def recording(prompts: list[list[Any]]) -> FunctionModel:
+    def reply(messages: list[ModelMessage], _info: AgentInfo) -> ModelResponse:
+        prompts.append([getattr(part, "content", None) for message in messages for part in message.parts])
+        return ModelResponse([TextPart(REPLY)])
+
+    return FunctionModel(reply)
+
+
+@pytest.mark.parametrize("saved", ["new_messages", "all_messages"])
+async def test_twenty_turns_through_pydantic_ai(client: AsyncEngram, session_id: str, saved: str) -> None:
+    prompts: list[list[Any]] = []
+    agent = Agent(recording(prompts))
+
+    for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
+        session = client.session(f"{session_id} of {user_id}", user_id=user_id)
+        result = await agent.run(text, message_history=await load(session))
+        await save(session, getattr(result, saved)())
+
+    assert prompts[-1] == LAST_PROMPT
+
+
+async def test_a_history_processor_of_pydantic_ai_erases_nothing(client: AsyncEngram, session_id: str) -> None:
+    prompts: list[list[Any]] = []
+    session = client.session(session_id)
+    agent = Agent(recording(prompts), capabilities=[ProcessHistory(lambda messages: messages[-3:])])
+    turns = [*TURNS[:4], LONG_TEXT]
+
+    for text in turns:
+        await replace(session, (await agent.run(text, message_history=await load(session))).all_messages())
+
+    assert prompts[-1] == [TURNS[3], REPLY, LONG_TEXT]
+    assert [len(await load(session, latest=latest)) for latest in (None, 2, 0)] == [4, 2, 0]
+    assert "".join([each.content async for each in session.messages() if each.role == "user"]) == "".join(turns)

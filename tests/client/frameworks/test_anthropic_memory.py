@@ -1,6 +1,7 @@
 """Anthropic's memory tool: the library's own, which keeps files, and ours say the same to the model, with a few exceptions."""
 
 import asyncio
+import json
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,6 +19,7 @@ from anthropic.tools.memory import BetaLocalFilesystemMemoryTool
 from engram_client import AsyncEngram, Engram
 from engram_client.anthropic import AsyncEngramMemoryTool, EngramMemoryTool
 from engram_client.files import Files, RefusedError
+from tests.client.frameworks.conversation import FACT, FOREIGN, REPLY, TURNS
 from tests.server_process import ServerProcess
 
 Command = dict[str, Any]
@@ -252,3 +254,33 @@ def test_the_runner_of_the_library_uses_it(model: Anthropic, engram: Engram, ses
     assert runner.until_done().content[0].text == "Noted."  # type: ignore[union-attr]
     [found] = engram.documents(session_id).search("What is the boat called?").results
     assert found.value["text"] == "Ann's boat is called Otter."
+
+
+def test_twenty_turns_of_notes_reach_the_model_of_their_user(engram: Engram, session_id: str) -> None:
+    """The model adds each statement to its notes, and reads them for a question."""
+    results: list[str] = []
+
+    def answer(request: httpx2.Request) -> httpx2.Response:
+        [last] = json.loads(request.content)["messages"][-1]["content"]
+        text = last.get("text")
+        block: Command = {"type": "text", "text": REPLY}
+        if text is None:
+            results.append(last["content"])
+        else:
+            is_first = text in {FACT, FOREIGN}
+            command = create(NOTES, text) if is_first else insert(NOTES, 1, text) if "box" in text else view(NOTES)
+            block = {"type": "tool_use", "id": "t1", "name": "memory", "input": command}
+        message = {"id": "m1", "type": "message", "role": "assistant", "model": "m", "content": [block]}
+        usage = {"input_tokens": 1, "output_tokens": 1}
+        return httpx2.Response(
+            200, json={**message, "stop_reason": "end_turn" if text is None else "tool_use", "usage": usage}
+        )
+
+    with httpx2.Client(transport=httpx2.MockTransport(answer)) as http:
+        model = Anthropic(api_key="unused", http_client=http)
+        for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
+            tool = EngramMemoryTool(engram, namespace=[session_id, user_id], user_id=user_id)
+            messages: Any = [{"role": "user", "content": [{"type": "text", "text": text}]}]
+            model.beta.messages.tool_runner(model="m", max_tokens=100, messages=messages, tools=[tool]).until_done()
+
+    assert re.findall(r"\d\t(.+)", results[-1]) == [FACT, *TURNS[13:0:-1]]

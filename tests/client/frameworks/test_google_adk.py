@@ -1,20 +1,27 @@
 """EngramMemoryService with the real Agent Development Kit: what its own services promise, ours does."""
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from typing import Any
 
 import pytest
 
 pytest.importorskip("google.adk", reason="google-adk is not installed: make frameworks")
 
+from google.adk.agents import LlmAgent
+from google.adk.apps.app import App, EventsCompactionConfig
 from google.adk.events import Event
 from google.adk.events.event_actions import EventActions
 from google.adk.memory.memory_entry import MemoryEntry
+from google.adk.models import BaseLlm, LlmRequest, LlmResponse
+from google.adk.runners import Runner
 from google.adk.sessions import InMemorySessionService
 from google.adk.sessions.session import Session
+from google.adk.tools.preload_memory_tool import PreloadMemoryTool
 from google.genai.types import Content, Part
 
 from engram_client import AsyncEngram, Engram
 from engram_client.google_adk import EngramMemoryService
+from tests.client.frameworks.conversation import FACT, FOREIGN, LONG_TEXT, REPLY, TURNS
 from tests.server_process import ServerProcess
 
 APP = "boats"
@@ -143,3 +150,49 @@ async def test_a_session_of_the_first_version_goes_on_and_no_new_id_names_the_us
 
     assert len(earlier.messages().all()) == 2
     assert [user in each.session_id for each in engram.sessions(user_id=user)] == [True, False]
+
+
+@pytest.mark.filterwarnings(r"ignore:\[EXPERIMENTAL\]")
+async def test_twenty_turns_with_compaction_leave_the_first_in_memory(
+    service: EngramMemoryService, session_id: str
+) -> None:
+    requests: list[str] = []
+
+    class Recording(BaseLlm):
+        async def generate_content_async(
+            self, llm_request: LlmRequest, *_arguments: Any, **_named: Any
+        ) -> AsyncGenerator[LlmResponse]:
+            requests.append(f"{llm_request.config.system_instruction} {llm_request.contents}")
+            yield LlmResponse(content=Content(role="model", parts=[Part(text=REPLY)]))
+
+    agent = LlmAgent(name="friend", model=Recording(model="scripted"), tools=[PreloadMemoryTool()])
+    compaction = EventsCompactionConfig(compaction_interval=3, overlap_size=0)
+    app, sessions = App(name=APP, root_agent=agent, events_compaction_config=compaction), InMemorySessionService()
+    runner = Runner(app=app, session_service=sessions, memory_service=service)
+    for user_id, turns in ((f"ben {session_id}", [FOREIGN]), (f"ann {session_id}", TURNS)):
+        await sessions.create_session(app_name=APP, user_id=user_id, session_id="s")
+        for text in turns:
+            message = Content(role="user", parts=[Part(text=text)])
+            assert [each async for each in runner.run_async(user_id=user_id, session_id="s", new_message=message)]
+            session = await sessions.get_session(app_name=APP, user_id=user_id, session_id="s")
+            assert session is not None
+            await service.add_session_to_memory(session)
+
+    assert FACT in requests[-1]
+    assert FOREIGN not in requests[-1]
+    assert TURNS[6] not in requests[-1]
+
+
+async def test_a_long_text_is_stored_in_pieces_which_a_rewind_erases(
+    service: EngramMemoryService, session_id: str
+) -> None:
+    events = [event("e1", FACT, "i1"), event("e2", LONG_TEXT, "i2")]
+    session = Session(id="s", app_name=APP, user_id=session_id, events=events)
+
+    await service.add_session_to_memory(session)
+    assert FACT in await found(service, session_id, "walnuts")
+    assert any("The reactor overheated." in text for text in await found(service, session_id, "reactor overheated"))
+
+    session.events.append(rewind("i2"))
+    await service.add_session_to_memory(session)
+    assert await found(service, session_id, "reactor overheated, log line") <= {FACT}

@@ -7,7 +7,7 @@ import pytest
 
 pytest.importorskip("llama_index.core", reason="llama-index-core is not installed: make frameworks")
 
-from llama_index.core.base.llms.types import ChatMessage, ImageBlock, TextBlock, ToolCallBlock
+from llama_index.core.base.llms.types import ChatMessage, ChatResponse, ImageBlock, TextBlock, ToolCallBlock
 from llama_index.core.chat_engine import SimpleChatEngine
 from llama_index.core.llms import MockLLM
 from llama_index.core.memory import Memory
@@ -15,8 +15,9 @@ from llama_index.core.storage.chat_store.sql import SQLAlchemyChatStore
 from llama_index.core.utils import get_tokenizer
 from sqlalchemy.ext.asyncio import create_async_engine
 
-from engram_client import AsyncEngram, Session
+from engram_client import AsyncEngram, Engram, Session
 from engram_client.llama_index import EngramMemory, EngramMemoryBlock
+from tests.client.frameworks.conversation import FACT, FOREIGN, LAST_PROMPT, LONG_TEXT, REPLY, TURNS
 from tests.server_process import ServerProcess
 
 WORDS = " ".join(f"word{number}" for number in range(2_000))
@@ -109,3 +110,46 @@ async def test_a_memory_is_given_what_fits(node: ServerProcess, session_id: str)
         await engine.dispose()
 
     assert "Otter" in str(given)
+
+
+class Recording(MockLLM):
+    """Always gives the same reply, and keeps the texts of the last request."""
+
+    prompt: Any = None
+
+    def chat(self, messages: Any, **_options: Any) -> ChatResponse:
+        self.prompt = [message.content for message in messages]
+        return ChatResponse(message=ChatMessage(REPLY, role="assistant"))
+
+
+def test_twenty_turns_through_a_chat_engine(engram: Engram, session_id: str) -> None:
+    model = Recording()
+
+    for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
+        memory = EngramMemory(session=engram.session(f"{session_id} of {user_id}", user_id=user_id))
+        SimpleChatEngine.from_defaults(llm=model, memory=memory).chat(text)
+
+    assert model.prompt == LAST_PROMPT
+
+
+def test_a_trimmed_chat_history_erases_nothing_but_a_reset_does(session: Session) -> None:
+    model, memory = Recording(), EngramMemory(session=session)
+    engine = SimpleChatEngine.from_defaults(llm=model, memory=memory)
+
+    for text in TURNS[:5]:
+        engine.chat(text, chat_history=memory.get_all()[-2:])
+
+    assert model.prompt == LAST_PROMPT[6:9]
+    assert [message.content for message in session.messages() if message.content] == LAST_PROMPT[:10]
+    assert session.search("walnuts").results[0].text == FACT
+    engine.reset()
+    assert session.messages().all() == []
+
+
+def test_a_long_message_comes_back_whole(session: Session) -> None:
+    memory = EngramMemory(session=session)
+    messages = [ChatMessage(LONG_TEXT, role="user"), *said(2)]
+
+    memory.put_messages(messages)
+
+    assert (memory.get_all(), memory.get()) == (messages, said(2))
