@@ -12,7 +12,7 @@ from engram_client.errors import ConflictError, DeniedError
 from engram_client.long_texts import document_texts, fit_query
 from engram_client.operations import PAGE, checked
 from engram_client.questions import EXTRA_HITS, has_enough, statements_first, terms
-from engram_client.synchronous.documents import Documents
+from engram_client.synchronous.documents import LARGE_PAGE, Documents
 from engram_client.twins import refuse_twin
 from engram_client.wire import DocumentHitView, DocumentView
 
@@ -98,8 +98,10 @@ class EngramMemoryStore(MemoryStore):
         for text, metadata in memories:
             for number, piece in enumerate(document_texts({"text": text, "metadata": metadata}, "text")):
                 values[_key(text) + (f"-{number}" if number else "")] = {"text": piece, "metadata": metadata}
-        while not self._merge(values):
-            pass
+        keys = list(values)
+        for start in range(0, len(keys), LARGE_PAGE):  # so that what is there fits into one answer
+            while not self._merge({key: values[key] for key in keys[start : start + LARGE_PAGE]}):
+                pass
 
     def _merge(self, values: Mapping[str, Mapping[str, Any]]) -> bool:
         """Write documents over those with the same text; return whether nobody else has changed one meanwhile."""

@@ -185,10 +185,10 @@ class Memory:
             stated = _STATEMENT_ID.fullmatch(told.strip())
             if stated is None:
                 raise
-            await (await self._knowledge()).forget(stated[1])  # what held for no time is in no list
-            return "Nothing is kept under this id any more."
-        await self._erase(found)
-        return "Erased for good."
+            is_erased = await (await self._knowledge()).forget(stated[1])  # what held for no time is in no list
+        else:
+            is_erased = await self._erase(found)
+        return "Erased for good." if is_erased else "Nothing was erased: there is no memory with this id."
 
     async def facts(self) -> str:
         """Return the pinned facts with their ids."""
@@ -377,18 +377,16 @@ class Memory:
         """Erase what was replaced, and say so."""
         if old is None:
             return ""
-        await self._erase(old)
-        return "; the old one is erased"
+        return "; the old one is erased" if await self._erase(old) else "; the old one was gone already"
 
-    async def _erase(self, found: Found) -> None:
+    async def _erase(self, found: Found) -> bool:
+        """Erase a memory, a fact or a statement, and return whether it was still there."""
         if found.place.session_id == OF_USER:
             knowledge = await self._knowledge()
             edge = stated_as(found.place.memory_id, await knowledge.history())
-            for source in () if edge is None else edge.sources:  # it may have been stated several times
-                await knowledge.forget(source.statement_id or "")
-            return
+            return edge is not None and await knowledge.forget(edge)
         session = await self._session(found.place.session_id)
-        await (session.unpin if found.who == PINNED else session.forget)(found.place.memory_id)
+        return await (session.unpin if found.who == PINNED else session.forget)(found.place.memory_id)
 
     def _label(self, place: Place) -> str:
         return label(place, self._home.session_id)

@@ -43,9 +43,10 @@ from engram_client.wire import DocumentHitView, DocumentView
 
 INDEXED = ["data"]
 
-LOOKUPS_MAX = 10
+LOOKUPS_MAX = 8
 """Up to so many texts are looked up in the search index, one by one. For more it pays to read all memories of the user once."""
-LOOKUP_HITS = 10
+LOOKUP_HITS = 5
+"""Few enough that the results of all lookups fit into one answer, however large the memories are."""
 
 
 class Memories:

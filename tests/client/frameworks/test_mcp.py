@@ -379,6 +379,13 @@ async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: E
     assert engram.user(user).knowledge.history() == []
 
 
+async def test_forgetting_says_when_nothing_was_erased(host: Client) -> None:
+    statement_id = id_in(await call(host, "know", what="car", value="Golf", replaces=True))
+
+    assert await call(host, "forget", id=statement_id) == "Erased for good."
+    assert (await call(host, "forget", id=statement_id)).startswith("Nothing was erased")
+
+
 async def test_no_other_users_memory_is_opened_by_its_id(host: Client, engram: Engram, user: str) -> None:
     other = engram.session(f"foreign-{user}", user_id="somebody else")
     other.add("The code is 4711.", id="m1")
