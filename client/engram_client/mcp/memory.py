@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import warnings
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -169,9 +170,11 @@ class Memory:
                 raise InvalidError(f"{name} is blank; it takes what is true, as in what='lives in', value='Porto'")
         knowledge, subject = await self._knowledge(), subject_in(about)
         try:
-            done = await knowledge.state(
-                what, value, subject=subject, since=since, until=until, replaces=replaces, id=_new_id()
-            )
+            with warnings.catch_warnings():  # the answer tells the model when several values are true
+                warnings.filterwarnings("ignore", category=UserWarning, module=__name__)
+                done = await knowledge.state(
+                    what, value, subject=subject, since=since, until=until, replaces=replaces, id=_new_id()
+                )
         except InvalidError as error:
             raise InvalidError(in_words_of_tool(error.detail)) from error
         told = known_as(self._label(Place(OF_USER, done.id)), subject, what, value)
