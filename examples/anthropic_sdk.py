@@ -16,7 +16,7 @@ MODEL = os.environ.get("MODEL", "claude-haiku-5-5")
 
 def answer(memory: Engram, model: Anthropic, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    session = memory.session(day, user_id="ann")
+    session = memory.session(f"ann-{day}", user_id="ann")
     session.add(question)
     context = session.context(scope="user", max_tokens=2000, format="anthropic")
     known = f"Answer briefly. What you know of the user:\n\n{context.system}"

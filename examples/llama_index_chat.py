@@ -21,7 +21,7 @@ def answer(memory: Engram, day: str, question: str) -> str:
     known = memory.context(question, user_id="ann", max_tokens=2000).context
     chat = SimpleChatEngine.from_defaults(
         llm=model,
-        memory=EngramMemory(session=memory.session(day, user_id="ann")),
+        memory=EngramMemory(session=memory.session(f"ann-{day}", user_id="ann")),
         system_prompt=f"What you know of the user:\n\n{known}",
     )
     return str(chat.chat(question))

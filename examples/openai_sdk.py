@@ -18,7 +18,7 @@ MODEL = os.environ.get("MODEL", "gpt-5.4-mini")
 
 def answer(memory: Engram, model: OpenAI, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    session = memory.session(day, user_id="ann")
+    session = memory.session(f"ann-{day}", user_id="ann")
     session.add(question)
     context = session.context(scope="user", max_tokens=2000, format="openai")
     reply = model.chat.completions.create(model=MODEL, messages=context.messages).choices[0].message

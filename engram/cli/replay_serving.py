@@ -92,7 +92,7 @@ async def serve(config: Config, log: Log, store: PrimaryStore, port: int, progre
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    embedder = await asyncio.to_thread(make_embedder, config, SystemClock())
+    embedder = await asyncio.to_thread(make_embedder, config, SystemClock(), await store.embedding_space())
     await _check_space(store, embedder)
     metrics = Metrics(version=__version__)
     searcher = Searcher(

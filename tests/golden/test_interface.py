@@ -38,6 +38,7 @@ MEANT: Final[Mapping[str, str]] = (
         f"GET /console/{{asset}}: path parameter 'asset': {limit}, was None": "it was a list of three names, which all fit"
         for limit in ("minLength is 1", "maxLength is 200")
     }
+    | {"DeleteOp in requests: takes no other fields now": "a misspelt condition was ignored, and the delete went ahead"}
     | {"commands: diff: needs: --session is gone": "`--namespace` may stand in its place; with it all is as it was"}
     | {
         f"{route}: {parameter}: integer is gone": "a text that takes an index, too; what is sent is the same"

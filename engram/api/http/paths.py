@@ -109,6 +109,7 @@ class Paths(Generic[PathRoute]):
             raise UnknownPathError("no route has this path")
         match = _match(self._root, path[1:].split("/"))
         if match is None:
+            decode_percent("the path", path)  # a malformed path is refused as such
             raise UnknownPathError("no route has this path")
         branch, values = match
         return branch, [decode_percent("the path", value) for value in values]

@@ -84,7 +84,7 @@ async def _stopped(config: Config, wanted: Wanted, progress: ShownProgress) -> A
 
 
 async def _compare(config: Config, wanted: Wanted, log: StoppedLog, store: PrimaryStore) -> AnyView:
-    embedder = await asyncio.to_thread(make_embedder, config, SystemClock())
+    embedder = await asyncio.to_thread(make_embedder, config, SystemClock(), await store.embedding_space())
     tokens = await asyncio.to_thread(TokenCounter)
     await check_embedding_space(store, embedder)
     searcher = Searcher(
