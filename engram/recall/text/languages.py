@@ -7,6 +7,8 @@ so that an English text is hardly ever taken for another.
 
 from collections.abc import Collection, Mapping
 
+from engram.recall.text.alphabets import LATIN, NOT_SERBIAN, possible_languages, words_of
+
 ENGLISH = "english"
 
 SMALL_WORDS: Mapping[str, frozenset[str]] = {
@@ -129,10 +131,23 @@ LATIN_END = 0x0250
 
 
 def language_of(found: Collection[str], marks_min: int) -> str:
-    """Return the language that a text with these words is taken for, among those in Latin letters.
+    """Return the language that a text with these words is taken for.
 
-    English, unless at least `marks_min` of the words are common ones of another language.
+    English, unless at least `marks_min` of the words are common ones of another language, or its letters are those of one in `alphabets`.
     """
+    language = _by_common_words(found, marks_min)
+    if language == "serbian" and not NOT_SERBIAN.isdisjoint("".join(found)):
+        language = ENGLISH
+    if language != ENGLISH:
+        return language
+    # One word with a Polish or Czech letter may be a name.
+    lettered = (
+        each for each in possible_languages(found) if each not in LATIN or words_of(found, each) >= RARER_MARKS_MIN
+    )
+    return next(lettered, ENGLISH)
+
+
+def _by_common_words(found: Collection[str], marks_min: int) -> str:
     marks = _MARK_WORDS.intersection(found)
     if len(marks) < marks_min:
         return ENGLISH

@@ -10,13 +10,14 @@ characters, and accents are taken off the stems, so that a query typed without t
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cache, lru_cache
 from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
+from engram.recall.text import alphabets, clitics, slavic
 from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH, PARTICLES, SMALL_WORDS, language_of, stemmer_of
 from engram.recall.text.letters import plain_letters
 
@@ -98,6 +99,8 @@ _IDEOGRAPH = re.compile(f"[{_IDEOGRAPHS}]")
 _ELISION = re.compile(r"(?:l|d|j|qu|c|n|m|s|t|dell|all|nell|sull|un)'(?=\w{3})")
 _SUFFIXES = ("'s", "'re", "'ve", "'ll", "'d", "'m")
 _PLAIN_LETTERS = str.maketrans({"ß": "ss", "æ": "ae", "œ": "oe", "ø": "o", "đ": "d", "ł": "l", "\u0131": "i"})
+_UKRAINIAN_LETTERS = frozenset("\u0456\u0457\u0454\u0491\u045e")
+_BELARUSIAN_LETTERS = frozenset("\u045e\u044b\u044d\u0451")
 _FOLDED_END = 0x0530
 """Accents are taken off letters below, Latin, Greek and Cyrillic ones; later scripts write vowels that way."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -128,7 +131,7 @@ class TermTable(dict[str, int]):
             return self._remembered(word, DROPPED if is_small else crc32(word.encode()))
         plain = bare(word)
         if not plain.isascii():
-            plain = plain_letters(plain)
+            plain = "" if _is_function_word(plain) else plain_letters(plain)
         if not plain or plain in self._stop_words or plain in CYRILLIC_SMALL_WORDS:
             term = DROPPED
         elif len(plain) > WORD_CHARS_MAX:
@@ -154,11 +157,54 @@ def _stem(word: str, stemmer: str) -> str:
     if stemmer == ENGLISH:
         stem: str = _stemmer(stemmer).stemWord(folded(word))
         return stem
+    if stemmer == "russian" and not _UKRAINIAN_LETTERS.isdisjoint(word):  # Russian rules take these for consonants
+        return folded((slavic.ukrainian if _BELARUSIAN_LETTERS.isdisjoint(word) else slavic.belarusian)(word)[0])
     return folded(_stemmer(stemmer).stemWord(word))
 
 
+def _is_function_word(word: str) -> bool:
+    plain = clitics.unvowelled(word)
+    return plain in alphabets.FUNCTION_WORDS or plain in alphabets.JOINED_FUNCTION_WORDS
+
+
+def _recent_stems(language: str, word: str) -> list[str]:
+    try:
+        return [_stemmer(language).stemWord(word)]
+    except KeyError:  # an older PyStemmer lacks this language
+        return []
+
+
+_STEMS: Mapping[str, Callable[[str], list[str]]] = {
+    "ukrainian": slavic.ukrainian,
+    "belarusian": slavic.belarusian,
+    "bulgarian": slavic.bulgarian,
+    "arabic": clitics.arabic,
+    "persian": clitics.persian,
+    "hebrew": clitics.hebrew,
+    "polish": lambda word: _recent_stems("polish", word),
+    "czech": lambda word: _recent_stems("czech", word),
+}
+
+
+@lru_cache(maxsize=OTHER_STEMS_MAX)
+def _possible_terms(word: str, languages: tuple[str, ...]) -> tuple[int, ...]:
+    plain = plain_letters(bare(word))
+    stems = [stem for each in languages if alphabets.is_written_in(plain, each) for stem in _STEMS[each](plain)]
+    return tuple(dict.fromkeys(crc32(folded(stem).encode()) for stem in stems))
+
+
+def _other_terms(word: str, languages: tuple[str, ...], table: TermTable) -> list[int]:
+    """Return the terms that a word can have in `languages`, besides those that it has in `table` and in English."""
+    if not languages or len(word) > WORD_CHARS_MAX or _english[word] == DROPPED:
+        return []
+    usual = (table[word], _english[word])
+    return [term for term in _possible_terms(word, languages) if term not in usual]
+
+
 _english = TermTable(STEMS_MAX)
-_tables = {ENGLISH: _english} | {language: TermTable(OTHER_STEMS_MAX, language) for language in SMALL_WORDS}
+_tables = dict.fromkeys((ENGLISH, *alphabets.LANGUAGES), _english) | {
+    language: TermTable(OTHER_STEMS_MAX, language) for language in SMALL_WORDS
+}
 
 
 def words(text: str) -> list[str]:
@@ -232,16 +278,18 @@ def counted(found: Sequence[str], dates: Sequence[int]) -> TermCounts:
     """Return the terms of a row with these words and the terms of its date.
 
     In another language than English a word also gets its term in that language, if it differs; the length stays the same. Both are needed,
-    as a query of a word or two may be taken for English.
+    as a query of a word or two may be taken for English. So are all stems that it can have in the languages that its letters allow.
     """
     plain = [*dates, *terms(found)]
     counts = Counter(plain[:PART_WORDS])
     for start in range(PART_WORDS, len(plain), PART_WORDS):
         counts.update(plain[start : start + PART_WORDS])
     language = language_of(found, ROW_MARKS_MIN)
-    if language != ENGLISH:
-        own, english = _tables[language], _english
+    own, english = _tables[language], _english
+    if own is not english:
         counts.update(own[word] for word in found if own[word] not in (DROPPED, english[word]))
+    if languages := alphabets.possible_languages(found):
+        counts.update(term for word in found for term in _other_terms(word, languages, own))
     return TermCounts(counts, len(plain))
 
 
@@ -263,17 +311,18 @@ def terms_among(found: Sequence[str], *, words_max: int, is_foreign: bool = Fals
     return chosen
 
 
-def english_forms(found: Iterable[str], chosen: Mapping[str, int]) -> dict[int, int]:
-    """Return the terms that words of a query have in a text that is taken for English, where they differ.
+def english_forms(found: Sequence[str], chosen: Mapping[str, int]) -> dict[int, int]:
+    """Return the terms that words of a query have in a text that is taken for English, or for a language with the same letters.
 
     `chosen` are the query's words with their terms. Each term comes with the one that is chosen.
     """
     taken = set(chosen.values())
-    forms = {}
-    for word in found:
-        term, own = _english[word], chosen.get(bare(word))
-        if own is not None and term not in taken and term != DROPPED:
-            forms[term] = own
+    forms: dict[int, int] = {}
+    languages = alphabets.possible_languages(found)
+    for word in dict.fromkeys(found):
+        if (own := chosen.get(bare(word))) is not None:
+            others = (_english[word], *_other_terms(word, languages, _english))
+            forms |= {term: own for term in others if term not in taken and term != DROPPED}
     return forms
 
 

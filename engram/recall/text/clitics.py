@@ -1,0 +1,70 @@
+# ruff: noqa: RUF001 - Arabic and Hebrew letters
+"""Arabic, Hebrew and Persian write conjunctions, prepositions, the article and possessive pronouns as parts of a word.
+
+Spelling does not tell whether a first letter is a preposition or belongs to the word, so each function returns every reading; two words
+match if they share one. Words are as `letters.plain_letters` returns them.
+"""
+
+import re
+from itertools import product
+from typing import Final
+
+STEM_LETTERS_MIN: Final = 3
+
+_VOWEL_SIGNS: Final = re.compile("[\u0591-\u05c7\u0640\u064b-\u0652\u0654\u0670]")
+_HAMZA: Final = str.maketrans("أإآٱؤئۀ", "ااااءءه")
+
+
+def _sequences(*slots: str) -> tuple[str, ...]:
+    """Return all affixes that have at most one morpheme of each slot, in the order of the slots."""
+    return tuple(dict.fromkeys(map("".join, product(*(["", *slot.split()] for slot in slots)))))
+
+
+_ARABIC_ARTICLES: Final = tuple(
+    conjunction + article for conjunction in ("", "و", "ف") for article in ("ال", "بال", "كال", "لل")
+)
+_ARABIC_PREFIXES: Final = _sequences("و ف", "ب ك ل")
+_ARABIC_NUMBERS: Final = ("", "ة", "ه", "ا", "ات", "ان", "ين", "ون", "تان", "تين")
+_ARABIC_SUFFIXES: Final = (*_ARABIC_NUMBERS, *_sequences("ت ات ي", "ي ك ه ها نا كم كن هم هن كما هما"))
+"""Before a pronoun the feminine ending ة is written ت."""
+
+_HEBREW_PREFIXES: Final = _sequences("ו", "ש כש", "ב ל כ מ", "ה")
+_HEBREW_SUFFIXES: Final = ("ימ", "ה", "ית", "יות", *_sequences("ת ות י", "י כ ו ה נו כמ המ"))
+
+_PERSIAN_PREFIXES: Final = ("", "مي", "نمي")
+_PERSIAN_SUFFIXES: Final = _sequences("ها ان ات", "ي ا", "م ت ش مان تان شان ي")
+
+
+def unvowelled(word: str) -> str:
+    """Return a word without the signs that are mostly left out."""
+    return _VOWEL_SIGNS.sub("", word)
+
+
+def arabic(word: str) -> list[str]:
+    """Return the possible stems of an Arabic word. One with the article has no pronoun."""
+    plain = unvowelled(word).translate(_HAMZA)
+    stems = _readings(plain, _ARABIC_ARTICLES, _ARABIC_NUMBERS, STEM_LETTERS_MIN - 1)
+    if stems and unvowelled(word).lstrip("وفبك").startswith(("ال", "لل")):
+        return [*stems, plain[1:]] if word.startswith("ل") else stems  # "للون" is "ل" and "لون", too
+    stems = _readings(plain, _ARABIC_PREFIXES, _ARABIC_SUFFIXES)
+    # Few nouns have two letters. The feminine ones and the kinship terms among them are common: "جدتي", "لأخيه".
+    short = _readings(plain, _ARABIC_PREFIXES, _ARABIC_SUFFIXES, STEM_LETTERS_MIN - 1)
+    return [*stems, *(stem for stem in short if stem[0] == "ا" or f"{stem}ت" in plain or plain.endswith(f"{stem}ة"))]
+
+
+def hebrew(word: str) -> list[str]:
+    """Return the possible stems of a Hebrew word."""
+    return _readings(unvowelled(word), _HEBREW_PREFIXES, _HEBREW_SUFFIXES)
+
+
+def persian(word: str) -> list[str]:
+    """Return the possible stems of a Persian word."""
+    return _readings(unvowelled(word).translate(_HAMZA), _PERSIAN_PREFIXES, _PERSIAN_SUFFIXES)
+
+
+def _readings(
+    word: str, prefixes: tuple[str, ...], suffixes: tuple[str, ...], letters_min: int = STEM_LETTERS_MIN
+) -> list[str]:
+    starts = [len(prefix) for prefix in prefixes if word.startswith(prefix)]
+    ends = [len(word) - len(suffix) for suffix in suffixes if word.endswith(suffix)]
+    return [word[start:end] for start in starts for end in ends if end - start >= letters_min]
