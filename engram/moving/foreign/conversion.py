@@ -112,9 +112,10 @@ class Conversion:
                 self.hints[
                     f"{file} is one page of several: {further!r} in it leads to the next, which is to be saved, too"
                 ] = None
-            if FORMATS[kind].knows(record):
+            is_known = FORMATS[kind].knows(record)
+            if is_known or (FORMATS[kind].sees_skipped and not isinstance(record, Remainder)):
                 yield record
-            else:
+            if not is_known:
                 self.left_out[f"records that are none of {kind}"] += _record_count(record)
 
     def _keep_latest(self, kind: str, conversation: ForeignConversation, at_ms: int) -> None:

@@ -16,6 +16,8 @@ class ForeignFormat(NamedTuple):
     knows: Callable[[Record], bool]
     read: Callable[[Iterable[Record], str], Iterator[ForeignConversation]]
     """Takes all records of a file, and its name."""
+    sees_skipped: bool = False
+    """Whether `read` also gets the records that it does not know, as they may name the owner of the next."""
 
 
 def _each(
@@ -32,7 +34,7 @@ FORMATS: Final[Mapping[str, ForeignFormat]] = {
     "zep": ForeignFormat(zep.knows, lambda found, _: zep.read_all(found)),
     "letta": ForeignFormat(letta.knows, lambda found, _: chain.from_iterable(map(letta.read, found))),
     "mcp-memory": ForeignFormat(mcp_memory.knows, lambda found, _: chain.from_iterable(map(mcp_memory.read, found))),
-    "messages": ForeignFormat(messages.knows, messages.read_all),
+    "messages": ForeignFormat(messages.knows, messages.read_all, sees_skipped=True),
 }
 
 

@@ -78,20 +78,24 @@ def read_all(found: Iterable[Record], file: str) -> Iterator[ForeignConversation
     singles: defaultdict[tuple[str, bool], array[int]] = defaultdict(lambda: array("q"))
     with Spool() as spool:
         for record in found:
-            # Records that earlier versions did not read are numbered apart, so that the others keep their ids.
-            is_numbered = _was_known(record)
-            number = counts[is_numbered] if is_numbered else -1 - counts[is_numbered]
-            counts[is_numbered] += 1
-            if _held(record):
+            number, owners = None, owners_of(record)
+            if knows(record):
+                # Records that earlier versions did not read are numbered apart, so that the others keep their ids.
+                is_numbered = _was_known(record)
+                number = counts[is_numbered] if is_numbered else -1 - counts[is_numbered]
+                counts[is_numbered] += 1
+            elif owners.user is None or record.keys().isdisjoint(_TEXTS):
+                continue
+            if number is not None and _held(record):
                 yield from _listed(record, f"messages-{named('', name, number)}")
             else:
                 session_id = session_of(record)
                 key = (session_id or f"messages-{named('', name)}", session_id is not None)
-                singles[key].append(spool.add((number, _time(record), *owners_of(record), dict(record))))
+                singles[key].append(spool.add((number, _time(record), *owners, dict(record))))
 
         def load(offset: int) -> _Entry:
-            number, at_ms, *owners, record = spool.get(offset)
-            return _Entry(record, number, at_ms, Owners(*owners), _previous(record, f"messages-{named('', name)}"))
+            number, at_ms, *ids, record = spool.get(offset)
+            return _Entry(record, number, at_ms, Owners(*ids), _previous(record, f"messages-{named('', name)}"))
 
         for (session_id, is_named), offsets in singles.items():
             yield from _conversations(session_id, offsets, load, is_one_conversation=is_named)
@@ -101,7 +105,8 @@ class _Entry(NamedTuple):
     """A message, with what its file says about it."""
 
     record: Record
-    position: int
+    position: int | None
+    """None: it is skipped, and only tells whom the replies to it belong to."""
     at_ms: int | None
     owners: Owners
     previous: ForeignConversation
@@ -150,7 +155,8 @@ def _conversations(
         for previous, run in groupby(entries, lambda each: each[1].previous):
             while batch := [*islice(run, _BATCH_MESSAGES)]:
                 conversation = _conversation(previous, batch, owners, is_reversed=is_reversed or is_group_reversed)
-                yield reassigned(conversation, owners, session_id)
+                if conversation.messages or conversation.left_out:
+                    yield reassigned(conversation, owners, session_id)
 
 
 def _by_owners(
@@ -186,6 +192,8 @@ def _conversation(
     messages: list[ForeignMessage] = []
     left_out: Counter[str] = Counter()
     for rank, entry in entries:
+        if entry.position is None:
+            continue
         agent = {} if entry.owners.agent_id == owners.agent_id else {"agent_id": entry.owners.agent_id}
         filed = labels({**agent, **json_object(entry.record.get("metadata"))})
         try:

@@ -252,3 +252,9 @@ def test_what_an_earlier_version_imported_is_not_stored_twice(run: Run, url: str
     assert texts_by_owners(run("export", "--url", url, "-").out) == {
         (None, None): ["camel", "plain", "late", "early"], ("bob", None): ["agent", "changed"],
     }  # fmt: skip
+
+
+def test_a_reply_to_a_skipped_record_goes_to_its_user(folder: DataFolder, run: Run) -> None:
+    records = [message("a", user_id="ann"), message("b", "customer", user_id="bob"), message("to b", "assistant")]
+
+    assert imported(run, records) == {("ann", None): ["a"], ("bob", None): ["to b"]}
