@@ -20,6 +20,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
+from engram.inference.clitics import dictionary_forms
 
 FILE: Final = Path(__file__).with_name("lexicon.npy")
 ENGLISH_FILE: Final = Path(__file__).with_name("lexicon_english.txt")
@@ -158,6 +159,10 @@ class Lexicon:
 
     def _parts(self, word: str) -> Sequence[Word]:
         """Return a word without its ending, or the two that it is made of, as in German and Dutch; else the one that it ends with."""
+        if forms := dictionary_forms(word):  # else only the small words of such a question would have a meaning
+            entries = (self._stem(form, 0) for form in (word, *forms))
+            if (entry := next(filter(None, entries), None)) is not None:
+                return (entry,)
         if (whole := self._stem(word, ENDING_LETTERS_MAX)) is not None:
             return (whole,)
         for start in range(STEM_LETTERS_MIN - 1, len(word) - STEM_LETTERS_MIN + 1):

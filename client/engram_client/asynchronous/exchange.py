@@ -168,9 +168,9 @@ class AsyncExchange:
         """Record in the trial that no answer came; return how long to wait before the next attempt."""
         node = trial.node
         if UNTRUSTED in str(error) and len(self._nodes) == 1:  # waiting does not change that
-            raise StrangerError(
-                f"{node} shows a certificate that is not trusted; `verify` and ENGRAM_CA_FILE say whom to trust: {error}"
-            )
+            is_of_authority = any(reason in str(error) for reason in ("issuer", "self-signed", "self signed"))
+            advice = "; `verify` and ENGRAM_CA_FILE say whom to trust" if is_of_authority else ""
+            raise StrangerError(f"{node} shows a certificate that is not trusted{advice}: {error}")
         if is_refused(error) and self.local is None:
             return trial.miss(monotonic_s())
         wait_s = trial.lose(reason_of(error), was_sent=not isinstance(error, UNSENT), now_s=monotonic_s())

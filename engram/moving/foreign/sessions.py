@@ -93,7 +93,7 @@ class SessionResolver:
 
     def _user(self, conversation: ForeignConversation) -> str | None:
         user = conversation.user_id or conversation.user_uuid
-        if user in self._renamed:
+        if user is not None and user in self._renamed:
             return self._renamed[user]
         if conversation.user_id is not None or self._default_user is None:
             return user

@@ -12,7 +12,7 @@ import numpy as np
 
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.index.spaces import Towards
-from engram.recall.ranking.evidence import idf, row_bm25
+from engram.recall.ranking.evidence import idf, joined, row_bm25
 from engram.recall.ranking.exact import identifier_lift, look_up
 from engram.recall.ranking.frames import frame
 from engram.recall.ranking.rank import best, dense, near_lift, understand
@@ -52,7 +52,9 @@ def ranked(
     query = understand(text, now_ms)
     rows = frame(indexes)
     slot_of = {term: slot for slot, term in enumerate(dict.fromkeys((*query.terms.values(), *query.day_terms)))}
-    found, exact = look_up(indexes, list(slot_of), query.identifiers)
+    found, exact = look_up(indexes, [*slot_of, *query.forms], query.identifiers)
+    if query.forms:
+        found = joined(found, [*slot_of.values(), *(slot_of[term] for term in query.forms.values())])
     term_idf = idf(len(rows.lengths), np.bincount(found.slots, minlength=len(slot_of)))
     towards = vectors_of({word: float(term_idf[slot_of[term]]) for word, term in query.terms.items()})
     # A text of average length that has each word of the query once gets the sum of their weights.

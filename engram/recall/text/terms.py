@@ -17,7 +17,8 @@ from itertools import pairwise
 from typing import NamedTuple
 from zlib import crc32
 
-from engram.recall.text import alphabets, clitics, slavic
+from engram.inference import clitics
+from engram.recall.text import alphabets, slavic
 from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH, PARTICLES, SMALL_WORDS, language_of, stemmer_of
 from engram.recall.text.letters import plain_letters
 

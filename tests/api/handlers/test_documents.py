@@ -354,3 +354,14 @@ async def test_a_touch_moves_only_the_expiry(http: ClientSession, node: Node, mo
     assert (await (await http.get("/namespaces/a/diff?from=1")).json())["changed"] == []
     assert (await http.put("/documents/a/old", json=PORTO, headers={"If-Match": '"1"'})).status == 204
     assert await searched(http) == [("a", "old"), ("a", "new")]
+
+
+async def test_a_word_with_attached_prefixes_finds_its_document(http: ClientSession) -> None:
+    await batch(
+        http, ("put", "car", {"value": {"text": "מכונית אדומה"}}), ("put", "rain", {"value": {"text": "גשם חזק"}})
+    )
+
+    results = (await (await http.post("/documents/search", json={"query": "ובמכונית"})).json())["results"]
+
+    assert results[0]["key"] == "car"
+    assert results[0]["score"] > 0.7

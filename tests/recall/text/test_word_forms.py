@@ -5,6 +5,7 @@ from itertools import permutations
 
 import pytest
 
+from engram.inference.lexicon import own_lexicon
 from engram.recall.ranking.rank import understand
 from engram.recall.text.languages import language_of
 from engram.recall.text.terms import counted, query_terms, words
@@ -97,3 +98,8 @@ def test_its_neighbours_are_not_taken_for_serbian(text: str) -> None:
 
 def test_a_polish_name_leaves_a_text_english() -> None:
     assert language_of(words("Trains to Łódź"), 1) == "english"
+
+
+@pytest.mark.parametrize(("word", "meaning"), [("بشتائنا", "winter"), ("لجامعتهم", "university"), ("ובספרים", "books")])
+def test_a_word_with_attached_parts_has_its_meaning(word: str, meaning: str) -> None:
+    assert meaning in [each for entry in own_lexicon().words(word) for each in entry.meanings]

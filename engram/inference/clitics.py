@@ -12,6 +12,9 @@ from typing import Final
 STEM_LETTERS_MIN: Final = 3
 
 _VOWEL_SIGNS: Final = re.compile("[\u0591-\u05c7\u0640\u064b-\u0652\u0654\u0670]")
+_FINAL: Final = str.maketrans("כמנפצ", "ךםןףץ")
+_NOT_FINAL: Final = str.maketrans("ךםןףץ", "כמנפצ")
+_WORD_END: Final = str.maketrans("تؤئ", "ةءء")
 _HAMZA: Final = str.maketrans("أإآٱؤئۀ", "ااااءءه")
 
 
@@ -60,6 +63,23 @@ def hebrew(word: str) -> list[str]:
 def persian(word: str) -> list[str]:
     """Return the possible stems of a Persian word."""
     return _readings(unvowelled(word).translate(_HAMZA), _PERSIAN_PREFIXES, _PERSIAN_SUFFIXES)
+
+
+def dictionary_forms(word: str) -> list[str]:
+    """Return what a word as it is spelled may be in a dictionary, the longest first; nothing for other scripts."""
+    if "א" <= word[0] <= "ת":
+        stems = sorted(hebrew(word.translate(_NOT_FINAL)), key=len, reverse=True)
+        return [form for stem in stems for form in (stem[:-1] + stem[-1].translate(_FINAL), f"{stem}ה")]
+    if not "ء" <= word[0] <= "ە":
+        return []
+    stems = [
+        *_readings(word, _ARABIC_ARTICLES, _ARABIC_NUMBERS),
+        *_readings(word, _ARABIC_PREFIXES, _ARABIC_SUFFIXES),
+        *_readings(word, ("",), tuple(suffix.replace("ي", "ی") for suffix in _PERSIAN_SUFFIXES)),
+    ]
+    stems.sort(key=len, reverse=True)
+    forms = (form for stem in stems for form in (stem[:-1] + stem[-1].translate(_WORD_END), stem))
+    return [each for form in forms for each in (form, f"ال{form}")]
 
 
 def _readings(
