@@ -174,17 +174,17 @@ audit: $(VENV)/audit.stamp
 	$(VENV)/audit/bin/python -m pip_audit --strict --disable-pip --require-hashes -r requirements/runtime.txt $(ARGS)
 
 bench-once: $(VENV)/dev.stamp
-	$(BIN)/python -m benchmarks.bench_http --quick
-	$(BIN)/python -m benchmarks.bench_transport --quick
-	$(BIN)/python -m benchmarks.bench_consensus --quick
-	$(BIN)/python -m benchmarks.bench_cluster --quick
-	$(BIN)/python -m benchmarks.bench_rebuild --quick
-	$(BIN)/python -m benchmarks.bench_events --quick
-	$(BIN)/python -m benchmarks.bench_client --quick
-	$(BIN)/python -m benchmarks.bench_revision --against HEAD --quick
-	$(BIN)/python -m benchmarks.bench_cost --quick
-	$(BIN)/python -m benchmarks.bench_keys --quick
-	$(BIN)/python -m benchmarks.bench_knowledge --quick
+	$(BIN)/python -m benchmarks.speed.bench_http --quick
+	$(BIN)/python -m benchmarks.cluster.bench_transport --quick
+	$(BIN)/python -m benchmarks.cluster.bench_consensus --quick
+	$(BIN)/python -m benchmarks.cluster.bench_cluster --quick
+	$(BIN)/python -m benchmarks.storage.bench_rebuild --quick
+	$(BIN)/python -m benchmarks.speed.bench_events --quick
+	$(BIN)/python -m benchmarks.speed.bench_client --quick
+	$(BIN)/python -m benchmarks.speed.bench_revision --against HEAD --quick
+	$(BIN)/python -m benchmarks.speed.bench_cost --quick
+	$(BIN)/python -m benchmarks.speed.bench_keys --quick
+	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick
 
 coverage: $(VENV)/dev.stamp
 	THOROUGH=1 CONTAINERS=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) --cov $(ARGS)
@@ -236,25 +236,25 @@ cluster:
 	@scripts/cluster-try.sh
 
 bench: $(VENV)/bench.stamp
-	$(BIN)/python -m benchmarks.bench_http $(ARGS)
-	$(BIN)/python -m benchmarks.bench_transport
-	$(BIN)/python -m benchmarks.bench_consensus
-	$(BIN)/python -m benchmarks.bench_cluster
-	$(BIN)/python -m benchmarks.bench_rebuild
-	$(BIN)/python -m benchmarks.bench_events
-	$(BIN)/python -m benchmarks.bench_client
-	$(BIN)/python -m benchmarks.bench_redis
-	$(BIN)/python -m benchmarks.bench_past
-	$(BIN)/python -m benchmarks.bench_lance
+	$(BIN)/python -m benchmarks.speed.bench_http $(ARGS)
+	$(BIN)/python -m benchmarks.cluster.bench_transport
+	$(BIN)/python -m benchmarks.cluster.bench_consensus
+	$(BIN)/python -m benchmarks.cluster.bench_cluster
+	$(BIN)/python -m benchmarks.storage.bench_rebuild
+	$(BIN)/python -m benchmarks.speed.bench_events
+	$(BIN)/python -m benchmarks.speed.bench_client
+	$(BIN)/python -m benchmarks.storage.bench_redis
+	$(BIN)/python -m benchmarks.speed.bench_past
+	$(BIN)/python -m benchmarks.storage.bench_lance
 
 peers: $(VENV)/peers.stamp
-	$(BIN)/python -m benchmarks.bench_peers $(ARGS)
+	$(BIN)/python -m benchmarks.speed.bench_peers $(ARGS)
 
 recall: $(VENV)/dev.stamp
-	$(BIN)/python -m benchmarks.recall_quality $(ARGS)
-	$(BIN)/python -m benchmarks.context_quality $(ARGS)
-	$(BIN)/python -m benchmarks.recall_languages
-	$(BIN)/python -m benchmarks.knowledge_quality
+	$(BIN)/python -m benchmarks.recall.search_quality $(ARGS)
+	$(BIN)/python -m benchmarks.recall.context_quality $(ARGS)
+	$(BIN)/python -m benchmarks.recall.languages
+	$(BIN)/python -m benchmarks.recall.knowledge_quality
 
 quality: $(VENV)/bench.stamp
 	scripts/run_quality_benchmarks.sh $(ARGS)

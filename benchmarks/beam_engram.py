@@ -17,12 +17,12 @@ from typing import Any
 
 import msgspec
 
-from benchmarks import quality_main
-from benchmarks.quality_beam import PROBING, USUAL_KEYS, Probed, Wanted, load_beam
-from benchmarks.quality_data import Asked
-from benchmarks.quality_options import build_parser
-from benchmarks.quality_results import pretty, replace
-from benchmarks.quality_run import Ids
+from benchmarks.quality import main as quality_main
+from benchmarks.quality.beam import PROBING, USUAL_KEYS, Probed, Wanted, load_beam
+from benchmarks.quality.data import Asked
+from benchmarks.quality.options import build_parser
+from benchmarks.quality.results import pretty, replace
+from benchmarks.quality.run import Ids
 
 PROG = "beam_engram"
 

@@ -12,10 +12,10 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from benchmarks import quality_main
-from benchmarks.quality_data import LOCOMO_KINDS, load_locomo
-from benchmarks.quality_options import build_parser
-from benchmarks.quality_run import Ids
+from benchmarks.quality import main as quality_main
+from benchmarks.quality.data import LOCOMO_KINDS, load_locomo
+from benchmarks.quality.options import build_parser
+from benchmarks.quality.run import Ids
 
 PROG = "locomo_engram"
 

@@ -11,10 +11,10 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from benchmarks import quality_main
-from benchmarks.quality_data import load_longmemeval
-from benchmarks.quality_options import build_parser
-from benchmarks.quality_run import Ids
+from benchmarks.quality import main as quality_main
+from benchmarks.quality.data import load_longmemeval
+from benchmarks.quality.options import build_parser
+from benchmarks.quality.run import Ids
 
 PROG = "longmemeval_engram"
 

@@ -7,8 +7,8 @@ import sys
 import traceback
 from types import FrameType
 
-from engram import stacks
-from engram.allocator import spare_collections
+from engram.util import stack_dump
+from engram.util.allocator import spare_collections
 
 STOPPED = 0
 INTERRUPTED = 130
@@ -24,7 +24,7 @@ def main() -> None:
         signal.signal(signal.SIGINT, _leave)
         if sys.argv[1:2] == ["serve"]:  # it handles SIGTERM once its loop runs; it just ends other commands
             signal.signal(signal.SIGTERM, _leave)
-            stacks.show()
+            stack_dump.show()
         from engram.cli import main as run  # noqa: PLC0415 - it may be told to stop meanwhile
 
         code = run(sys.argv[1:], _begin)

@@ -3,7 +3,7 @@
 import os
 from collections.abc import Callable
 
-from engram.clock import Clock
+from engram.util.clock import Clock
 
 IDS_PER_READ = 256
 """Random bytes are read from the system for this many ids at a time: a system call for each id costs more than all the rest."""

@@ -4,15 +4,15 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.clock import Clock
 from engram.commands import Vectors
 from engram.events import Chunk
 from engram.inference import builtin
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.metrics import Metrics
-from engram.processes.background import Aside
-from engram.processes.topic import Topic
+from engram.observability.metrics import Metrics
+from engram.processes.on_demand import OnDemandProcess
+from engram.processes.rpc_method import RpcMethod
+from engram.util.clock import Clock
 
 INLINE_CHARACTERS_MAX = 16 * 1024
 """Up to this the work is shorter than handing it to a thread; beyond, it would delay every other request."""
@@ -41,7 +41,7 @@ class Long(NamedTuple):
     is_embedded: bool
 
 
-PREPARE: Final = Topic("prepare", Long, Prepared)
+PREPARE: Final = RpcMethod("prepare", Long, Prepared)
 
 
 class _Waiting(NamedTuple):
@@ -63,7 +63,7 @@ class Ingest:
         tokens: TokenCounter,
         clock: Clock,
         metrics: Metrics,
-        aside: Aside | None = None,
+        aside: OnDemandProcess | None = None,
     ) -> None:
         """`embedder` None: vectors come later, from a worker. `aside`: the process for long texts."""
         self._embedder = embedder

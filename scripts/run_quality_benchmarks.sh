@@ -84,7 +84,7 @@ run_speed() {
     done
     [[ ${#given[@]} != 0 ]] || return 0
     echo "== speed: ${SPEED_MESSAGES:-100000} messages stored" >&2
-    "$python" -m benchmarks.quality_speed "${given[@]}" --output-dir "$results/speed" --engram-url "$url" \
+    "$python" -m benchmarks.quality.speed "${given[@]}" --output-dir "$results/speed" --engram-url "$url" \
         --messages "${SPEED_MESSAGES:-100000}" "${start[@]}"
     runs+=("$results/speed")
 }
@@ -106,4 +106,4 @@ if [[ ${#runs[@]} == 0 ]]; then
     echo "nothing was run: set DATA_DIR, or LONGMEMEVAL_DATASET, LOCOMO_DATASET, BEAM_DATASET" >&2
     exit 2
 fi
-[[ $mode == qa ]] || "$python" -m benchmarks.quality_summary "${runs[@]}" ${keep:+--keep "$keep"}
+[[ $mode == qa ]] || "$python" -m benchmarks.quality.summary "${runs[@]}" ${keep:+--keep "$keep"}

@@ -4,9 +4,9 @@ import ssl
 from pathlib import Path
 from typing import NamedTuple
 
-from engram.clock import SystemClock
 from engram.tls.nodes import CERTIFICATE, KEY, ROOTS
 from engram.tls.x509 import Authority, Issued
+from engram.util.clock import SystemClock
 
 HOST = "localhost"
 DAY_MS = 86_400_000

@@ -105,8 +105,8 @@ def blockbuster() -> Iterator[BlockBuster]:
             function.can_block_in("prometheus_client/process_collector.py", {"__init__", "collect"})
             function.can_block_in("coverage/collector.py", "lock_data")
             function.can_block_in("asyncio/runners.py", {"close"})  # of a loop that has ended, for its threads
-            function.can_block_in("benchmarks/conversations.py", "common_words")
-            function.can_block_in("engram/disk/inline.py", {"_answer_here", "_transact_here"})
+            function.can_block_in("benchmarks/measurement/random_conversations.py", "common_words")
+            function.can_block_in("engram/disk/inline_queries.py", {"_answer_here", "_transact_here"})
         yield watch
 
 

@@ -33,7 +33,7 @@ BASE: Final = frozenset({"PATH", "HOME", "LANG", "LD_LIBRARY_PATH"})
 
 SETTING_NAMES: Final = frozenset(setting.name for setting in SETTINGS)
 
-IMPORTED: Final = ("engram.__main__", "engram.cli.remote", "engram.inference.builtin", "engram.node.serving")
+IMPORTED: Final = ("engram.__main__", "engram.cli.node_client", "engram.inference.builtin", "engram.node.server")
 """What a server with the usual settings runs on."""
 
 

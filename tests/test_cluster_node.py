@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.connection import Answer, Connection, build_request
+from benchmarks.measurement.http_connection import Answer, Connection, build_request
 from tests.cluster.asking import ask, ask_json, header
 from tests.cluster.cluster_process import Cluster, Plan
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI, hangs
-from tests.node.test_serving import samples
+from tests.node.test_server import samples
 
 PLAIN = Plan(heartbeat_ms=50, election_ms=300)
 pytestmark = pytest.mark.thorough

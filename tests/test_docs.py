@@ -14,7 +14,7 @@ from engram.api.http.responses import PROBLEMS
 from engram.api.routes import ROUTES
 from engram.cli.arguments import parser
 from engram.events import Event
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.settings.catalog import OLD_NAMES, SETTINGS
 
 PROJECT = Path(__file__).parents[1]

@@ -6,8 +6,8 @@ from uuid import RFC_4122, UUID
 
 import pytest
 
-from engram.clock import SystemClock
 from engram.ids import COUNT_MAX, IDS_PER_READ, Ids
+from engram.util.clock import SystemClock
 
 
 class SetClock:

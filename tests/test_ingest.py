@@ -8,7 +8,7 @@ import pytest
 
 from engram.inference.embedder import Matrix
 from engram.ingest import INLINE_CHARACTERS_MAX, Ingest
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from tests.api.node import Letters, StoppedClock, Words
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from engram.errors import HandingOverError, NoLeaderError, NotLeaderError, OverloadedError, TimedOutError
 from engram.events import Event, FactPinned, decode
 from engram.log.proposals import Position
-from engram.projections.ledger.state import Outcome, Verdict
+from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Recorder
 
 NOW_MS = 1_800_000_000_000

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.waiting import wait_until
-from tests.node.test_serving import ask
+from tests.node.test_server import ask
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port

@@ -12,7 +12,7 @@ from tests.cluster.asking import ask, ask_json
 from tests.cluster.cluster_process import Cluster, Plan
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI
-from tests.node.test_serving import samples
+from tests.node.test_server import samples
 from tests.server_process import ServerProcess
 
 pytestmark = pytest.mark.thorough

@@ -28,18 +28,18 @@ FUNCTION_LINES_MAX = 50
 
 LATE_IMPORTS = {
     "engram/__main__.py": "it must be able to end, when told to, while everything is imported",
-    "engram/cli/running.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
+    "engram/cli/registry.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
     "engram/cli/dispatch.py": "an HTTP client takes half a second to import, which --help need not wait for",
-    "engram/cli/argument_values.py": "cryptography takes a tenth of a second to import, and few arguments are about it",
+    "engram/cli/argument_types.py": "cryptography takes a tenth of a second to import, and few arguments are about it",
     "engram/inference/pretrained/files.py": "the model hub's client takes half a second to import, and most nodes never do",
-    "engram/inference/remote/connection.py": "openai takes half a second to import, and most nodes never do",
-    "engram/recall/documents/long_term.py": "the tokenizer takes 5 MB of the process for LanceDB, and many nodes have no documents",
-    "engram/projections/lance/driver.py": "lancedb takes more than a second to import: its thread does it",
+    "engram/inference/remote/lazy_client.py": "openai takes half a second to import, and most nodes never do",
+    "engram/recall/documents/lance_fields.py": "the tokenizer takes 5 MB of the process for LanceDB, and many nodes have no documents",
+    "engram/projections/lance/lazy_import.py": "lancedb takes more than a second to import: its thread does it",
     "engram/cli/commands/certs.py": "cryptography takes a tenth of a second to import, and most commands never do",
     "engram/tls/http.py": "cryptography takes a tenth of a second to import, and most nodes never do",
     "engram/tls/nodes.py": "cryptography takes a tenth of a second to import, and most nodes never do",
-    "engram/tracing.py": "OpenTelemetry is an extra",
-    "engram/projections/redis/store.py": "redis takes a tenth of a second to import, and most nodes never do",
+    "engram/observability/tracing.py": "OpenTelemetry is an extra",
+    "engram/projections/redis/client.py": "redis takes a tenth of a second to import, and most nodes never do",
 }
 """Modules that may import inside a function, and why."""
 

@@ -24,7 +24,7 @@ from engram.errors import ConfigError
 from engram.inference import builtin
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import Matrix
-from engram.inference.pretrained.sentences import MINILM, MINILM_DIMENSION, MINILM_NAME, sentence_model
+from engram.inference.pretrained.sentence_model import MINILM, MINILM_DIMENSION, MINILM_NAME, sentence_model
 
 
 class Embeds(Protocol):

@@ -14,7 +14,7 @@ from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.knowledge import AsyncKnowledge
-from engram_client.asynchronous.pages import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.asynchronous.user import AsyncUser
 from engram_client.call import Page
@@ -34,7 +34,7 @@ from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
 from engram_client.synchronous.knowledge import Knowledge
-from engram_client.synchronous.pages import Pages
+from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
 from engram_client.synchronous.user import User
 from engram_client.version import __version__

@@ -9,11 +9,11 @@ from agent_framework import HistoryProvider, Message
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.carried import carried
+from engram_client.chat_history import Entry, History, to_messages, with_boundary
+from engram_client.client_checks import refuse_twin
 from engram_client.errors import DeniedError
-from engram_client.history import Entry, History, to_messages, with_boundary
+from engram_client.framework_messages import carried
 from engram_client.identifiers import new_id
-from engram_client.twins import refuse_twin
 from engram_client.wire import MessageView, Role
 
 KIND: Final = "agent_framework"

@@ -21,10 +21,10 @@ from anthropic.types.beta import (
 from pydantic import ValidationError
 
 from engram_client.asynchronous.client import AsyncEngram
+from engram_client.client_checks import refuse_twin
 from engram_client.errors import RequestError
-from engram_client.files import Files, RefusedError, Steps
+from engram_client.memory_tool_files import Files, RefusedError, Steps
 from engram_client.synchronous.client import Engram
-from engram_client.twins import refuse_twin
 
 NAMESPACE = ("memories",)
 

@@ -17,10 +17,10 @@ from google.genai.types import Content, Part
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.client_checks import refuse_twin
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
-from engram_client.twins import refuse_twin
 from engram_client.wire import Item, MessageView, Role
 
 HITS: Final = 10

@@ -6,9 +6,9 @@ from typing import Final
 from langchain_core.chat_history import BaseChatMessageHistory
 from langchain_core.messages import BaseMessage, convert_to_messages, message_to_dict, messages_from_dict
 
-from engram_client.history import Entry, History, Json, to_messages
+from engram_client.chat_history import Entry, History, Json, to_messages
+from engram_client.client_checks import refuse_twin
 from engram_client.synchronous.session import Session
-from engram_client.twins import refuse_twin
 from engram_client.wire import Role
 
 KIND: Final = "langchain"

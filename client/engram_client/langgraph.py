@@ -31,11 +31,11 @@ from langgraph.store.base import (
 )
 
 from engram_client.asynchronous.client import AsyncEngram
+from engram_client.client_checks import synchronous
 from engram_client.clock import unix_ms
+from engram_client.document_batches import READS, checked, field_path, pages
 from engram_client.errors import DeniedError
-from engram_client.operations import READS, checked, field_path, pages
 from engram_client.synchronous.client import Engram
-from engram_client.twins import synchronous
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
 
 THREADS_MAX: Final = 32

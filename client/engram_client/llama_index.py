@@ -10,8 +10,8 @@ from pydantic import ConfigDict, Field
 
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.call import encode
-from engram_client.carried import carried
-from engram_client.history import Entry, History, Json, is_plain, to_messages
+from engram_client.chat_history import Entry, History, Json, is_plain, to_messages
+from engram_client.framework_messages import carried
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role
 

@@ -8,12 +8,12 @@ from collections.abc import Generator, Mapping
 from typing import Any, Final, Self
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.asynchronous.memories import AsyncMemories
-from engram_client.asynchronous.platform import AsyncPlatform
+from engram_client.asynchronous.mem0 import AsyncMemories
+from engram_client.asynchronous.mem0_platform import AsyncPlatform
+from engram_client.client_checks import refuse_twin
 from engram_client.synchronous.client import Engram
-from engram_client.synchronous.memories import Memories
-from engram_client.synchronous.platform import Platform
-from engram_client.twins import refuse_twin
+from engram_client.synchronous.mem0 import Memories
+from engram_client.synchronous.mem0_platform import Platform
 
 COLLECTION: Final = "mem0"
 

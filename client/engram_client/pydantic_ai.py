@@ -18,9 +18,9 @@ from pydantic_ai.messages import (
 )
 
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.chat_history import Entry, History, Json, is_plain, to_messages
+from engram_client.client_checks import refuse_twin
 from engram_client.errors import DeniedError
-from engram_client.history import Entry, History, Json, is_plain, to_messages
-from engram_client.twins import refuse_twin
 from engram_client.wire import Role
 
 KIND: Final = "pydantic_ai"

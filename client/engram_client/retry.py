@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import httpx2
 
-from engram_client.answers import error_of, problem_of
 from engram_client.call import Call
 from engram_client.errors import EngramError, OutcomeUnknownError, UnavailableError
-from engram_client.nodes import Nodes
+from engram_client.node_pool import Nodes
+from engram_client.responses import error_of, problem_of
 
 WAIT_S: Final = 0.05
 WAIT_S_MAX: Final = 2.0

@@ -8,12 +8,12 @@ from typing import Any, Final
 from strands.memory import AddMessagesContext, ExtractionConfig, MemoryEntry, MemoryStore, SearchOptions
 from strands.types.content import Message
 
+from engram_client.client_checks import refuse_twin
+from engram_client.document_batches import PAGE, checked
 from engram_client.errors import ConflictError, DeniedError
 from engram_client.long_texts import document_texts, fit_query
-from engram_client.operations import PAGE, checked
-from engram_client.questions import EXTRA_HITS, has_enough, statements_first, terms
+from engram_client.question_ranking import EXTRA_HITS, has_enough, statements_first, terms
 from engram_client.synchronous.documents import LARGE_PAGE, Documents
-from engram_client.twins import refuse_twin
 from engram_client.wire import DocumentHitView, DocumentView
 
 FOUND: Final = 10

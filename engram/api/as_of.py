@@ -1,14 +1,14 @@
 """The log index that a moment stands for: that of `as_of`, or of one of the two moments that are compared."""
 
-from engram.api.calls import Call
-from engram.api.http.explain import shown
 from engram.api.http.times import parse_time
+from engram.api.http.validation_errors import shown
 from engram.api.memory.memory import IndexAt
-from engram.api.queries import check_moment, is_index
+from engram.api.query_params import check_moment, is_index
+from engram.api.request_context import RequestContext
 from engram.errors import InvalidError
 
 
-async def index_of(call: Call, name: str, moment: str) -> int:
+async def index_of(call: RequestContext, name: str, moment: str) -> int:
     """Return the log index that a moment stands for.
 
     Raises:

@@ -16,11 +16,11 @@ from typing import Final
 
 import msgspec
 
-from engram.api.access.rights import Access
+from engram.api.auth.rights import Access
 from engram.api.http.times import format_time
-from engram.clock import Clock
 from engram.disk.files import append, remove
 from engram.errors import StorageError
+from engram.util.clock import Clock
 
 FOLDER: Final = "audit"
 DAYS: Final = 90

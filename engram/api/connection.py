@@ -9,9 +9,9 @@ from aiohttp.http import RawRequestMessage
 
 from engram.api.app import Application
 from engram.api.http.aiohttp_private import HttpProtocol, as_last
-from engram.api.http.connections import ConnectionLimits, Standstill, cut, unsent_bytes
+from engram.api.http.body_rate_limit import SIZE_BYTES_MIN, BodyRateLimiter
+from engram.api.http.connection_limits import ConnectionLimits, StallTimer, cut, unsent_bytes
 from engram.api.http.errors import MalformedError
-from engram.api.http.inflow import SIZE_BYTES_MIN, Inflow
 from engram.api.http.open_streams import ENDLESS
 
 _log = logging.getLogger(__name__)
@@ -35,7 +35,13 @@ class Connection(HttpProtocol):
     )  # fmt: skip
 
     def __init__(
-        self, application: Application, server: web.Server, limits: ConnectionLimits, inflow: Inflow, *, is_secure: bool
+        self,
+        application: Application,
+        server: web.Server,
+        limits: ConnectionLimits,
+        inflow: BodyRateLimiter,
+        *,
+        is_secure: bool,
     ) -> None:
         """`is_secure`: another process terminates TLS for this connection."""
         self._event_loop = asyncio.get_running_loop()  # to ask for it with each request takes longer
@@ -53,7 +59,7 @@ class Connection(HttpProtocol):
         self._is_secure = is_secure
         self._inflow = inflow
         self._is_held_up = False
-        """Whether receiving is paused by the rate limit of `Inflow`."""
+        """Whether receiving is paused by the rate limit of `BodyRateLimiter`."""
         self._is_full = False
         """Whether receiving is paused until more of a body is read."""
         self._closes_next = False
@@ -61,7 +67,7 @@ class Connection(HttpProtocol):
         """Whether the client has closed its side, and waits for answers."""
         self._latest: web.BaseRequest | None = None
         self._is_in_head = False
-        self._standstill = Standstill()
+        self._standstill = StallTimer()
         self._written = 0
         self._line: asyncio.Transport | None = None
         """The transport. aiohttp drops its own reference as soon as it begins to close, when there may still be unsent bytes."""

@@ -45,7 +45,7 @@ _OF_PAGE = ("access-control-", "origin", "referer", "sec-")
 Headers = Sequence[tuple[str, str]]
 
 
-class Asked(msgspec.Struct, frozen=True, array_like=True):
+class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True):
     """A request on its way to the leader."""
 
     method: str
@@ -54,7 +54,7 @@ class Asked(msgspec.Struct, frozen=True, array_like=True):
     body: bytes
 
 
-class Answered(msgspec.Struct, frozen=True, array_like=True):
+class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True):
     """What the leader answered; status 0: it did not answer, and the outcome is unknown."""
 
     status: int = 0
@@ -64,8 +64,8 @@ class Answered(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_asked = msgspec.msgpack.Decoder(Asked)
-_answered = msgspec.msgpack.Decoder(Answered)
+_asked = msgspec.msgpack.Decoder(ForwardedRequest)
+_answered = msgspec.msgpack.Decoder(ForwardedResponse)
 
 
 async def forward(
@@ -78,10 +78,12 @@ async def forward(
         TimedOutError: It did not answer.
     """
     headers = end_to_end(request.headers, request_id)
-    return await pass_on(cluster, Asked(request.method, target, headers, await read_bytes(request, deadline_s)))
+    return await pass_on(
+        cluster, ForwardedRequest(request.method, target, headers, await read_bytes(request, deadline_s))
+    )
 
 
-async def pass_on(cluster: Cluster, asked: Asked) -> Relayed:
+async def pass_on(cluster: Cluster, asked: ForwardedRequest) -> Relayed:
     """Return what the leader answers; raise as `forward` does."""
     answer = _answered.decode(await cluster.ask_leader(_encoder.encode(asked), ANSWER_S))
     if not answer.status:
@@ -109,9 +111,11 @@ class LocalHttp:
                 ) as answer,
             ):
                 headers = _lasting(answer.headers)
-                return _encoder.encode(Answered(answer.status, answer.reason or "", headers, await answer.read()))
+                return _encoder.encode(
+                    ForwardedResponse(answer.status, answer.reason or "", headers, await answer.read())
+                )
         except (msgspec.MsgspecError, aiohttp.ClientError, OSError, ValueError):
-            return _encoder.encode(Answered())
+            return _encoder.encode(ForwardedResponse())
 
 
 def end_to_end(headers: Mapping[str, str], request_id: str) -> Headers:

@@ -9,15 +9,15 @@ import msgspec
 from aiohttp import web
 
 from engram import __version__
-from engram.api.forwarding import Asked, end_to_end, pass_on
+from engram.api.forwarding import ForwardedRequest, end_to_end, pass_on
 from engram.api.handlers.imports import Imported, body_parts, refused
-from engram.api.http.paths import split_target
 from engram.api.http.responses import Relayed
+from engram.api.http.router import split_target
 from engram.errors import CorruptionError, ImportStoppedError, NoLeaderError, TimedOutError
+from engram.import_export.export_format import ExportHead, ExportReader, ExportWriter
+from engram.import_export.export_splitting import ExportPart, ExportSplitter
+from engram.import_export.import_online import REFUSALS_MAX
 from engram.log.cluster import Cluster
-from engram.moving.export_format import ExportHead, ExportReader, ExportWriter
-from engram.moving.export_parts import ExportPart, ExportSplitter
-from engram.moving.import_running import REFUSALS_MAX
 
 _COMPLETE: Final = 200
 _FIRST_LINE: Final = "first_line"
@@ -76,7 +76,7 @@ class _Leader:
     async def take(self, part: ExportPart) -> Relayed | None:
         """Import a part; return the answer if it is an error."""
         query = urlencode({**self._query, _FIRST_LINE: str(part.first_line)})
-        asked = Asked("POST", f"{self._path}?{query}", self._headers, part.data)
+        asked = ForwardedRequest("POST", f"{self._path}?{query}", self._headers, part.data)
         self._last = await pass_on(self._cluster, asked)
         if self._last.status != _COMPLETE:
             return self._last

@@ -17,8 +17,8 @@ from aiohttp.http import RawRequestMessage
 
 from engram.api.app import Application
 from engram.api.connection import Connection
-from engram.api.http.connections import BACKLOG, ConnectionLimits, cut, limits_of_process
-from engram.api.http.inflow import Inflow
+from engram.api.http.body_rate_limit import BodyRateLimiter
+from engram.api.http.connection_limits import BACKLOG, ConnectionLimits, cut, limits_of_process
 from engram.api.http.tls import HANDSHAKE_S, TlsAddress, TlsSite
 
 _log = logging.getLogger(__name__)
@@ -35,7 +35,7 @@ class ConnectionServer(web.Server):
         self._application = application
         self._limits = limits
         self._on_closed = on_closed
-        self._inflow = Inflow()
+        self._inflow = BodyRateLimiter()
         self._crowded: set[web.RequestHandler] = set()
         """Connections beyond the limit, which get an answer saying so."""
         self._looking: asyncio.TimerHandle | None = None

@@ -8,10 +8,11 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from engram import __version__, logs
+from engram import __version__
 from engram.cli.arguments import parser
-from engram.cli.running import COMMANDS, DONE, WRONG, exit_code
+from engram.cli.registry import COMMANDS, DONE, WRONG, exit_code
 from engram.errors import ConfigError, EngramError, first_of
+from engram.observability import logs
 from engram.settings.config import Config
 from engram.settings.environment import unquoted
 
@@ -104,9 +105,9 @@ def _identify(arguments: argparse.Namespace, config: Config) -> None:
         key = said.value if said.file is None else _key_in(f"{said.name}_FILE", said.file)
     if key and not (key.isascii() and key.isprintable()):
         raise ConfigError(f"what stands in {'ENGRAM_KEY' if path is None else path} is no key")
-    from engram.cli import remote  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
+    from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
-    remote.identify(key, getattr(arguments, "tenant", None))
+    node_client.identify(key, getattr(arguments, "tenant", None))
 
 
 def _key_in(said_by: str, path: Path) -> str:

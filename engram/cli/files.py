@@ -16,7 +16,7 @@ from typing import IO, BinaryIO, Final, Protocol, cast
 
 from engram.disk.database import rename_durably
 from engram.errors import ConfigError, CorruptionError, StorageError
-from engram.moving.encryption import BEGINNING, Decrypted
+from engram.import_export.encryption import BEGINNING, Decrypted
 
 CHUNK_BYTES = 1024 * 1024
 STANDARD = "-"

@@ -10,9 +10,9 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
-from engram.cli.import_running import ANSWER_S, BUSY, RETRIES_MAX, RETRY_MAX_S, RETRY_S
-from engram.cli.remote import CONNECT_S, RemoteError, decoded, open_client, refusal, silence
-from engram.moving.foreign.sessions import SessionOwners
+from engram.cli.import_online import ANSWER_S, BUSY, RETRIES_MAX, RETRY_MAX_S, RETRY_S
+from engram.cli.node_client import CONNECT_S, RemoteError, decoded, open_client, refusal, silence
+from engram.import_export.importers.sessions import SessionOwners
 
 View = TypeVar("View")
 

@@ -23,12 +23,12 @@ import numpy.typing as npt
 
 from engram.errors import ConfigError
 from engram.inference.chunking import split
+from engram.inference.code_fences import prose_of
 from engram.inference.embedder import normalized
 from engram.inference.lexicon import SHARES, own_lexicon
 from engram.inference.pretrained.tensors import Tensors
-from engram.inference.prose import prose_of
-from engram.inference.subwords import encoder
-from engram.processes.memory import new_memory
+from engram.inference.subword_tokenizer import encoder
+from engram.processes.shared_memory import new_memory
 
 HERE = Path(__file__).parent
 VECTORS = HERE / "wordllama_l2_supercat_256.safetensors"

@@ -2,7 +2,7 @@
 
 A sentence scores by its rare words that no chosen sentence has yet, and by its form (`sentences`): decisions, numbers, and what people say
 about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. Steps of work with tools
-(`steps`) get little room. How much that keeps of what matters: `benchmarks/summary_quality.py` and `summary_work.py`.
+(`steps`) get little room. How much that keeps of what matters: `benchmarks/recall/summary_quality.py` and `recall/summary_work.py`.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ from typing import Final
 
 from engram.inference import sentences as reading
 from engram.inference.sentences import LINE_BYTES, Sentence, Terms
-from engram.inference.summarizer import Said
+from engram.inference.summarizer import TranscriptLine
 
 BYTES_MIN, BYTES_MAX = 400, 1600
 """A summary may always be as long as the first, and is never longer than the second: some 350 tokens of English."""
@@ -59,13 +59,13 @@ class ExtractiveSummarizer:
     def __init__(self, terms: Terms) -> None:
         self._terms = terms
 
-    async def summarize(self, messages: Sequence[Said]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
         return await asyncio.to_thread(summarize, messages, self._terms)
 
     async def close(self) -> None: ...
 
 
-def summarize(messages: Sequence[Said], terms: Terms) -> str:
+def summarize(messages: Sequence[TranscriptLine], terms: Terms) -> str:
     """Return the most telling sentences in order, a line a message, with who spoke, and the day where it is another than before."""
     messages = with_speakers(messages)
     sentences = reading.read(messages, terms)
@@ -74,7 +74,7 @@ def summarize(messages: Sequence[Said], terms: Terms) -> str:
     return "\n".join(_lines(messages, chosen)) or f"{len(messages)} messages without words."
 
 
-def with_speakers(messages: Sequence[Said]) -> list[Said]:
+def with_speakers(messages: Sequence[TranscriptLine]) -> list[TranscriptLine]:
     """Return the messages with their speakers' names, which some clients write before the text: "Melanie: Hi".
 
     A name begins more than one message; "Note: buy milk" is no speaker.
@@ -158,7 +158,7 @@ def _alike(place: int, sentences: Sequence[Sentence], places: Mapping[int, Seque
     return {place} | alike | (series if len(series) >= SERIES else set())
 
 
-def _lines(messages: Sequence[Said], chosen: Sequence[Sentence]) -> Iterator[str]:
+def _lines(messages: Sequence[TranscriptLine], chosen: Sequence[Sentence]) -> Iterator[str]:
     day = messages[0].day  # which is told with the summary anyway
     for message in sorted({sentence.message for sentence in chosen}):
         said = messages[message]

@@ -11,11 +11,11 @@ from statistics import median
 from typing import Final, NamedTuple
 from zlib import crc32
 
-from engram.inference import wording
+from engram.inference import word_classes
 from engram.inference.chunking import split
-from engram.inference.prose import FENCE
-from engram.inference.steps import Kind, kinds_of
-from engram.inference.summarizer import Said
+from engram.inference.code_fences import FENCE
+from engram.inference.summarizer import TranscriptLine
+from engram.inference.tool_steps import Kind, kinds_of
 
 SENTENCE_BYTES_MAX = 300
 """Longer sentences are cut there: pasted text, or text without full stops."""
@@ -96,7 +96,7 @@ def sentences_of(text: str) -> list[str]:
     return [" ".join(whole.split()) for whole in found if whole and not whole.isspace()]
 
 
-def read(messages: Sequence[Said], terms: Terms) -> list[Sentence]:
+def read(messages: Sequence[TranscriptLine], terms: Terms) -> list[Sentence]:
     """Return the sentences of a conversation in order."""
     found: list[Sentence] = []
     kinds = kinds_of(messages)
@@ -112,7 +112,7 @@ def read(messages: Sequence[Said], terms: Terms) -> list[Sentence]:
     return found
 
 
-def _weights(said: Said, kind: Kind, texts: Sequence[str], finding_characters: float) -> list[float | None]:
+def _weights(said: TranscriptLine, kind: Kind, texts: Sequence[str], finding_characters: float) -> list[float | None]:
     """Return the weight of each sentence of a message by where it stands; None for a step."""
     if kind == "result" or not texts:
         return [None] * len(texts)
@@ -131,7 +131,7 @@ def _weights(said: Said, kind: Kind, texts: Sequence[str], finding_characters: f
     return weights
 
 
-def _news(said: Said, sentences: int) -> float:
+def _news(said: TranscriptLine, sentences: int) -> float:
     """Return a message's weight: less if an assistant could say it again. The numbers here and below were tuned on conversations."""
     if said.role == "user":
         return 1.0
@@ -140,9 +140,9 @@ def _news(said: Said, sentences: int) -> float:
     return 0.25
 
 
-def _sentence(message: int, place: int, said: Said, whole: str, news: float | None, terms: Terms) -> Sentence:
+def _sentence(message: int, place: int, said: TranscriptLine, whole: str, news: float | None, terms: Terms) -> Sentence:
     text = _shortened(whole)
-    told = wording.read(text)
+    told = word_classes.read(text)
     topic = frozenset(terms(told.topic))
     found = topic.union(crc32(number.encode()) for number in told.numbers) if told.numbers else topic
     asks = _QUESTION.search(text) is not None
@@ -162,7 +162,7 @@ def _sentence(message: int, place: int, said: Said, whole: str, news: float | No
     return Sentence(message, place, text, topic, found, weight, len(text.encode()) + LINE_BYTES, news is None)
 
 
-def _needs_question(sentence: Sentence, before: Sentence, messages: Sequence[Said]) -> bool:
+def _needs_question(sentence: Sentence, before: Sentence, messages: Sequence[TranscriptLine]) -> bool:
     """Return whether a message's first sentence only answers the one before it."""
     return (
         len(sentence.terms) <= ANSWER_TERMS_MAX

@@ -11,7 +11,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 
 
-class Said(NamedTuple):
+class TranscriptLine(NamedTuple):
     """A message, as far as a summary is about it."""
 
     role: Role
@@ -51,7 +51,7 @@ class Summarizer(Protocol):
     def is_local(self) -> bool:
         """Whether it runs on this machine's CPU."""
 
-    async def summarize(self, messages: Sequence[Said]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
         """Return the summary of one or more messages of a conversation, in order; never empty.
 
         Raises:
@@ -102,7 +102,7 @@ class MockSummarizer:
     prompt_version = "summarize_v1"
     is_local = True
 
-    async def summarize(self, messages: Sequence[Said]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
         begins = "; ".join(f"{message.role}: {message.text[:CHARACTERS_MAX]}" for message in messages)
         return f"Summary of {len(messages)} messages: {begins}"
 

@@ -5,8 +5,8 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
-from engram.knowledge.names import USER, name_key, relation_key
-from engram.knowledge.statements import Held
+from engram.knowledge.normalization import USER, name_key, relation_key
+from engram.knowledge.statements import ValidityPeriod
 
 HOPS_MAX: Final = 6
 """Longest path that is looked for: what is further away has nothing to do with one another."""
@@ -35,7 +35,7 @@ class Entity(NamedTuple):
 class Step(NamedTuple):
     """A statement as seen from one of its ends."""
 
-    held: Held
+    held: ValidityPeriod
     direction: Direction
 
     @property
@@ -49,7 +49,7 @@ def name_of(subject: str) -> str:
     return subject or USER
 
 
-def entities(held: Iterable[Held]) -> list[Entity]:
+def entities(held: Iterable[ValidityPeriod]) -> list[Entity]:
     """Return what is named, in order of appearance and as it was first written. Of several types the latest counts."""
     found: dict[str, Entity] = {}
     for each in held:
@@ -62,14 +62,16 @@ def entities(held: Iterable[Held]) -> list[Entity]:
     return list(found.values())
 
 
-def related(held: Sequence[Held], name: str) -> list[Step]:
+def related(held: Sequence[ValidityPeriod], name: str) -> list[Step]:
     """Return what is said of a name, and then what names it, each in the order given."""
     key = name_key(name)
     outgoing = [Step(each, "Outgoing") for each in held if name_key(name_of(each.subject)) == key]
     return [*outgoing, *(Step(each, "Incoming") for each in held if name_key(each.object) == key)]
 
 
-def path(held: Sequence[Held], start: str, end: str, *, is_directed: bool = True) -> list[Held] | None:
+def path(
+    held: Sequence[ValidityPeriod], start: str, end: str, *, is_directed: bool = True
+) -> list[ValidityPeriod] | None:
     """Return the fewest statements that lead from one name to another, the earliest of equals; None: there is no way.
 
     `is_directed`: only from subjects to objects. A way from a name to itself is empty.
@@ -78,7 +80,7 @@ def path(held: Sequence[Held], start: str, end: str, *, is_directed: bool = True
     first, last = name_key(start), name_key(end)
     if first not in steps or last not in steps:
         return None
-    ways: dict[str, list[Held]] = {first: []}
+    ways: dict[str, list[ValidityPeriod]] = {first: []}
     waiting = deque([first])
     while waiting and last not in ways:
         here = waiting.popleft()
@@ -89,9 +91,9 @@ def path(held: Sequence[Held], start: str, end: str, *, is_directed: bool = True
     return ways.get(last)
 
 
-def _steps(held: Iterable[Held], *, is_directed: bool) -> Mapping[str, Sequence[tuple[str, Held]]]:
+def _steps(held: Iterable[ValidityPeriod], *, is_directed: bool) -> Mapping[str, Sequence[tuple[str, ValidityPeriod]]]:
     """Return for each name where statements lead from it."""
-    steps: defaultdict[str, list[tuple[str, Held]]] = defaultdict(list)
+    steps: defaultdict[str, list[tuple[str, ValidityPeriod]]] = defaultdict(list)
     for each in held:
         subject, thing = name_key(name_of(each.subject)), name_key(each.object)
         steps[subject].append((thing, each))
@@ -99,12 +101,12 @@ def _steps(held: Iterable[Held], *, is_directed: bool) -> Mapping[str, Sequence[
     return dict(steps)
 
 
-def dot(held: Sequence[Held]) -> str:
+def dot(held: Sequence[ValidityPeriod]) -> str:
     """Return the graph in the language of Graphviz."""
     return "\n".join(["digraph knowledge {", *_lines(held), "}"])
 
 
-def _lines(held: Sequence[Held]) -> Iterator[str]:
+def _lines(held: Sequence[ValidityPeriod]) -> Iterator[str]:
     names: dict[str, str] = {}
     for entity in entities(held):
         names[name_key(entity.name)] = quoted = _quoted(entity.name)

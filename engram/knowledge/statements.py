@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from engram.knowledge.names import name_key, relation_key
+from engram.knowledge.normalization import name_key, relation_key
 from engram.projections.primary.rows import RecordRow
 
 COLLECTION: Final = "knowledge"
@@ -38,7 +38,7 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """In a user's home: the message that says it. In a session, the record itself has it."""
 
 
-class Said(NamedTuple):
+class SourcedStatement(NamedTuple):
     """A statement, and where it comes from."""
 
     statement: Statement
@@ -63,7 +63,7 @@ class Said(NamedTuple):
         return begins if ends is None else min(begins, ends)
 
 
-class Held(NamedTuple):
+class ValidityPeriod(NamedTuple):
     """What held for a time: equal statements that follow one another are one, with several sources."""
 
     subject: str
@@ -72,7 +72,7 @@ class Held(NamedTuple):
     from_ms: int
     to_ms: int | None
     """The first moment at which it held no more; None: no end is known."""
-    sources: Sequence[Said]
+    sources: Sequence[SourcedStatement]
     """In the order in which they begin to hold. There is at least one."""
 
     @property
@@ -95,12 +95,12 @@ class _Later(NamedTuple):
 _decoder = msgspec.json.Decoder(Statement)
 
 
-def said_in(row: RecordRow, session_id: str = "") -> Said:
+def statement_from_row(row: RecordRow, session_id: str = "") -> SourcedStatement:
     """Return the statement of a record, which stands in the session `session_id`."""
     statement = _decoder.decode(row.value)
     message_id = row.message_id or statement.message_id
     place = statement.session_id or session_id
-    return Said(statement, row.key, row.slot, row.log_index, row.created_at_ms, place, message_id)
+    return SourcedStatement(statement, row.key, row.slot, row.log_index, row.created_at_ms, place, message_id)
 
 
 def topic_of(statement: Statement) -> Topic:
@@ -108,35 +108,35 @@ def topic_of(statement: Statement) -> Topic:
     return name_key(statement.subject), relation_key(statement.relation)
 
 
-def by_topic(said: Iterable[Said]) -> dict[Topic, list[Said]]:
+def by_topic(said: Iterable[SourcedStatement]) -> dict[Topic, list[SourcedStatement]]:
     """Return statements by what they are about, in the order given."""
-    groups: defaultdict[Topic, list[Said]] = defaultdict(list)
+    groups: defaultdict[Topic, list[SourcedStatement]] = defaultdict(list)
     for each in said:
         groups[topic_of(each.statement)].append(each)
     return dict(groups)
 
 
-def history(said: Iterable[Said]) -> list[Held]:
+def history(said: Iterable[SourcedStatement]) -> list[ValidityPeriod]:
     """Return all that ever held, in log order. A client's statement that held for no known time begins at its end."""
     held = [found for group in by_topic(said).values() for found in _history_of(group)]
     return sorted(held, key=attrgetter("slot"))
 
 
-def _history_of(group: list[Said]) -> Iterator[Held]:
+def _history_of(group: list[SourcedStatement]) -> Iterator[ValidityPeriod]:
     """Yield what statements with one subject and relation say."""
     if len(group) == 1:  # most have no history
         [said] = group
         yield from _joined([(said, said.statement.valid_to_ms)])
         return
     group.sort(key=lambda said: (said.from_ms, said.slot))
-    by_object: defaultdict[str, list[tuple[Said, int | None]]] = defaultdict(list)
+    by_object: defaultdict[str, list[tuple[SourcedStatement, int | None]]] = defaultdict(list)
     for said, to_ms in zip(group, _ends(group), strict=True):
         by_object[name_key(said.statement.object)].append((said, to_ms))
     for ended in by_object.values():
         yield from _joined(ended)
 
 
-def _ends(group: Sequence[Said]) -> list[int | None]:
+def _ends(group: Sequence[SourcedStatement]) -> list[int | None]:
     """Return when each of the statements ends, which are sorted by when they begin.
 
     That is the earliest of: its own end; the beginning of the next one that replaces it with another object; the end of a later one
@@ -161,9 +161,9 @@ def _ends(group: Sequence[Said]) -> list[int | None]:
     return ends[::-1]
 
 
-def _joined(ended: Iterable[tuple[Said, int | None]]) -> Iterator[Held]:
+def _joined(ended: Iterable[tuple[SourcedStatement, int | None]]) -> Iterator[ValidityPeriod]:
     """Yield what statements with the same object say, given with their ends: those that touch are one."""
-    held: Held | None = None
+    held: ValidityPeriod | None = None
     for said, to_ms in ended:
         if held is not None and (held.to_ms is None or said.from_ms <= held.to_ms):
             until = None if held.to_ms is None or to_ms is None else max(held.to_ms, to_ms)
@@ -172,11 +172,11 @@ def _joined(ended: Iterable[tuple[Said, int | None]]) -> Iterator[Held]:
         if held is not None and _is_listed(held):
             yield held
         first = said.statement
-        held = Held(first.subject, first.relation, first.object, said.from_ms, to_ms, [said])
+        held = ValidityPeriod(first.subject, first.relation, first.object, said.from_ms, to_ms, [said])
     if held is not None and _is_listed(held):
         yield held
 
 
-def _is_listed(period: Held) -> bool:
+def _is_listed(period: ValidityPeriod) -> bool:
     """Return whether a period belongs in the history: a client must be able to read what was accepted from it."""
     return period.to_ms != period.from_ms or any(source.by == "client" for source in period.sources)

@@ -10,13 +10,13 @@ from collections.abc import Callable
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
-from engram.clock import Clock
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.types import NO_NODE, DropReason, InvariantViolation, ProposalDroppedError, ReadState, Role
 from engram.log.options import UNCOMMITTED_BYTES_MAX
+from engram.util.clock import Clock
 
 if TYPE_CHECKING:
-    from engram.metrics import Metrics
+    from engram.observability.metrics import Metrics
 
 CONTEXT_BYTES = 16
 

@@ -6,13 +6,13 @@ from typing import Final, Literal, NamedTuple
 
 from engram.log.consensus.rawnode import MemberStatus
 from engram.log.consensus.types import Role
-from engram.log.elections import Election
+from engram.log.election_history import Election
 
 RoleName = Literal["Leader", "Follower", "Candidate", "Learner"]
 """A pre-candidate is a candidate; a node without a vote, or in no cluster yet, is a learner."""
 
 
-class Folded(NamedTuple):
+class StateDigest(NamedTuple):
     """Digest of the state that a node built from the log up to an index."""
 
     log_index: int
@@ -20,7 +20,7 @@ class Folded(NamedTuple):
     """Equal on all healthy nodes."""
 
 
-NOTHING_FOLDED: Final = Folded(0, "")
+NOTHING_FOLDED: Final = StateDigest(0, "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +66,7 @@ class ClusterStatus:
     """Why this node cannot take part, and what to do; empty: it can, or waits for an election."""
     elections: Sequence[Election] = ()
     """The last ones whose outcome this node has seen, oldest first."""
-    folded: Mapping[int, Folded] = field(default_factory=dict)
+    folded: Mapping[int, StateDigest] = field(default_factory=dict)
     """Digests of the other members, as last reported."""
 
 

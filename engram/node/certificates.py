@@ -3,15 +3,15 @@
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
+from engram.api.handler_services import Dependency
 from engram.api.handlers import readiness
 from engram.api.http.tls import TlsAddress
-from engram.api.parts import Dependency
-from engram.clock import Clock
 from engram.log.cluster import Cluster
 from engram.settings.config import Config
 from engram.tls.http import HttpTls
 from engram.tls.nodes import NodeTls
-from engram.tls.renewal import Renewable, Renewal
+from engram.tls.reload import Renewable, Renewal
+from engram.util.clock import Clock
 
 
 def tls_of(config: Config) -> NodeTls | None:

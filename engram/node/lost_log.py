@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Final
 
 from engram.disk import files as disk
-from engram.disk.room import Room
+from engram.disk.free_space import FreeSpaceGuard
 from engram.errors import NotReadyError
 from engram.log.disk.sqlite import SqliteLog
-from engram.projections.primary import file
+from engram.projections.primary import db_file
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 
@@ -24,7 +24,7 @@ WAIT_S: Final = 60.0
 _log = logging.getLogger(__name__)
 
 
-async def open_store(log: SqliteLog, path: Path, *, is_member: bool, room: Room) -> PrimaryStore:
+async def open_store(log: SqliteLog, path: Path, *, is_member: bool, room: FreeSpaceGuard) -> PrimaryStore:
     """Open the read models at `path`; those of a member without a log are set aside."""
     store = await PrimaryStore.open(path, room=room)
     if not is_member or log.state.last_index or not store.applied_index:
@@ -45,7 +45,7 @@ async def forget_old_store(store: PrimaryStore, projector: Projector) -> None:
     while not store.applied_index:
         with suppress(NotReadyError):
             await projector.wait_applied(1, timeout_s=WAIT_S)
-    await asyncio.to_thread(file.delete, _aside(store.path))
+    await asyncio.to_thread(db_file.delete, _aside(store.path))
 
 
 def _aside(path: Path) -> Path:

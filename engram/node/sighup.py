@@ -6,7 +6,7 @@ import signal
 from collections.abc import Callable
 
 
-class HangUps:
+class SighupHandler:
     """Handles SIGHUP for this process."""
 
     def __init__(self, stop: Callable[[], None]) -> None:

@@ -8,10 +8,10 @@ from typing import Final
 from engram.api.services import Recording, Services
 from engram.errors import ConfigError
 from engram.events import Event
-from engram.moving.copying import Erased
+from engram.import_export.dump import Erased
+from engram.observability.tracing import Collector, Tracer, collector_of, timed
 from engram.recorder import Receipt
 from engram.settings.config import Config
-from engram.tracing import Collector, Tracer, collector_of, timed
 
 PROTOCOL: Final = "http/protobuf"
 

@@ -14,16 +14,18 @@ import sys
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
-from engram import stacks
+from engram.util import stack_dump
 
 
 def main(target: str, level: str, form: str, *numbers: str) -> None:
     """Run the function, a coroutine that takes the sockets; the process ends with it."""
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.SIG_IGN)
-    stacks.show()
+    stack_dump.show()
     module, _, function = target.partition(":")
-    logs = importlib.import_module("engram.logs")  # from here on imports take long, and a signal must not end them
+    logs = importlib.import_module(
+        "engram.observability.logs"
+    )  # from here on imports take long, and a signal must not end them
     logs.configure(level=level, form=form, stream=sys.stderr)
     run: Callable[[Sequence[socket.socket]], Coroutine[Any, Any, None]]
     run = getattr(importlib.import_module(module), function)

@@ -10,9 +10,9 @@ import sys
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Never
 
-from engram import logs
-from engram.backoff import backoff_s
-from engram.clock import Clock
+from engram.observability import logs
+from engram.util.backoff import backoff_s
+from engram.util.clock import Clock
 
 SETTLED_S: Final = 30.0
 """After this uptime the restart backoff is reset."""
@@ -34,7 +34,7 @@ Work = Callable[[Sequence[socket.socket], int], Awaitable[None]]
 _log = logging.getLogger(__name__)
 
 
-async def keep(name: str, target: str, work: Work, *, clock: Clock, rng: random.Random, sockets: int = 1) -> Never:
+async def supervise(name: str, target: str, work: Work, *, clock: Clock, rng: random.Random, sockets: int = 1) -> Never:
     """Run `target`, `module:function`, in a process until cancelled, which ends the process; restart it when it ends.
 
     The function gets the other ends of the `sockets` that `work` gets. See `child`.

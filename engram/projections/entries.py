@@ -5,7 +5,7 @@ from typing import Final, Protocol, TypeVar
 
 from engram.errors import CorruptionError
 from engram.events import decode
-from engram.projections.ledger.fold import Decoded
+from engram.projections.state_machine.fold import Decoded
 
 NORMAL: Final = 0
 """The kind of an entry that holds events; others are the log's own."""

@@ -17,10 +17,10 @@ from typing import Protocol
 from engram.events import decode
 from engram.projections.entries import Log, LogEntry
 from engram.projections.lance.feed import LongTerm
-from engram.projections.ledger.erasing import rewrite
-from engram.projections.ledger.erasures import WITH_MESSAGES, Erasure, ErasureKind
 from engram.projections.primary.queries import EntryTrace
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.erasures import WITH_MESSAGES, Erasure, ErasureKind
+from engram.projections.state_machine.redaction import rewrite
 from engram.session_ids import is_of_client
 
 _logger = logging.getLogger(__name__)

@@ -13,8 +13,8 @@ from typing import Protocol
 
 from engram.errors import CorruptionError, NoLeaderError, NoRoomError, NotReadyError, TimedOutError
 from engram.projections.entries import Log, LogEntry
-from engram.projections.ledger.state import Verdict
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import Verdict
 
 REST_S = 0.020
 """How long a follower gathers entries at most. This does not delay a new leader: an election takes longer."""

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, Generic, Literal, TypeVar
 
-from engram.addresses import Address
-from engram.settings import values as takes
-from engram.settings.values import LogLevel
+from engram.settings import parsers as takes
+from engram.settings.parsers import LogLevel
+from engram.util.addresses import Address
 
 T = TypeVar("T")
 

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, Literal, Self
 
-from engram.addresses import Address
-from engram.settings import access
+from engram.settings import auth
 from engram.settings import catalog as settings
 from engram.settings.catalog import LogFormat, RaftTls, Setting, SummarizerChoice
+from engram.settings.cluster import member
 from engram.settings.environment import EnvironmentReader
-from engram.settings.membership import member
-from engram.settings.values import LogLevel
+from engram.settings.parsers import LogLevel
+from engram.util.addresses import Address
 
 Embedder = Literal["builtin", "minilm", "multilingual", "openai"]
 
@@ -167,13 +167,13 @@ class Config:
     """Hour in UTC of the daily verification. None: the node verifies only on request."""
     asks_for_keys: Literal["auto", "optional", "off"]
     """auto: keys are required once there are any; optional: requests without a key stay allowed; off: a proxy in front checks keys."""
-    operator_key: access.SetKey
+    operator_key: auth.SetKey
     """It has every right."""
-    metrics_key: access.SetKey
+    metrics_key: auth.SetKey
     """It only reads metrics."""
     audit: str
     """`reads`: reads are written to the audit log; `off`: they are not."""
-    issuer: access.IssuerSettings | None
+    issuer: auth.IssuerSettings | None
     hosts: frozenset[str]
     """Names, besides those in the addresses above and below, under which clients reach this node; lower case."""
     cors_origins: frozenset[str]
@@ -243,9 +243,9 @@ class Config:
             embedding_dimension=_dimension(reader, embedder),
             summaries=_summaries(reader),
             recall_cache_bytes_max=reader.take(settings.RECALL_CACHE_MB) * MEBIBYTE,
-            operator_key=access.set_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
-            metrics_key=access.set_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
-            issuer=access.issuer(reader),
+            operator_key=auth.set_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
+            metrics_key=auth.set_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
+            issuer=auth.issuer(reader),
             recalls_max=reader.take(settings.RECALLS),
             finds_knowledge=_finds_knowledge(reader),
             traces=Traces.taken(reader),
@@ -388,8 +388,8 @@ def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
 
 
 def _check_pairs(reader: EnvironmentReader) -> None:
-    access.check_keys(reader)
-    access.check_together(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS takes all three")
+    auth.check_keys(reader)
+    auth.check_together(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS takes all three")
     heartbeat_ms, election_ms = reader.take(settings.HEARTBEAT_MS), reader.take(settings.ELECTION_MS)
     reader.check(
         election_ms >= 2 * heartbeat_ms,

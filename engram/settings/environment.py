@@ -17,7 +17,7 @@ from dotenv.parser import Binding, parse_stream
 
 from engram.errors import ConfigError
 from engram.settings.catalog import CLIENT_NAMES, MISNOMERS, OLD_NAMES, OUR_PREFIX, SETTINGS, Setting
-from engram.settings.values import A_PATH
+from engram.settings.parsers import A_PATH
 
 T = TypeVar("T")
 

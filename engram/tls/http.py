@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from engram.tls.renewal import Made, Renewable
+from engram.tls.reload import Made, Renewable
 
 HTTP: Final = "http"
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from engram.tls.renewal import Made, Renewable
+from engram.tls.reload import Made, Renewable
 
 RAFT: Final = "raft"
 

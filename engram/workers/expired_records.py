@@ -5,11 +5,11 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from engram.clock import Clock
 from engram.commands import delete_records
 from engram.errors import TimedOutError, UnavailableError
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
+from engram.util.clock import Clock
 
 BATCH: Final = 32
 """Documents deleted between two pauses: each deletion is an entry of its own."""

@@ -11,14 +11,14 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from engram.clock import Clock
 from engram.events import RecordPut
 from engram.log.replica import Replica
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.entries import decoded
-from engram.projections.ledger.fold import Decoded
-from engram.projections.ledger.retention import old_versions, reductions
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.fold import Decoded
+from engram.projections.state_machine.retention import old_versions, reductions
+from engram.util.clock import Clock
 
 DAY_MS = 86_400_000
 

@@ -7,12 +7,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from engram.clock import Clock
 from engram.disk import files as disk
-from engram.disk.room import usual_reserve_bytes
+from engram.disk.free_space import usual_reserve_bytes
 from engram.errors import ConflictError
-from engram.metrics import Metrics
-from engram.projections.upkeep.jobs import Upkeep
+from engram.observability.metrics import Metrics
+from engram.projections.maintenance.runner import MaintenanceRunner
+from engram.util.clock import Clock
 
 HOUR_S: Final = 3600
 DAY_S: Final = 24 * HOUR_S
@@ -20,7 +20,7 @@ DAY_S: Final = 24 * HOUR_S
 _log = logging.getLogger(__name__)
 
 
-async def run_upkeep(upkeep: Upkeep, path: Path, clock: Clock, metrics: Metrics, hour: int | None) -> None:
+async def run_upkeep(upkeep: MaintenanceRunner, path: Path, clock: Clock, metrics: Metrics, hour: int | None) -> None:
     """Carry out jobs until cancelled, and begin a verification of the read models at `path` at `hour` each day; None: never."""
     metrics.verify_findings.set_function(lambda: _findings(upkeep))
     async with asyncio.TaskGroup() as group:
@@ -30,7 +30,11 @@ async def run_upkeep(upkeep: Upkeep, path: Path, clock: Clock, metrics: Metrics,
 
 
 async def verify_daily(
-    upkeep: Upkeep, path: Path, clock: Clock, hour: int, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+    upkeep: MaintenanceRunner,
+    path: Path,
+    clock: Clock,
+    hour: int,
+    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> None:
     """Begin a verification when it is `hour`, 0 to 23 in UTC, until cancelled. One that is under way counts."""
     while True:
@@ -53,5 +57,5 @@ def _has_room(path: Path) -> bool:
     return disk.free_bytes(path.parent) > disk.size_bytes(path) + usual_reserve_bytes(path.parent)
 
 
-def _findings(upkeep: Upkeep) -> int:
+def _findings(upkeep: MaintenanceRunner) -> int:
     return 0 if upkeep.last_verify is None else len(upkeep.last_verify.findings)

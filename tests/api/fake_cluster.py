@@ -4,8 +4,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from engram.errors import NoLeaderError
 from engram.log.cluster import Cluster
-from engram.log.elections import Election
-from engram.log.status import ClusterStatus, Folded, MemberView
+from engram.log.election_history import Election
+from engram.log.status import ClusterStatus, MemberView, StateDigest
 
 
 class FakeCluster(Cluster):
@@ -23,7 +23,7 @@ class FakeCluster(Cluster):
         self.levels = {2: 1, 3: 1}
         """Which payloads the others can read."""
         self.elections: Sequence[Election] = ()
-        self.folded: Mapping[int, Folded] = {}
+        self.folded: Mapping[int, StateDigest] = {}
         self.away: Sequence[int] = ()
         """Members that apply nothing."""
         self.refuse_with: Exception | None = None

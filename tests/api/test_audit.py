@@ -9,9 +9,9 @@ from typing import Any
 import aiohttp
 import pytest
 
-from engram.api.access.rights import OPEN
 from engram.api.audit import Audit
-from tests.api.access.keyed import Keyed
+from engram.api.auth.rights import OPEN
+from tests.api.auth.keyed import Keyed
 from tests.api.node import Node, StoppedClock
 
 MESSAGE = {"role": "user", "content": "a secret of ann"}

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession, web
 
-from engram.api.access.guard import Guard
 from engram.api.app import build
+from engram.api.auth.origin_guard import OriginGuard
 from engram.api.server import HttpServer
 from tests.api.node import Node
 
@@ -112,7 +112,7 @@ async def answers(url: str, profile: Path) -> Any:
 async def test_a_page_reads_and_writes_only_if_a_setting_names_it(
     node: Node, page: Page, tmp_path: Path, *, is_named: bool
 ) -> None:
-    node.guard = Guard(cors_origins=[page.url] if is_named else [])
+    node.guard = OriginGuard(cors_origins=[page.url] if is_named else [])
     server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     page.node_url = server.url

@@ -7,7 +7,7 @@ from aiohttp import ClientSession
 
 from engram.events import MessageAppended
 from tests.api.node import Node
-from tests.originals.chats import ALL, CALL, Message, answered
+from tests.chat_formats.chats import ALL, CALL, Message, answered
 
 URL = "/sessions/s1/messages"
 SEARCH = "/sessions/s1/search"

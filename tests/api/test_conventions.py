@@ -7,9 +7,9 @@ import pytest
 from aiohttp import ClientSession
 
 from engram.api.app import build
+from engram.api.handler_services import Dependency
 from engram.api.http.errors import MediaTypeError, MethodError, UnreadyError
 from engram.api.http.responses import PROBLEMS
-from engram.api.parts import Dependency
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.errors import (

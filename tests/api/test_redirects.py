@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.access.entrance import Entrance
 from engram.api.app import build
+from engram.api.auth.authenticator import Authenticator
 from engram.api.forwarding import LocalHttp
-from engram.api.leading import redirect_to_leader
+from engram.api.leader_routing import redirect_to_leader
 from engram.api.route import Route
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.errors import NoLeaderError, NotLeaderError, TimedOutError
 from engram.events import MessageAppended
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
 from tests.api import targets
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock, running_node
@@ -306,7 +306,7 @@ async def keyed_leader(cluster: FakeCluster, node: Node, tmp_path: Path) -> Asyn
         async with ClientSession(server.url) as client:
             made = await (await client.post("/keys", json={"name": "a test", "rights": ["operator"]})).json()
         cluster.leader_id, cluster.leader = 2, LocalHttp(server.url)
-        node.entrance = Entrance(lambda: leading.store.keyring, clock=StoppedClock())
+        node.entrance = Authenticator(lambda: leading.store.keyring, clock=StoppedClock())
         yield leading, made["key"]
         await server.stop()
 

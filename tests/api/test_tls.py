@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 import uvloop
 
-from engram.api.access.guard import Guard
 from engram.api.app import build
+from engram.api.auth.origin_guard import OriginGuard
 from engram.api.forwarding import LocalHttp
 from engram.api.http import tls as listener
 from engram.api.http.tls import TlsAddress
@@ -215,7 +215,7 @@ async def test_a_write_to_a_follower_is_never_sent_on_to_a_plain_port(leader: No
 async def test_browsers_keep_to_tls_where_nothing_else_is_offered(
     *, is_tls_only: bool, host: str, header: str | None, node: Node, tls: HttpTls
 ) -> None:
-    node.guard = Guard(is_tls_only=is_tls_only)
+    node.guard = OriginGuard(is_tls_only=is_tls_only)
     address = TlsAddress("127.0.0.1", 0, tls.context)
     server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
     await server.start()

@@ -16,11 +16,11 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 
 from engram.api.app import build
 from engram.api.server import HttpServer
-from engram.clock import SystemClock
 from engram.errors import ConfigError
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.node.tracing import traced
-from engram.tracing import QUEUE_SPANS, Collector, Tracer, asking, collector_of, go_on, headers
+from engram.observability.tracing import QUEUE_SPANS, Collector, Tracer, asking, collector_of, go_on, headers
+from engram.util.clock import SystemClock
 from tests.api.node import Node
 from tests.fake_openai import FakeOpenAI
 
@@ -51,7 +51,7 @@ class Scene:
 @pytest.fixture
 async def scene(node: Node, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scene]:
     kept = InMemorySpanExporter()
-    monkeypatch.setattr("engram.tracing._exporter", lambda _: kept)
+    monkeypatch.setattr("engram.observability.tracing._exporter", lambda _: kept)
     services = traced(replace(node.services(), clock=SystemClock()), TO)
     assert services.tracer is not None
     server = HttpServer(build(services), host="127.0.0.1", port=0, stop_s=1)

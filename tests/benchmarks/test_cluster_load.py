@@ -7,7 +7,9 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from benchmarks.cluster_load import (
+from benchmarks.cluster.engram_cluster import Engram
+from benchmarks.cluster.etcd import Etcd
+from benchmarks.cluster.workload import (
     CASES,
     LeaderMovedError,
     Pair,
@@ -17,9 +19,7 @@ from benchmarks.cluster_load import (
     resident_mb,
     write_for,
 )
-from benchmarks.connection import build_request
-from benchmarks.engram_cluster import Engram
-from benchmarks.etcd import Etcd
+from benchmarks.measurement.http_connection import build_request
 
 STORED = b"HTTP/1.1 204 No Content\r\nEngram-Index: 7\r\n\r\n"
 FOUND = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"

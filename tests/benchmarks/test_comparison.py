@@ -1,7 +1,7 @@
 """Rounds side by side: the middle one counts, and what one system lacks is left out."""
 
-from benchmarks.comparison import OURS, THEIRS, Compared, Round, compare, show
-from benchmarks.timing import Result
+from benchmarks.measurement.comparison import OURS, THEIRS, Compared, Round, compare, show
+from benchmarks.measurement.timing import Result
 
 
 def lines(per_s: float, p50_ms: float) -> list[Result]:

@@ -4,8 +4,8 @@ import base64
 
 import msgspec
 
-from benchmarks.connection import Answer
-from benchmarks.etcd import Etcd
+from benchmarks.cluster.etcd import Etcd
+from benchmarks.measurement.http_connection import Answer
 
 TURN = {"role": "user", "content": "héllo"}
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from benchmarks.quality_aims import CONTEXT, NARROW, WIDE, judge, judge_speed, name_of
-from benchmarks.quality_contexts import Survival
-from benchmarks.quality_metrics import Metrics, Spread, spread
-from benchmarks.quality_report import Server, summarize
-from benchmarks.quality_results import Evidence, Packed, Retrieved, marks
+from benchmarks.quality.aims import CONTEXT, NARROW, WIDE, judge, judge_speed, name_of
+from benchmarks.quality.contexts import Survival
+from benchmarks.quality.metrics import Metrics, Spread, spread
+from benchmarks.quality.report import Server, summarize
+from benchmarks.quality.results import Evidence, Packed, Retrieved, marks
 
 
 def retrieved(*, rank: int = 1, ingest_s: float = 1.0, context_ms: float = 5.0) -> Retrieved:

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from benchmarks.quality_client import Context
-from benchmarks.quality_contexts import ask, evidence, survivals
-from benchmarks.quality_data import Asked, Turn
-from benchmarks.quality_results import Evidence, Packed
+from benchmarks.quality.client import Context
+from benchmarks.quality.contexts import ask, evidence, survivals
+from benchmarks.quality.data import Asked, Turn
+from benchmarks.quality.results import Evidence, Packed
 
 TURNS = [Turn(f"t{place}", "user", f"text {place}", None, f"s{place // 2}") for place in range(6)]
 

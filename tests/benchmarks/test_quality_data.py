@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.quality_beam import USUAL_KEYS, Wanted, load_beam
-from benchmarks.quality_data import Json, WrongDataError, load_locomo, load_longmemeval
-from benchmarks.quality_run import split
+from benchmarks.quality.beam import USUAL_KEYS, Wanted, load_beam
+from benchmarks.quality.data import Json, WrongDataError, load_locomo, load_longmemeval
+from benchmarks.quality.run import split
 from tests.benchmarks import quality_sets
 from tests.benchmarks.quality_sets import write
 

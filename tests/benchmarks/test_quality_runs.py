@@ -14,7 +14,9 @@ from typing import Any
 
 import pytest
 
-from benchmarks import beam_engram, locomo_engram, longmemeval_engram, quality_speed, quality_summary
+from benchmarks import beam_engram, locomo_engram, longmemeval_engram
+from benchmarks.quality import speed as quality_speed
+from benchmarks.quality import summary
 from tests.benchmarks import quality_sets
 from tests.benchmarks.quality_sets import write
 from tests.fake_openai import FakeOpenAI
@@ -102,7 +104,7 @@ def test_locomo_and_beam_are_scored_by_turns_and_leave_no_session(url: str, tmp_
     codes = [
         locomo_engram.main(arguments(url, locomo, tmp_path / "locomo")),
         beam_engram.main(arguments(url, beam, tmp_path / "out", "--max-message-chars", "20")),
-        quality_summary.main([str(tmp_path / "locomo"), str(tmp_path / "out"), "--keep", str(kept), "--no-plot"]),
+        summary.main([str(tmp_path / "locomo"), str(tmp_path / "out"), "--keep", str(kept), "--no-plot"]),
     ]
 
     assert codes == [0, 0, 0]
@@ -154,7 +156,7 @@ def test_speed_is_measured_over_what_all_data_says_and_shown_with_the_runs(
 
     codes = [
         quality_speed.main([*asked, "--output-dir", str(out), "--engram-url", url, *small]),
-        quality_summary.main([str(out), "--keep", str(tmp_path / "kept"), "--no-plot"]),
+        summary.main([str(out), "--keep", str(tmp_path / "kept"), "--no-plot"]),
     ]
 
     speed = read(tmp_path / "kept" / "speed.json")

@@ -9,10 +9,10 @@ import numpy as np
 import pytest
 from aiohttp.test_utils import TestServer
 
-from benchmarks import recall_embedders, recall_quality
-from benchmarks.recall_embedders import AnyEmbedder, MiniLmReader, QueryEmbedder, ServedEmbedder
+from benchmarks.recall import embedders, search_quality
+from benchmarks.recall.embedders import AnyEmbedder, MiniLmReader, QueryEmbedder, ServedEmbedder
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.pretrained.sentences import CHUNK_BYTES_MAX, MINILM
+from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
 from tests.inference.pretrained.hub import need
 from tools.local_embed_server import Server
 
@@ -26,18 +26,18 @@ def builtin() -> BuiltinEmbedder:
 
 def chosen(*arguments: str) -> AnyEmbedder:
     parser = ArgumentParser()
-    recall_embedders.add_options(parser)
-    return recall_embedders.chosen(parser.parse_args(arguments))
+    embedders.add_options(parser)
+    return embedders.chosen(parser.parse_args(arguments))
 
 
 def vectors(embedder: AnyEmbedder, texts: Sequence[str]) -> np.ndarray:
-    return np.stack([np.frombuffer(row.vector, "<f2") for row in recall_embedders.vector_rows(embedder, texts)])
+    return np.stack([np.frombuffer(row.vector, "<f2") for row in embedders.vector_rows(embedder, texts)])
 
 
 def test_the_built_in_embedder_gives_each_message_one_vector_and_a_blank_one_none() -> None:
     embedder = chosen()
 
-    rows = recall_embedders.vector_rows(embedder, TEXTS)
+    rows = embedders.vector_rows(embedder, TEXTS)
 
     assert [(row.ordinal, row.start, row.end) for row in rows] == [(0, 0, 26), (2, 0, 1000)]
     assert isinstance(embedder, BuiltinEmbedder)
@@ -49,12 +49,12 @@ def test_minilm_gets_long_messages_in_the_chunks_of_a_node_and_reads_a_query_wit
     need(MINILM)
     embedder = chosen("--embedder", "minilm")
 
-    rows = recall_embedders.vector_rows(embedder, TEXTS)
+    rows = embedders.vector_rows(embedder, TEXTS)
 
     assert isinstance(embedder, MiniLmReader)
     assert [row.ordinal for row in rows] == [0, 2, 2]
     assert all(row.end - row.start <= CHUNK_BYTES_MAX for row in rows)
-    viola, train = (recall_embedders.pool(embedder, "viola train")({word: 1.0}) for word in ("viola", "train"))
+    viola, train = (embedders.pool(embedder, "viola train")({word: 1.0}) for word in ("viola", "train"))
     assert viola @ vectors(embedder, TEXTS[:1])[0] > train @ vectors(embedder, TEXTS[:1])[0]
 
 
@@ -69,7 +69,7 @@ async def test_a_servers_vectors_are_the_models_and_those_of_a_query_do_not_depe
             embedder = chosen("--embedder", address, "--embedding-dimension", "256")
             assert isinstance(embedder, ServedEmbedder)
             try:
-                return vectors(embedder, texts), recall_embedders.pool(embedder, texts[1])({"train": 9.0})
+                return vectors(embedder, texts), embedders.pool(embedder, texts[1])({"train": 9.0})
             finally:
                 embedder.close()
 
@@ -81,7 +81,7 @@ async def test_a_servers_vectors_are_the_models_and_those_of_a_query_do_not_depe
 
 def test_only_what_reads_whole_queries_is_asked_for_them(builtin: BuiltinEmbedder) -> None:
     assert not isinstance(builtin, QueryEmbedder)
-    assert (recall_embedders.pool(builtin, "any")({"tea": 1.0}) == builtin.embed_query({"tea": 1.0})).all()
+    assert (embedders.pool(builtin, "any")({"tea": 1.0}) == builtin.embed_query({"tea": 1.0})).all()
 
 
 @pytest.mark.parametrize(
@@ -95,5 +95,5 @@ def test_only_what_reads_whole_queries_is_asked_for_them(builtin: BuiltinEmbedde
 def test_wrong_options_are_said_in_a_line(
     arguments: list[str], told: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert recall_quality.main([*arguments, "--data", str(tmp_path)]) == 2
+    assert search_quality.main([*arguments, "--data", str(tmp_path)]) == 2
     assert told in capsys.readouterr().err

@@ -18,8 +18,8 @@ from engram.events import (
 )
 from engram.inference.builtin import DIMENSION, MODEL
 from engram.log.consensus.types import Entry, HardState
-from engram.log.disk.changes import Append
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import Append
 from engram.projections.primary.store import PrimaryStore
 from engram.session_ids import namespace_id
 

@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engram.cli.remote import RemoteError, stream_from
+from engram.cli.node_client import RemoteError, stream_from
 from engram_client import AsyncEngram
 from engram_client.errors import StrangerError
 from tests.certificates import HOST, Pair, issue, new_authority

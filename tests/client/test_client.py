@@ -1,7 +1,7 @@
 import pytest
 
 from engram_client import ConflictError, Engram, InvalidError, Session, UnavailableError
-from engram_client.parts import PART_LINES, Cutter
+from engram_client.export_splitting import PART_LINES, Cutter
 
 
 class TestSessions:

@@ -6,7 +6,7 @@ import httpx2
 import pytest
 
 from engram_client import AsyncEngram, ConflictError, Documents, Engram, InvalidError, TooLargeError
-from engram_client.operations import PART_BYTES_MAX, PART_OPS_MAX, parts
+from engram_client.document_batches import PART_BYTES_MAX, PART_OPS_MAX, parts
 from engram_client.testing import Fault, Faulty
 from engram_client.wire import DocumentFilter, DocumentName, DocumentOp, PutOp
 from tests.server_process import ServerProcess

@@ -15,7 +15,7 @@ from engram_client import (
     routes,
 )
 from engram_client.call import Call, Route, nothing
-from engram_client.nodes import Nodes
+from engram_client.node_pool import Nodes
 from engram_client.retry import Trial
 
 A, B, C = "http://a:1", "http://b:1", "http://c:1"

@@ -16,7 +16,7 @@ from engram_client import (
     Session,
     TooLargeError,
 )
-from engram_client.drafts import BATCH_MESSAGES_MAX
+from engram_client.message_batches import BATCH_MESSAGES_MAX
 from tests.server_process import ServerProcess
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from engram_client import Engram
 from engram_client.errors import InvalidError, StrangerError
-from engram_client.mcp.home import Home
-from engram_client.trust import Verify
+from engram_client.mcp.storage import Home
+from engram_client.tls import Verify
 from tests.certificates import HOST, Pair, issue, new_authority, trusting
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 

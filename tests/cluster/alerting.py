@@ -27,7 +27,7 @@ from urllib.request import urlretrieve
 import uvloop
 from rich.console import Console
 
-from engram.clock import SystemClock
+from engram.util.clock import SystemClock
 from tests.cluster.asking import ask, ask_json
 from tests.cluster.cluster_process import Cluster, Plan
 from tests.cluster.losses import filled

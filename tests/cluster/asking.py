@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request
+from benchmarks.measurement.http_connection import Answer, Connection, build_request
 
 ASK_S = 2.0
 

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
 from engram.projections.primary.store import PrimaryStore
 from tests.cluster.asking import AnswerError, told
 from tests.cluster.workload import Workload, Writer

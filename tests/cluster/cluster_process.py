@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks.bench_revision import check_out
-from benchmarks.connection import Answer
+from benchmarks.measurement.http_connection import Answer
+from benchmarks.speed.bench_revision import check_out
 from tests.cluster.asking import AnswerError, ask, ask_json, told
 from tests.cluster.proxy import Network
 from tests.cluster.sockets import find_dialler

@@ -27,7 +27,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from benchmarks.timing import describe_machine
+from benchmarks.measurement.timing import describe_machine
 from tests.cluster import encryption, faults, losses, report, upgrade
 from tests.cluster.checks import check_nodes, differing, digests
 from tests.cluster.cluster_process import Cluster, Node, Plan

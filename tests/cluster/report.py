@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 from rich.table import Table
 
-from benchmarks.timing import Timing
+from benchmarks.measurement.timing import Timing
 from tests.cluster.scene import Round
 
 PREDECESSOR_MS = 763.0

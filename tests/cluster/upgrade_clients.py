@@ -8,7 +8,7 @@ from typing import Any, Self
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
 from tests.cluster.asking import AnswerError, ask, told
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.waiting import pause

@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import NamedTuple, Self
 from urllib.parse import quote, urlsplit
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause, wait_until
 

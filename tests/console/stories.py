@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-from engram.clock import SystemClock
 from engram.events import Event, FactPinned, MessageAppended, SessionCreated
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.util.clock import SystemClock
 
 
 class Story(NamedTuple):

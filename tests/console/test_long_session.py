@@ -18,9 +18,9 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Browser, Error, Page, expect
 
-from benchmarks.processor import wait_idle
+from benchmarks.measurement.cpu_time import wait_idle
 from engram.events import MessageAppended, Role
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
 from tests.console.looking import opened
 from tests.server_process import ServerProcess, find_free_port
 

@@ -5,8 +5,8 @@ import pytest
 
 from engram.log.consensus.storage import Storage
 from engram.log.consensus.types import ConfState, Entry, HardState
-from engram.log.disk.changes import Append
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import Append
 from tests.contracts.storage_contract import StorageContract, Written
 from tests.log.consensus.memory_storage import MemoryStorage
 from tests.log.logs import opened

@@ -7,14 +7,14 @@ import numpy as np
 import numpy.typing as npt
 import pytest
 
-from engram.clock import SystemClock
 from engram.events import Event
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.lance.feed import FeedOptions, LanceFeed
 from engram.projections.lance.rows import Scope
 from engram.projections.primary.rows import EmbeddedRow
 from engram.projections.primary.store import PrimaryStore
+from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 from tests.contracts.vectors_contract import Neighbour, Vectors, VectorsContract
 from tests.projections.embedded import LOG_END, MODEL, store_at

@@ -30,8 +30,8 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
-from benchmarks.conversations import Conversations
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.random_conversations import Conversations
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
 CLIENTS = 8

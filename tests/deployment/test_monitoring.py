@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from tests.server_process import PROJECT
 from tools.dashboard import PATH as DASHBOARD
 from tools.dashboard import dashboard, rendered

@@ -20,8 +20,8 @@ import apsw
 import pytest
 
 import engram.disk.files
+import engram.log.disk.pragmas
 import engram.log.disk.rows
-import engram.log.disk.settings
 import engram.log.disk.sqlite
 from engram.disk.database import Database, Pragma
 from engram.errors import StorageError
@@ -274,7 +274,7 @@ def mount(
     apsw.randomness(0)  # and so drawn anew, from the disk's generator
     settings = [
         Pragma(name, checkpoint_pages if name == "wal_autocheckpoint" else value)
-        for name, value in engram.log.disk.settings.SETTINGS
+        for name, value in engram.log.disk.pragmas.SETTINGS
     ]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "unraisablehook", _ignore_sqlite)

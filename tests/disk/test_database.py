@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from engram.disk.bulk import insert_rows, look_up
 from engram.disk.database import Connection, Database, FileFormat, Pragma, file_format, is_empty, quick_check, stamp
-from engram.disk.many_rows import insert_rows, look_up
 from engram.errors import CorruptionError, StorageError
 
 EXCLUSIVE_WAL = (
@@ -25,7 +25,7 @@ OPEN_IT = """
 import asyncio, sys
 from pathlib import Path
 from engram.disk.database import Database
-from engram.disk.many_rows import insert_rows
+from engram.disk.bulk import insert_rows
 from engram.errors import StorageError
 
 async def main():

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from engram.disk.room import Room
+from engram.disk.free_space import FreeSpaceGuard
 from engram.errors import CorruptionError, StorageError
 from engram.log.consensus.types import HardState
-from engram.log.disk.changes import Append
-from engram.log.disk.mark import MARK_BYTES, mark_of
+from engram.log.disk.flush_marker import MARK_BYTES, mark_of
 from engram.log.disk.rows import as_row
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, examine
+from engram.log.disk.write_plan import Append
 from tests.disk.crash_vfs import PATH, done, mount, mounted
 from tests.disk.medium import Disk, Trouble
 from tests.disk.trial import WAL, Image, Trial, explained
@@ -235,7 +235,7 @@ def test_a_log_that_waits_for_room_goes_on_as_if_there_had_been_some(step: int) 
     """SQLite takes back what did not fit; what is left of it beside the file must not be taken for more than that."""
     secret = [entry(index, data=b"secret-%d" % index * 900) for index in range(4, 7)]
 
-    class Cleared(Room):
+    class Cleared(FreeSpaceGuard):
         waited = 0
 
         async def make_more(self, tries: int) -> None:

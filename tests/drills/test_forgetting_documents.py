@@ -8,7 +8,7 @@ import pytest
 
 from engram.cli import main
 from engram.events import Event, RecordPut, SessionCreated
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
 from engram.session_ids import namespace_id
 from tests.cli.data_folder import AT_MS
 from tests.drills.test_forgetting import Node

@@ -24,7 +24,7 @@ from engram.inference.builtin import (
     read_matrix,
 )
 from engram.inference.lexicon import TELLING_CHARACTERS, own_lexicon
-from engram.inference.subwords import encoder
+from engram.inference.subword_tokenizer import encoder
 
 EMBEDDER = BuiltinEmbedder()
 

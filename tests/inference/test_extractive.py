@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from engram.events import Role
 from engram.inference.extractive import BYTES_MAX, BYTES_MIN, GAP, STEPS_BYTES_MAX, ExtractiveSummarizer, summarize
 from engram.inference.sentences import SENTENCE_BYTES_MAX
-from engram.inference.summarizer import Said
-from engram.workers.extracts import terms_of
+from engram.inference.summarizer import TranscriptLine
+from engram.workers.extractive_summarizer import terms_of
 
 MAY_1 = 1_777_593_600_000
 DAY_MS = 86_400_000
@@ -22,11 +22,11 @@ LECTURE = "\n".join(
 )
 
 
-def said(text: str, role: Role = "user", *, name: str | None = None, day: int = 0) -> Said:
-    return Said(role, name, text, MAY_1 + day * DAY_MS)
+def said(text: str, role: Role = "user", *, name: str | None = None, day: int = 0) -> TranscriptLine:
+    return TranscriptLine(role, name, text, MAY_1 + day * DAY_MS)
 
 
-def summary(*messages: Said) -> str:
+def summary(*messages: TranscriptLine) -> str:
     return summarize(messages, terms_of)
 
 
@@ -41,7 +41,7 @@ def test_what_the_user_tells_of_himself_outlives_an_assistants_lectures() -> Non
     assert text.count("Drinking") <= 1
 
 
-def talk(*turns: str) -> list[Said]:
+def talk(*turns: str) -> list[TranscriptLine]:
     """A conversation, the user's turn first."""
     roles: Sequence[Role] = ("user", "assistant")
     return [said(text, roles[place % 2]) for place, text in enumerate(turns)]
@@ -295,8 +295,8 @@ _roles = st.sampled_from(["user", "assistant", "system", "tool"])
 _texts = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=3000)
 
 
-@given(st.lists(st.builds(Said, _roles, st.none(), _texts, st.integers(0, MAY_1)), min_size=1, max_size=12))
-def test_whatever_was_said_the_summary_is_short_and_not_blank(messages: list[Said]) -> None:
+@given(st.lists(st.builds(TranscriptLine, _roles, st.none(), _texts, st.integers(0, MAY_1)), min_size=1, max_size=12))
+def test_whatever_was_said_the_summary_is_short_and_not_blank(messages: list[TranscriptLine]) -> None:
     text = summarize(messages, terms_of)
 
     assert text.strip()

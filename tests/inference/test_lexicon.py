@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from benchmarks.recall_languages import by_language, measure
+from benchmarks.recall.languages import by_language, measure
 from engram.errors import ConfigError
 from engram.inference import lexicon
 from engram.inference.builtin import BuiltinEmbedder

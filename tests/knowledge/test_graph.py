@@ -1,13 +1,13 @@
 """Names and what leads from one to another."""
 
 from engram.knowledge.graph import HOPS_MAX, Entity, dot, entities, path, related
-from engram.knowledge.statements import Held, Said, Statement, history
+from engram.knowledge.statements import SourcedStatement, Statement, ValidityPeriod, history
 
 
-def held(*statements: tuple[str, str, str]) -> list[Held]:
+def held(*statements: tuple[str, str, str]) -> list[ValidityPeriod]:
     """Return what statements say, given as subject, relation and object."""
     return history(
-        Said(Statement(subject=subject, relation=relation, object=thing), f"st-{slot}", slot, slot, 0, "s1")
+        SourcedStatement(Statement(subject=subject, relation=relation, object=thing), f"st-{slot}", slot, slot, 0, "s1")
         for slot, (subject, relation, thing) in enumerate(statements)
     )
 

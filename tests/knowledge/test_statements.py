@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.knowledge.names import replaces_by_default
-from engram.knowledge.statements import Held, Said, Statement, history
+from engram.knowledge.normalization import replaces_by_default
+from engram.knowledge.statements import SourcedStatement, Statement, ValidityPeriod, history
 
 NAMES = st.sampled_from(["Porto", "Oslo", "porto "])
 DAYS = st.integers(1, 9)
@@ -28,7 +28,7 @@ def said(
     replaces: bool | None = None,
     slot: int = 1,
     at: str = "1 Dec",
-) -> Said:
+) -> SourcedStatement:
     """Return a statement about the user, stated on the day `at`."""
     statement = Statement(
         relation=relation, object=thing,
@@ -36,10 +36,10 @@ def said(
         valid_from_ms=day(since) if isinstance(since, str) else since,
         valid_to_ms=day(until) if isinstance(until, str) else until,
     )  # fmt: skip
-    return Said(statement, f"st-{slot}", slot, slot, day(at), "s1")
+    return SourcedStatement(statement, f"st-{slot}", slot, slot, day(at), "s1")
 
 
-def told(held: Held) -> str:
+def told(held: ValidityPeriod) -> str:
     """Return something that held as `Porto 1 May to 1 Aug`."""
     since, until = (
         "" if ms is None else f"{(at := datetime.fromtimestamp(ms / 1000, UTC)).day} {at:%b}"
@@ -48,7 +48,7 @@ def told(held: Held) -> str:
     return f"{held.object} {since} to {until}".strip()
 
 
-def current(statements: Sequence[Said], at: str = "1 Dec") -> list[str]:
+def current(statements: Sequence[SourcedStatement], at: str = "1 Dec") -> list[str]:
     return [held.object for held in history(statements) if held.holds_at(day(at))]
 
 
@@ -119,7 +119,7 @@ def test_what_is_replaced_at_once_is_listed() -> None:
 
 
 @st.composite
-def statements(draw: st.DrawFn, *, replaces: bool | None = None) -> list[Said]:
+def statements(draw: st.DrawFn, *, replaces: bool | None = None) -> list[SourcedStatement]:
     """Some statements with one subject and relation."""
     count = draw(st.integers(0, 7))
     return [
@@ -131,7 +131,7 @@ def statements(draw: st.DrawFn, *, replaces: bool | None = None) -> list[Said]:
     ]  # fmt: skip
 
 
-def ends_by_definition(group: Sequence[Said], this: Said) -> int | None:
+def ends_by_definition(group: Sequence[SourcedStatement], this: SourcedStatement) -> int | None:
     """Return when a statement ends, by comparing it with all others."""
     later = [each for each in group if (each.from_ms, each.slot) > (this.from_ms, this.slot)]
     ends = [this.statement.valid_to_ms]
@@ -144,7 +144,7 @@ def ends_by_definition(group: Sequence[Said], this: Said) -> int | None:
 
 
 @given(statements(), DAYS)
-def test_what_holds_is_what_the_definition_says(group: list[Said], at_ms: int) -> None:
+def test_what_holds_is_what_the_definition_says(group: list[SourcedStatement], at_ms: int) -> None:
     ends = [(each, ends_by_definition(group, each)) for each in group]
     expected = {
         each.statement.object.strip().lower()
@@ -158,19 +158,19 @@ def test_what_holds_is_what_the_definition_says(group: list[Said], at_ms: int) -
 
 
 @given(statements(replaces=True), DAYS)
-def test_where_each_replaces_one_object_is_current_at_most(group: list[Said], at_ms: int) -> None:
+def test_where_each_replaces_one_object_is_current_at_most(group: list[SourcedStatement], at_ms: int) -> None:
     assert len([held for held in history(group) if held.holds_at(at_ms)]) <= 1
 
 
 @given(statements().flatmap(lambda group: st.tuples(st.just(group), st.permutations(group))))
-def test_statements_are_a_set(groups: tuple[list[Said], list[Said]]) -> None:
+def test_statements_are_a_set(groups: tuple[list[SourcedStatement], list[SourcedStatement]]) -> None:
     group, shuffled = groups
 
     assert history(shuffled) == history(group)
 
 
 @given(statements())
-def test_every_statement_is_a_source_of_one_period(group: list[Said]) -> None:
+def test_every_statement_is_a_source_of_one_period(group: list[SourcedStatement]) -> None:
     sources = [source.slot for period in history(group) for source in period.sources]
 
     assert sorted(sources) == sorted(each.slot for each in group)

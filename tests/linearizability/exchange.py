@@ -8,7 +8,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
 from tests.cluster.asking import header, told
 from tests.linearizability.history import (
     READS,

@@ -14,8 +14,8 @@ from pathlib import Path
 
 from engram.errors import StorageError
 from engram.log.consensus.types import HardState
-from engram.log.disk.changes import Append
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import Append
 from tests.log.logs import entry
 
 

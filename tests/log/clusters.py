@@ -7,15 +7,15 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
-from engram.clock import SystemClock
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import WINDOW_BYTES_MAX, SqliteLog
-from engram.log.exchange import Exchange
 from engram.log.options import Options
 from engram.log.proposals import Position
 from engram.log.replica import Replica
+from engram.log.transport_adapter import TransportAdapter
 from engram.tls.nodes import NodeTls
+from engram.util.clock import SystemClock
 from tests.log.nodes import until
 from tests.log.replicas import Transactions
 from tests.server_process import find_free_port
@@ -69,7 +69,7 @@ class Node:
         self.replica = Replica(
             self.log, clock=SystemClock(), rng=random.Random(self.id), metrics=Transactions(), options=self._options
         )
-        self.exchange = Exchange(
+        self.exchange = TransportAdapter(
             self.replica,
             self.log,
             address=self.address,

@@ -17,7 +17,7 @@ from engram.log.consensus.types import (
     ProposalDroppedError,
     Role,
 )
-from engram.log.exchange import Exchange
+from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Hello, Introduction, Welcome
 from engram.log.wire.handshake import Identity, Refusal
 from engram.log.wire.peer import PeerOptions
@@ -31,7 +31,7 @@ HOST = "127.0.0.1"
 ROWS_READ_MAX = 1_000
 
 
-class Mailbox(Exchange):
+class Mailbox(TransportAdapter):
     """Keeps what arrives, in the place of a replica, and can be told to take nothing for a while."""
 
     def __init__(self) -> None:
@@ -243,7 +243,7 @@ def append(to: int, index: int, size: int, *, sender: int = 1) -> Message:
     return Message(type=MessageType.APPEND, to=to, sender=sender, term=1, log_term=1, index=index, entries=(entry,))
 
 
-class Node(Exchange):
+class Node(TransportAdapter):
     """A node of the core with a disk in memory. It is driven by what arrives, by proposals, and by a timer."""
 
     TICK_S = 0.02

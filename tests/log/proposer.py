@@ -13,10 +13,10 @@ import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from engram.clock import SystemClock
 from engram.errors import FatalError, NotReadyError
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.replica import Replica
+from engram.util.clock import SystemClock
 from tests.log.appender import payload, say
 from tests.log.replicas import Transactions
 

@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from engram.clock import SystemClock
 from engram.log.consensus.types import Entry
 from engram.log.disk.sqlite import WINDOW_BYTES_MAX
 from engram.log.options import Options
 from engram.log.replica import Replica
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
+from engram.util.clock import SystemClock
 from tests.log.logs import opened
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from engram.errors import ConflictError, InvalidError, NotClusteredError, NotReadyError
 from engram.log.consensus.types import Change, ChangeKind
-from engram.log.members.changing import MembershipChanges
+from engram.log.members.changes import MembershipChanges
 from tests.log.clusters import formed, nodes
 from tests.log.nodes import until
 

@@ -3,7 +3,7 @@
 from tests.mutants.mutant import Mutant
 
 _LOG = "tests/log/disk/test_sqlite.py"
-_INSTALLATION, _OPENING = "tests/log/test_installation.py", "tests/log/disk/test_opening.py"
+_INSTALLATION, _OPENING = "tests/log/test_installation.py", "tests/log/disk/test_startup.py"
 _CONTRACT, _MODEL = "tests/contracts/test_storage.py", "tests/log/test_storage_model.py"
 _WINDOW = "tests/property/test_window.py"
 
@@ -11,7 +11,7 @@ MUTANTS = (
     Mutant(
         "vote-not-persisted",
         "after a restart a node votes again in the same term",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "term, vote = append.hard_state.term, append.hard_state.vote",
         "term, vote = append.hard_state.term, state.vote",
         (_LOG, _CONTRACT),
@@ -19,15 +19,15 @@ MUTANTS = (
     Mutant(
         "recorded-commit-index-lowered",
         "after a restart entries that were applied may be replaced",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "commit = max(commit, append.hard_state.commit)",
         "commit = append.hard_state.commit",
-        ("tests/log/disk/test_changes.py",),
+        ("tests/log/disk/test_write_plan.py",),
     ),
     Mutant(
         "committed-entry-replaced",
         "the last line of defence before a committed entry is written over is gone",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "    if first <= commit:\n",
         "    if first < commit:\n",
         (_LOG,),
@@ -35,7 +35,7 @@ MUTANTS = (
     Mutant(
         "gap-in-the-log",
         "entries are written behind ones that are not there",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "if first > last_index + 1:",
         "if first > last_index + 2:",
         (_LOG,),
@@ -43,7 +43,7 @@ MUTANTS = (
     Mutant(
         "last-entry-not-truncated",
         "a conflicting last entry is not removed",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "if first <= state.last_index:",
         "if first < state.last_index:",
         (_LOG, _CONTRACT),
@@ -51,7 +51,7 @@ MUTANTS = (
     Mutant(
         "flush-left-to-the-system",
         "a power cut takes what was acknowledged",
-        "engram/log/disk/settings.py",
+        "engram/log/disk/pragmas.py",
         'Pragma("synchronous", 2),',
         'Pragma("synchronous", 1),',
         (_LOG,),
@@ -71,7 +71,7 @@ MUTANTS = (
         "engram/disk/database.py",
         "        if connection.in_transaction:",
         "        if False:",
-        ("tests/disk/test_inline.py",),
+        ("tests/disk/test_inline_queries.py",),
     ),
     Mutant(
         "cursor-left-open",
@@ -116,7 +116,7 @@ MUTANTS = (
     Mutant(
         "log-of-another-node-opened",
         "a node speaks with another's votes and entries",
-        "engram/log/disk/opening.py",
+        "engram/log/disk/startup.py",
         "if state.node_id != new.node_id:",
         "if state.node_id == 0:",
         (_LOG, _OPENING),
@@ -124,7 +124,7 @@ MUTANTS = (
     Mutant(
         "boot-epoch-not-counted",
         "what is left over from an earlier run cannot be told from what is new",
-        "engram/log/disk/opening.py",
+        "engram/log/disk/startup.py",
         "boot_epoch=state.boot_epoch + 1",
         "boot_epoch=state.boot_epoch",
         (_OPENING,),
@@ -132,7 +132,7 @@ MUTANTS = (
     Mutant(
         "boot-epoch-not-durable",
         "two runs have the same epoch after a crash",
-        "engram/log/disk/opening.py",
+        "engram/log/disk/startup.py",
         "    rows.save_state(connection, state)\n    return Opened",
         "    return Opened",
         (_OPENING,),
@@ -140,7 +140,7 @@ MUTANTS = (
     Mutant(
         "older-snapshot-installed",
         "a snapshot takes the place of entries that are committed here",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "if meta.index <= state.commit or hard_state.term",
         "if meta.index < 0 or hard_state.term",
         (_INSTALLATION,),
@@ -148,7 +148,7 @@ MUTANTS = (
     Mutant(
         "snapshot-installed-in-two-transactions",
         "a crash in the middle leaves neither the old log nor the new",
-        "engram/log/disk/staging.py",
+        "engram/log/disk/snapshot_staging.py",
         "        truncate(connection, commit + 1)\n",
         '        truncate(connection, commit + 1)\n        connection.execute("COMMIT")\n        connection.execute("BEGIN IMMEDIATE")\n',
         (_INSTALLATION,),
@@ -156,7 +156,7 @@ MUTANTS = (
     Mutant(
         "snapshot-with-rows-of-another-term",
         "rows of another history become the log",
-        "engram/log/disk/staging.py",
+        "engram/log/disk/snapshot_staging.py",
         "    if newest != (term,):\n",
         "    if newest is None:\n",
         (_INSTALLATION,),
@@ -164,7 +164,7 @@ MUTANTS = (
     Mutant(
         "snapshot-behind-a-gap",
         "staged rows that do not follow the log become part of it",
-        "engram/log/disk/staging.py",
+        "engram/log/disk/snapshot_staging.py",
         "return first <= commit + 1 or commit == 0",
         "return first <= commit + 2 or commit == 0",
         (_INSTALLATION,),
@@ -172,7 +172,7 @@ MUTANTS = (
     Mutant(
         "what-was-staged-before-stays",
         "rows of two transfers are mixed",
-        "engram/log/disk/staging.py",
+        "engram/log/disk/snapshot_staging.py",
         "    if anew:\n        clear(connection)\n",
         "",
         (_INSTALLATION,),
@@ -188,7 +188,7 @@ MUTANTS = (
     Mutant(
         "cluster-founded-on-a-log-with-entries",
         "what a node held is lost when it founds a cluster",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "if state.last_index or state.cluster_id or state.base_members != ConfState():",
         "if state.cluster_id or state.base_members != ConfState():",
         (_LOG,),
@@ -204,7 +204,7 @@ MUTANTS = (
     Mutant(
         "first-index-is-always-behind-the-base",
         "the log in memory and its first index do not fit: wrong entries are sent",
-        "engram/log/disk/window.py",
+        "engram/log/disk/tail_cache.py",
         "return self.last_index + 1 - len(self._entries)",
         "return self.base_index + 1",
         (_CONTRACT, _WINDOW),
@@ -212,7 +212,7 @@ MUTANTS = (
     Mutant(
         "entries-above-the-base-trimmed",
         "Raft asks for an entry that memory does not hold any more",
-        "engram/log/disk/window.py",
+        "engram/log/disk/tail_cache.py",
         "droppable = min(up_to, self.base_index)",
         "droppable = up_to",
         (_WINDOW,),
@@ -220,7 +220,7 @@ MUTANTS = (
     Mutant(
         "term-before-the-window-forgotten",
         "the first append to a follower names the wrong term",
-        "engram/log/disk/window.py",
+        "engram/log/disk/tail_cache.py",
         "            self._term_before = entry.term\n",
         "",
         (_WINDOW,),
@@ -228,7 +228,7 @@ MUTANTS = (
     Mutant(
         "truncation-in-the-file-only",
         "memory holds entries that another leader has replaced",
-        "engram/log/disk/window.py",
+        "engram/log/disk/tail_cache.py",
         "        del self._entries[place:]\n        self.last_index",
         "        self.last_index",
         (_CONTRACT, _WINDOW),
@@ -260,7 +260,7 @@ MUTANTS = (
     Mutant(
         "erasure-without-a-rebuild",
         "a truncation has left copies of an erased text in the file",
-        "engram/log/disk/changes.py",
+        "engram/log/disk/write_plan.py",
         "rebuild_due=state.rebuild_due or truncate_from is not None,",
         "rebuild_due=state.rebuild_due,",
         (_LOG,),
@@ -268,7 +268,7 @@ MUTANTS = (
     Mutant(
         "deleted-bytes-not-overwritten",
         "an erased text can be read from the file",
-        "engram/log/disk/settings.py",
+        "engram/log/disk/pragmas.py",
         'Pragma("secure_delete", 1),',
         'Pragma("secure_delete", 0),',
         (_LOG,),

@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 import uvloop
 
-from engram.node import loop_errors
+from engram.node import event_loop
 
 FATAL = "Fatal error on SSL protocol"
 
@@ -32,7 +32,7 @@ def test_a_farewell_that_comes_too_late_is_no_error(caplog: pytest.LogCaptureFix
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         closed = runner.run(of_closed())
         for message, error in ((FATAL, closed), (FATAL, RuntimeError("a bug")), ("a task failed", closed)):
-            loop_errors.tell(runner.get_loop(), {"message": message, "exception": error})
+            event_loop.log_loop_error(runner.get_loop(), {"message": message, "exception": error})
 
     errors = [record.getMessage().splitlines()[0] for record in caplog.records if record.levelno >= logging.ERROR]
     assert errors == [FATAL, "a task failed"]

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from engram.api.access.entrance import Entrance
+from engram.api.auth.authenticator import Authenticator
 from engram.errors import ConfigError
-from engram.node import admission
-from engram.node.admission import SettingsKey
-from engram.settings.access import SetKey
+from engram.node import auth_setup
+from engram.node.auth_setup import SettingsKey
+from engram.settings.auth import SetKey
 from tests.log.nodes import until
 
 FIRST, SECOND = "1" * 32, "2" * 40
@@ -19,11 +19,11 @@ FIRST, SECOND = "1" * 32, "2" * 40
 async def test_a_new_key_in_the_file_takes_the_place_of_the_old_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(admission, "LOOK_S", 0.001)
+    monkeypatch.setattr(auth_setup, "LOOK_S", 0.001)
     path = tmp_path / "operator.key"
     path.write_text(FIRST)
     known = await asyncio.to_thread(SettingsKey, SetKey(name="ENGRAM_OPERATOR_KEY", file=path))
-    entrance = Entrance(operator_key=lambda: known.digest)
+    entrance = Authenticator(operator_key=lambda: known.digest)
 
     def opens(key: str) -> bool:
         return entrance.visitor({"X-API-Key": key}).is_known

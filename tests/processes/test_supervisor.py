@@ -9,13 +9,13 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import pytest
 
-from engram.clock import SystemClock
-from engram.processes.background import READY
-from engram.processes.channel import Channel, connected
-from engram.processes.supervisor import keep
-from engram.processes.topic import Topic
+from engram.processes.on_demand import READY
+from engram.processes.rpc import Channel, connected
+from engram.processes.rpc_method import RpcMethod
+from engram.processes.supervisor import supervise
+from engram.util.clock import SystemClock
 
-WHO = Topic("who", str, tuple[int, str])
+WHO = RpcMethod("who", str, tuple[int, str])
 
 TARGET = "tests.processes.test_supervisor:answer_until_the_end"
 
@@ -56,7 +56,7 @@ async def test_a_process_that_is_killed_is_started_anew_and_ends_with_its_keeper
             is_second.set()
 
     async with asyncio.TaskGroup() as tasks:
-        keeping = tasks.create_task(keep("echo", TARGET, working(use), clock=SystemClock(), rng=random.Random(1)))
+        keeping = tasks.create_task(supervise("echo", TARGET, working(use), clock=SystemClock(), rng=random.Random(1)))
         await is_second.wait()
         keeping.cancel()
 

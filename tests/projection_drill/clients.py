@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
-from benchmarks.conversations import Conversations
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.random_conversations import Conversations
 from engram.errors import first_of
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause

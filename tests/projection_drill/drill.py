@@ -27,7 +27,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from benchmarks.timing import describe_machine
+from benchmarks.measurement.timing import describe_machine
 from tests.projection_drill import report
 from tests.projection_drill.clients import Asked, Habits
 from tests.projection_drill.faults import FAULTS

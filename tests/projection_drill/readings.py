@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection, build_request, session_path
-from benchmarks.conversations import Conversations
+from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.random_conversations import Conversations
 from tests.cluster.asking import AnswerError, told
 from tests.projection_drill.expectations import Expected, shown
 

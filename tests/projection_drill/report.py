@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 from rich.table import Table
 
-from benchmarks.timing import Timing
+from benchmarks.measurement.timing import Timing
 
 
 class Latency(msgspec.Struct, kw_only=True):

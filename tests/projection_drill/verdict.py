@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from engram.projections.lance.driver import driver
+from engram.projections.lance.lazy_import import driver
 from engram.projections.primary.store import PrimaryStore
 from tests.projection_drill.expectations import Expected, wrong_facts, wrong_messages
 from tests.projection_drill.readings import Readings, differing, facts_path, messages_path, read_everything

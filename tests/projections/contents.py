@@ -4,7 +4,7 @@ import sqlite3
 from pathlib import Path
 from typing import Any
 
-from engram.projections.primary.read_models import READ_MODELS
+from engram.projections.primary.row_scan import READ_MODELS
 
 PLACES = frozenset({"slot", "session_key", "s.session_key", "updated_index", "vectors_index", "only_row"})
 """Columns that hold log indexes; and one that holds nothing."""

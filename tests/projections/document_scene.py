@@ -8,9 +8,9 @@ import msgspec
 
 from engram.events import Event, RecordPut
 from engram.projections.lance.document_feed import STANDS_MS, DocumentFeed
-from engram.projections.lance.driver import driver
+from engram.projections.lance.lazy_import import driver
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.documents.long_term import describe
+from engram.recall.documents.lance_fields import describe
 from engram.session_ids import namespace_id
 from tests.projections.embedded import LOG_END, store_at
 from tests.projections.histories import MemoryLog

@@ -24,8 +24,8 @@ from engram.events import (
     encode,
 )
 from engram.projections.entries import LogEntry
-from engram.projections.ledger.state import Verdict
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import Verdict
 
 BOOT = "boot-1"
 TERM = 1

@@ -10,9 +10,9 @@ import signal
 import sys
 from pathlib import Path
 
-from engram.clock import SystemClock
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed
+from engram.util.clock import SystemClock
 from tests.projections.embedded import LOG_END, Rows, row, store_at
 
 BATCH_ROWS = 5

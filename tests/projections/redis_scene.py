@@ -9,18 +9,18 @@ from typing import Self
 
 import pytest
 
-from engram.clock import SystemClock
 from engram.events import TENANT_DEFAULT, Event, encode
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
+from engram.projections.maintenance.redis_comparison import differences
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.redis.client import RedisStore
 from engram.projections.redis.feed import RedisFeed
-from engram.projections.redis.memory import ShortTermMemory
-from engram.projections.redis.rows import KeySpace
+from engram.projections.redis.layout import KeySpace
+from engram.projections.redis.projection import ShortTermMemory
 from engram.projections.redis.status import RedisOptions
-from engram.projections.redis.store import RedisStore
-from engram.projections.upkeep.redis_comparison import differences
+from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 from tests.projections.histories import Entry, open_store
 from tests.redis_server import HAS_REDIS, NO_REDIS

@@ -16,10 +16,10 @@ from engram.errors import StorageError
 from engram.events import TENANT_DEFAULT, Event, MessageDeleted, SessionCreated, WorkAbandoned, decode
 from engram.projections.eraser import ENTRIES_MAX, Eraser
 from engram.projections.lance.feed import LanceFeed
-from engram.projections.ledger.erasures import ERASED
-from engram.projections.primary import blanking
+from engram.projections.maintenance.integrity_check import check_file
+from engram.projections.primary import erase_messages
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.upkeep.file_check import check_file
+from engram.projections.state_machine.erasures import ERASED
 from tests.projections.histories import (
     History,
     MemoryLog,
@@ -87,7 +87,7 @@ async def test_much_is_blanked_in_parts_and_takes_little_room_at_a_time(store: P
     assert (await store.counts()).messages == 1
     assert found == [], "the eraser is at it"
     assert at_the_fold < 6 * 1024 * 1024, "of 18 MB"
-    assert await store.ask(partial(blanking.left, log_indexes=range(1, 70))) == []
+    assert await store.ask(partial(erase_messages.left, log_indexes=range(1, 70))) == []
     assert b"secret" not in await asyncio.to_thread(store.path.read_bytes)
 
 
@@ -483,8 +483,8 @@ async def test_a_fact_of_a_session_that_ends_with_it_is_erased_whatever_the_batc
 async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(blanking, "PART_ROWS", 10)
-    monkeypatch.setattr(blanking, "STEP_ROWS", 4)
+    monkeypatch.setattr(erase_messages, "PART_ROWS", 10)
+    monkeypatch.setattr(erase_messages, "STEP_ROWS", 4)
     sessions = {"small": 6, "large": 23, "other": 5}
     history = [
         [event for n in range(count) for event in (said(f"m{n}", f"secret {n}", session_id=name), embedded(f"m{n}", 0, session_id=name))]

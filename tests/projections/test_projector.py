@@ -10,9 +10,9 @@ import pytest
 
 from engram.errors import CorruptionError, NoLeaderError, NotReadyError, TimedOutError
 from engram.projections.entries import LogEntry
-from engram.projections.ledger.state import Outcome, Verdict
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import REST_ENTRIES_MAX, Projector
+from engram.projections.state_machine.state import Outcome, Verdict
 from tests.cluster.waiting import wait_until
 from tests.projections.histories import Entry, MemoryLog, Status, entries_of, open_store, said
 

@@ -15,7 +15,7 @@ from engram.api.handlers.imports import EXPORT_TYPE
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.api.services import Services
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
 from tests.api.node import Entry, Node, running_node
 from tests.projections.histories import said
 

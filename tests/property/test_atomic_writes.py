@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from engram.errors import StorageError
 from engram.events import Event
-from engram.log.book import Member
+from engram.log.address_book import Member
 from engram.log.consensus.types import ConfState, HardState
-from engram.log.disk.changes import Append
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import Append
 from engram.projections.primary.store import PrimaryStore
 from tests.log.logs import opened, retained, run, snapshot_at
 from tests.projections.histories import apply, deleted, embedded, entries_of, open_store, pinned, said

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.latest import task_of
-from engram.recall.context.material import Material, exchanges
+from engram.recall.context.inputs import ContextCandidates, exchanges
 from engram.recall.context.packing import Packed, pack
+from engram.recall.context.recent_messages import task_of
 from engram.recall.context.render import (
     continues,
     conversation_section,
@@ -53,7 +53,7 @@ names = st.none() | st.sampled_from(["Melanie", "漢", "🎉 "])
 
 
 @st.composite
-def materials(draw: st.DrawFn) -> Material:
+def materials(draw: st.DrawFn) -> ContextCandidates:
     recent = [
         message(100 + place, text, role, name=name)
         for place, (text, role, name) in enumerate(
@@ -71,7 +71,7 @@ def materials(draw: st.DrawFn) -> Material:
     similarities = st.none() | st.floats(-1, 1)
     hits = [Hit(session(row.session_key), row, draw(st.floats(0, 1)), draw(similarities)) for row in found]
     offered = draw(st.integers(0, len(hits)))
-    return Material(
+    return ContextCandidates(
         listed=listed(
             [fact(number, text) for number, text in enumerate(draw(st.lists(texts, max_size=4)))],
             [summary(number, text, days=number % 2) for number, text in enumerate(draw(st.lists(texts, max_size=3)))],
@@ -87,7 +87,7 @@ def materials(draw: st.DrawFn) -> Material:
 
 
 @st.composite
-def budgets(draw: st.DrawFn, material: Material) -> int:
+def budgets(draw: st.DrawFn, material: ContextCandidates) -> int:
     """Any budget, among them the smallest ones and those that nearly fit everything."""
     whole = pack(material, 1_000_000, TOKENS).tokens
     near = st.integers(max(0, whole - 4), whole + 1)
@@ -111,7 +111,7 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
 @given(st.data())
 def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> None:
     material = data.draw(materials())
-    wrong = Material(
+    wrong = ContextCandidates(
         listed=listed(
             [
                 fact(number, row.text)._replace(tokens=data.draw(st.integers(0, 50)))
@@ -166,7 +166,7 @@ def rendered(packed: Packed) -> list[str]:
     return [section.written for section in sections]
 
 
-def spoken(material: Material, packed: Packed) -> list[MessageRow]:
+def spoken(material: ContextCandidates, packed: Packed) -> list[MessageRow]:
     """Return the messages of the conversation as they were said."""
     shown = {row.ordinal for row in packed.conversation}
     return [row for row in material.conversation if row.ordinal in shown]
@@ -265,7 +265,7 @@ def test_the_same_material_gives_the_same_context(data: st.DataObject) -> None:
 
 @pytest.mark.thorough
 @given(materials())
-def test_a_budget_of_just_what_everything_needs_loses_nothing(material: Material) -> None:
+def test_a_budget_of_just_what_everything_needs_loses_nothing(material: ContextCandidates) -> None:
     whole = pack(material, 1_000_000, TOKENS)
 
     exact = pack(material, whole.tokens, TOKENS)
@@ -281,7 +281,7 @@ def test_a_budget_of_just_what_everything_needs_loses_nothing(material: Material
 @pytest.mark.parametrize("max_tokens", [0, 1, 2, 100, 3_000, 6_000])
 def test_long_hostile_texts_fit_or_are_left_out(text: str, max_tokens: int) -> None:
     rows = [message(place, f"{place}{text}") for place in range(3)]
-    material = Material(
+    material = ContextCandidates(
         listed=listed([fact(1, text)]), recent=rows, hits=[], asked=rows[-1], memories_max=9, similarity_threshold=None
     )
 

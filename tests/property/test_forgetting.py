@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from engram.events import decode
 from engram.projections.eraser import Eraser
-from engram.projections.forgetting import ErasedLog, Forgetting
+from engram.projections.redacted_log import ErasedLog, Forgetting
 from tests.projections.histories import (
     Entry,
     MemoryLog,

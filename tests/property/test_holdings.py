@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from engram.events import Event, MessageAppended, encode
 from engram.projections.eraser import Eraser
-from engram.projections.ledger.key import Held
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.key_state import TenantUsage
 from tests.projections.histories import Entry, MemoryLog, aimed, open_store, scratch_folder
 from tests.property.test_projections import ENTRIES
 
@@ -43,9 +43,9 @@ HISTORIES = st.lists(st.builds(of_tenant, TENANTS, ENTRIES), min_size=1, max_siz
 )
 
 
-def recounted(path: Path) -> dict[str, Held]:
+def recounted(path: Path) -> dict[str, TenantUsage]:
     with closing(sqlite3.connect(path)) as connection:
-        return {row[0]: Held(*row[1:]) for row in connection.execute(RECOUNT)}
+        return {row[0]: TenantUsage(*row[1:]) for row in connection.execute(RECOUNT)}
 
 
 @pytest.mark.thorough

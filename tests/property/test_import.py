@@ -21,9 +21,9 @@ from engram.events import (
     MessagesSummarized,
     Role,
 )
-from engram.moving.export_format import ExportReader
-from engram.moving.import_running import ImportLine, Tally
-from engram.moving.import_sorting import Arrival, Deletions
+from engram.import_export.export_format import ExportReader
+from engram.import_export.import_online import ImportCounts, ImportLine
+from engram.import_export.import_plan import Deletions, ImportStatus
 from tests.api.node import Letters, Node, Words, running_node
 from tests.projections.contents import contents_of
 from tests.projections.histories import aimed, deleted, embedded, ended, said, scratch_folder, stamped, summarized
@@ -94,8 +94,10 @@ async def exported(node: Node) -> bytes:
     return b"".join([part async for part in copier.export(tenant=TENANT_DEFAULT, after=0, session_id=None)])
 
 
-async def take(node: Node, content: bytes, *, deletions: Deletions = "apply", skips_conflicts: bool = False) -> Tally:
-    intake, tally = node.services().intake, Tally()
+async def take(
+    node: Node, content: bytes, *, deletions: Deletions = "apply", skips_conflicts: bool = False
+) -> ImportCounts:
+    intake, tally = node.services().intake, ImportCounts()
     assert intake is not None
     lines = [ImportLine(number, entry.events) for number, entry in enumerate(ExportReader().feed(content), start=2)]
     await intake.take(lines, tally, tenant="default", by=None, deletions=deletions, skips_conflicts=skips_conflicts)
@@ -153,7 +155,7 @@ def test_the_same_export_twice_records_nothing_the_second_time(history: list[lis
             before = len(target.log.held)
             again = await take(target, content)
             assert len(target.log.held) == before
-            assert again.statuses[Arrival.NEW] == 0
+            assert again.statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
 
@@ -175,7 +177,7 @@ def test_an_older_export_brings_nothing_back_where_it_comes_from(
             tally = await take(source, older, **manner)
 
             assert await contents(folder / "source") == before
-            assert (tally.statuses[Arrival.NEW], tally.refused) == (0, 0)
+            assert (tally.statuses[ImportStatus.NEW], tally.refused) == (0, 0)
 
     asyncio.run(check())
 
@@ -194,7 +196,7 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
                 await take(target, content)
 
             assert await contents(folder / "target") == await contents(folder / "source")
-            assert (await take(target, older)).statuses[Arrival.NEW] == 0
+            assert (await take(target, older)).statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
 

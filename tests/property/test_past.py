@@ -13,15 +13,15 @@ from hypothesis import strategies as st
 
 from engram.errors import NotFoundError
 from engram.events import TENANT_DEFAULT, Chunk, Event, Role, SessionCreated, VisibilityChanged, WorkAbandoned
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
+from engram.projections.as_of.reads import PastReads
 from engram.projections.eraser import Eraser
-from engram.projections.past.reads import PastReads
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.context.reader import ContextAsked, ContextReader
-from engram.recall.lookback import Lookback
+from engram.recall.as_of import AsOfReader
+from engram.recall.context.reader import ContextReader, ContextRequest
 from engram.recall.search import Searcher
-from engram.recall.search_types import SearchAsked
+from engram.recall.search_types import SearchRequest
 from tests.api.node import Letters, Words
 from tests.projections.histories import (
     MemoryLog,
@@ -168,11 +168,11 @@ async def present() -> AsyncIterator[Present]:
 async def seen(reads: PrimaryStore | PastReads, searches: object, contexts: ContextReader, row: SessionRow) -> Seen:
     """Return what is seen of a session; its cursors, which no reader is shown, are left out."""
     scope = [row] if row.agent_id is None else await reads.scope("default", agent_id=row.agent_id)
-    wanted = ContextAsked(
+    wanted = ContextRequest(
         row.session_id, max_tokens=1000, long_term_top_k=10, query=QUERY, now_ms=NOW_MS, scope="agent"
     )
     context = await contexts.read(wanted, TENANT_DEFAULT)
-    found = await searches.search(scope, SearchAsked(QUERY, top_k=20, now_ms=NOW_MS))  # type: ignore[attr-defined]
+    found = await searches.search(scope, SearchRequest(QUERY, top_k=20, now_ms=NOW_MS))  # type: ignore[attr-defined]
     return Seen(
         row._replace(next_ordinal=0, vectors_index=0, deletions=0),
         await reads.messages(row.session_key, limit=-1),
@@ -186,7 +186,7 @@ async def seen(reads: PrimaryStore | PastReads, searches: object, contexts: Cont
 
 async def seen_back(node: Present, log: MemoryLog, index: int) -> list[Seen | None]:
     """Return what is seen of every session as of `index`."""
-    lookback = Lookback(node.store, log, node.searcher, Words(), model=Letters.model, short_term_count=RECENT)
+    lookback = AsOfReader(node.store, log, node.searcher, Words(), model=Letters.model, short_term_count=RECENT)
     past = lookback.at(index)
     found: list[Seen | None] = []
     for session_id in SESSION_IDS:
@@ -194,7 +194,7 @@ async def seen_back(node: Present, log: MemoryLog, index: int) -> list[Seen | No
         if row is None:
             found.append(None)
             try:
-                _ = await past.contexts.read(ContextAsked(session_id, max_tokens=9), TENANT_DEFAULT)
+                _ = await past.contexts.read(ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT)
             except NotFoundError:
                 continue
             raise AssertionError(session_id)

@@ -20,7 +20,7 @@ from engram.events import (
     encode,
 )
 from engram.projections.eraser import Eraser
-from engram.projections.ledger.erasures import ERASED
+from engram.projections.state_machine.erasures import ERASED
 from tests.projections.histories import (
     Entry,
     MemoryLog,

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from engram.events import Event, FactPinned, MessageAppended, MessageEmbedded, decode
 from engram.projections.eraser import Eraser
-from engram.projections.ledger.erasures import ERASED
-from engram.projections.ledger.fold import Decoded
-from engram.projections.ledger.retention import reductions
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.erasures import ERASED
+from engram.projections.state_machine.fold import Decoded
+from engram.projections.state_machine.retention import reductions
 from tests.projections.histories import (
     Entry,
     MemoryLog,

@@ -23,8 +23,8 @@ from engram.events import (
     decode,
     encode,
 )
-from engram.projections.ledger.state import Outcome, Verdict
 from engram.projections.primary.queries import EVERY
+from engram.projections.state_machine.state import Outcome, Verdict
 from tests.projections.histories import Entry, deleted, open_store, pinned, said, scratch_folder, unpinned
 
 TEXTS = st.sampled_from(["one", "two"])

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from engram.log.consensus.types import ConfState, Entry, HardState
-from engram.log.disk.changes import Append
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.disk.write_plan import Append
 from tests.log.logs import retained, snapshot_at
 from tests.projections.histories import scratch_folder
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from engram.api.access.rights import OF_NODE
+from engram.api.auth.rights import OF_NODE
 from engram.api.routes import ROUTES
 from engram.events import TENANT_DEFAULT
 from tests.projections.histories import scratch_folder

@@ -8,21 +8,21 @@ from pathlib import Path
 
 import pytest
 
-import engram.recall.wide
+import engram.recall.scope_pruning
 from engram.api.services import Services
-from engram.clock import SystemClock
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.queries import EVERY
 from engram.recall.context.reader import ContextReader
 from engram.recall.search import Searcher
+from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
 from tests.projections.redis_scene import Scene, needs_redis
 from tests.property.asking import Ask, Home, owned_by, sought
 from tests.property.test_tenants import ALL, OURS, THEIRS, Step, compare
-from tests.recall.test_wide import EAGER, LOG_END
+from tests.recall.test_scope_pruning import EAGER, LOG_END
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -101,7 +101,7 @@ def _say(session_id: str, item: str, text: str) -> Ask:
 
 @pytest.mark.thorough
 async def test_lancedb_chooses_by_nothing_of_another_tenant(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engram.recall.wide, "NEAREST_ROWS", 4)
+    monkeypatch.setattr(engram.recall.scope_pruning, "NEAREST_ROWS", 4)
     query, needle, hay = "oil and ice", "oil and ice, and a cat", "the boat sails"
     said: list[Step] = [(True, _say("s1", f"i{place}", text)) for place, text in enumerate([needle, hay, hay, hay])]
     said += [(True, _say(f"s{number}", f"i{place}", hay)) for number in range(2, 6) for place in range(4)]

@@ -7,7 +7,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from engram.log.consensus.storage import CompactedError, EntryUnavailableError
 from engram.log.consensus.types import Entry
-from engram.log.disk.window import ENTRY_OVERHEAD_BYTES, Window
+from engram.log.disk.tail_cache import ENTRY_OVERHEAD_BYTES, Window
 
 sizes = st.lists(st.sampled_from((0, 1, 300, 2_000)), min_size=1, max_size=5)
 

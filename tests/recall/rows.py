@@ -6,10 +6,10 @@ from engram.events import TENANT_DEFAULT, Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
 from engram.recall.context.facts import core
+from engram.recall.context.inputs import ContextCandidates
 from engram.recall.context.items import Piece
-from engram.recall.context.listed import Listed, SectionName, summaries
-from engram.recall.context.material import Material
 from engram.recall.context.packing import Packed
+from engram.recall.context.sections import ListSection, SectionName, summaries
 from engram.recall.search_types import Hit
 
 TOKENS = TokenCounter()
@@ -94,11 +94,11 @@ def summary(number: int, text: str, *, days: int = 0) -> SummaryRow:
     )
 
 
-def listed(facts: Sequence[FactRow] = (), rows: Sequence[SummaryRow] = ()) -> Sequence[Listed]:
+def listed(facts: Sequence[FactRow] = (), rows: Sequence[SummaryRow] = ()) -> Sequence[ListSection]:
     """Return what a context lists of pinned facts and summaries."""
     return core(facts), summaries(rows)
 
 
-def pieces(of: Material | Packed, name: SectionName) -> list[Piece]:
+def pieces(of: ContextCandidates | Packed, name: SectionName) -> list[Piece]:
     """Return the pieces of a section that lists something."""
     return [row for each in of.listed if each.name == name for row in each.rows]

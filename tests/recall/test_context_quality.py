@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.context_quality import AIM_TOKENS, AIMS, measure
-from benchmarks.recall_data import FILES, load
-from benchmarks.recall_quality import DATA
+from benchmarks.recall.context_quality import AIM_TOKENS, AIMS, measure
+from benchmarks.recall.datasets import FILES, load
+from benchmarks.recall.search_quality import DATA
 from engram.inference.builtin import BuiltinEmbedder
 from tests.recall.rows import TOKENS
 

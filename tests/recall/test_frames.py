@@ -6,12 +6,12 @@ import numpy as np
 import pytest
 from numpy.testing import assert_array_equal
 
-from engram.projections.past.reads import Cut
+from engram.projections.as_of.reads import Cut
 from engram.projections.primary.rows import RecallDelta
-from engram.recall.index.past_index import as_it_was
+from engram.recall.index.as_of_index import as_it_was
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking import frames as laying
-from engram.recall.ranking.frames import Frame, Frames, frame
+from engram.recall.ranking import scope_rows as laying
+from engram.recall.ranking.scope_rows import Frame, Frames, frame
 from tests.recall.conversation import index_of, said
 
 

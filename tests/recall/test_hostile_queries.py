@@ -12,8 +12,8 @@ from engram.projections.primary.rows import RecallDelta, VectorRow
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.explanation import explained_hits
 from engram.recall.ranking.rank import QUERY_WORDS_MAX, rank, scored, understand
-from engram.recall.text import cues, times
-from engram.recall.text.times import SPANS_MAX
+from engram.recall.text import date_parsing, query_cues
+from engram.recall.text.date_parsing import SPANS_MAX
 from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, said
 
 EMBEDDER = BuiltinEmbedder()
@@ -134,13 +134,13 @@ def test_what_is_read_out_of_a_query_is_bounded(subtests: pytest.Subtests) -> No
 
 
 def test_cues_are_looked_for_in_the_beginning_only() -> None:
-    far = " " * max(cues.QUERY_CHARS_MAX, times.QUERY_CHARS_MAX)
+    far = " " * max(query_cues.QUERY_CHARS_MAX, date_parsing.QUERY_CHARS_MAX)
 
-    assert cues.asks_when("when?")
-    assert not cues.asks_when(f"{far}when?")
-    assert not cues.asks_assistant(f"{far}what did you suggest")
-    assert cues.named(f"{far}Ann", ["ann", "bob", ""]) == set()
-    assert times.read(f"{far}yesterday", START_MS).spans == []
+    assert query_cues.asks_when("when?")
+    assert not query_cues.asks_when(f"{far}when?")
+    assert not query_cues.asks_assistant(f"{far}what did you suggest")
+    assert query_cues.named(f"{far}Ann", ["ann", "bob", ""]) == set()
+    assert date_parsing.read(f"{far}yesterday", START_MS).spans == []
 
 
 def test_the_first_words_of_ten_thousand_are_searched_for() -> None:

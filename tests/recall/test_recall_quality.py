@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.quality_aims import AIMS
-from benchmarks.recall_ablation import CHANGES, STEPS, changed, marks
-from benchmarks.recall_data import FILES, Conversation, load
-from benchmarks.recall_quality import DATA, Recipe, measure, score
+from benchmarks.quality.aims import AIMS
+from benchmarks.recall.ablation import CHANGES, STEPS, changed, marks
+from benchmarks.recall.datasets import FILES, Conversation, load
+from benchmarks.recall.search_quality import DATA, Recipe, measure, score
 from engram.inference.builtin import BuiltinEmbedder
 
 EMBEDDER = BuiltinEmbedder()

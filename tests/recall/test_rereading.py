@@ -6,9 +6,9 @@ from collections.abc import Sequence
 import pytest
 
 from engram.errors import UnavailableError
-from engram.recall.ranking import rereading
-from engram.recall.ranking.rereading import HITS, PASSAGE_BYTES, lift, passage
-from engram.recall.search_types import SearchAsked, SearchResult
+from engram.recall.ranking import rerank
+from engram.recall.ranking.rerank import HITS, PASSAGE_BYTES, lift, passage
+from engram.recall.search_types import SearchRequest, SearchResult
 from engram.recall.text.terms import query_terms
 from tests.recall import conversation
 from tests.recall.conversation import MemoryReads
@@ -38,7 +38,7 @@ class Marking:
 
 
 async def found(
-    reranker: Marking | None, asked: SearchAsked, said: Sequence[str], name: str | None = None
+    reranker: Marking | None, asked: SearchRequest, said: Sequence[str], name: str | None = None
 ) -> SearchResult:
     reads = MemoryReads()
     for text in said:
@@ -51,7 +51,7 @@ async def found(
 
 
 BOATS = ["a boat, a boat", "the boat is blue", "his boat sank", "tea", "she rows a boat to work"]
-ASKED = SearchAsked("Who has a boat?", top_k=3, now_ms=None, explain=True)
+ASKED = SearchRequest("Who has a boat?", top_k=3, now_ms=None, explain=True)
 
 
 async def test_the_answer_comes_first_although_it_was_beyond_top_k() -> None:
@@ -124,14 +124,14 @@ async def test_the_reranker_reads_who_speaks() -> None:
 def test_what_is_said_under_a_name_is_read_with_its_day_and_in_the_third_person(
     text: str, when_ms: int, read: str
 ) -> None:
-    assert rereading.as_read(conversation.said(0, text, when_ms=when_ms), {}) == read
+    assert rerank.as_read(conversation.said(0, text, when_ms=when_ms), {}) == read
 
 
 @pytest.mark.parametrize("marking", [Marking("rows", answers=False), Marking("rows", is_busy=True)])
 async def test_without_an_answer_the_hits_stay_in_their_order(
     marking: Marking, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(rereading, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(rerank, "TIMEOUT_S", 0.2)
 
     plain, reread = await found(None, ASKED, BOATS), await found(marking, ASKED, BOATS)
 

@@ -9,10 +9,10 @@ import numpy.typing as npt
 import pytest
 
 from engram.inference.embedder import EmbedderError, LocalEmbedder, RemoteEmbedder
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.recall.ranking import query_vectors as searching
 from engram.recall.search import SMALL_QUERY_CHARACTERS, Searcher
-from engram.recall.search_types import SearchAsked, SearchResult
+from engram.recall.search_types import SearchRequest, SearchResult
 from tests.recall.conversation import DAY_MS, START_MS, MemoryReads
 
 Vector = npt.NDArray[np.float32]
@@ -86,7 +86,7 @@ async def test_the_message_that_fits_comes_first() -> None:
         reads.say(text)
 
     async with searcher_of(reads) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("Who has a violin?", top_k=2, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("Who has a violin?", top_k=2, now_ms=None))
 
     assert texts(result)[0] == "the old violin"
     assert len(result.hits) == 2
@@ -102,9 +102,9 @@ async def test_a_long_query_finds_what_a_short_one_finds() -> None:
     query = "Who has a violin?"
 
     async with searcher_of(reads, Compass()) as searcher:
-        short = await searcher.search([reads.row()], SearchAsked(query, top_k=3, now_ms=DAY_MS))
+        short = await searcher.search([reads.row()], SearchRequest(query, top_k=3, now_ms=DAY_MS))
         long = await searcher.search(
-            [reads.row()], SearchAsked(query + " " * SMALL_QUERY_CHARACTERS, top_k=3, now_ms=DAY_MS)
+            [reads.row()], SearchRequest(query + " " * SMALL_QUERY_CHARACTERS, top_k=3, now_ms=DAY_MS)
         )
 
     assert texts(long)[0] == "the old violin"
@@ -115,10 +115,10 @@ async def test_a_message_is_found_by_the_next_search() -> None:
     reads = MemoryReads()
     reads.say("tea")
     async with searcher_of(reads) as searcher:
-        await searcher.search([reads.row()], SearchAsked("violin", top_k=1, now_ms=None))
+        await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
         reads.say("the old violin")
 
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=1, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
     assert texts(result) == ["the old violin"]
 
@@ -128,10 +128,10 @@ async def test_a_deleted_message_is_not_found() -> None:
     reads.say("tea")
     ordinal = reads.say("the old violin")
     async with searcher_of(reads) as searcher:
-        await searcher.search([reads.row()], SearchAsked("violin", top_k=5, now_ms=None))
+        await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None))
         reads.delete(ordinal)
 
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=5, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None))
 
     assert texts(result) == ["tea"]
 
@@ -142,10 +142,10 @@ async def test_a_message_deleted_after_the_row_was_read_is_left_out() -> None:
     ordinal = reads.say("the old violin")
     row = reads.row()
     async with searcher_of(reads) as searcher:
-        await searcher.search([row], SearchAsked("violin", top_k=5, now_ms=None))
+        await searcher.search([row], SearchRequest("violin", top_k=5, now_ms=None))
         reads.delete(ordinal)
 
-        result = await searcher.search([row], SearchAsked("violin", top_k=5, now_ms=None))
+        result = await searcher.search([row], SearchRequest("violin", top_k=5, now_ms=None))
 
     assert texts(result) == ["tea"]
 
@@ -158,7 +158,7 @@ async def test_sessions_are_searched_as_one() -> None:
     scope = [reads.row(key) for key in (3, 1, 2)]
 
     async with searcher_of(reads) as searcher:
-        result = await searcher.search(scope, SearchAsked("violin", top_k=2, now_ms=None))
+        result = await searcher.search(scope, SearchRequest("violin", top_k=2, now_ms=None))
 
     assert (result.hits[0].session.session_id, result.hits[0].message.text) == ("s2", "the old violin")
 
@@ -170,8 +170,8 @@ async def test_the_order_of_the_scope_changes_nothing() -> None:
     scope = [reads.row(key) for key in (1, 2, 3)]
 
     async with searcher_of(reads) as searcher:
-        forwards = await searcher.search(scope, SearchAsked("lake", top_k=3, now_ms=None))
-        backwards = await searcher.search(scope[::-1], SearchAsked("lake", top_k=3, now_ms=None))
+        forwards = await searcher.search(scope, SearchRequest("lake", top_k=3, now_ms=None))
+        backwards = await searcher.search(scope[::-1], SearchRequest("lake", top_k=3, now_ms=None))
 
     assert forwards == backwards
 
@@ -180,8 +180,8 @@ async def test_no_sessions_have_no_hits() -> None:
     reads = MemoryReads()
 
     async with searcher_of(reads, Compass()) as searcher:
-        nowhere = await searcher.search([], SearchAsked("lake", top_k=3, now_ms=None))
-        empty = await searcher.search([reads.row()], SearchAsked("lake", top_k=3, now_ms=None))
+        nowhere = await searcher.search([], SearchRequest("lake", top_k=3, now_ms=None))
+        empty = await searcher.search([reads.row()], SearchRequest("lake", top_k=3, now_ms=None))
 
     assert nowhere == empty == SearchResult([], degraded=False)
 
@@ -192,7 +192,7 @@ async def test_hits_below_the_least_score_are_left_out() -> None:
         reads.say(text)
 
     async with searcher_of(reads) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=5, now_ms=None, min_score=0.6))
+        result = await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None, min_score=0.6))
 
     assert texts(result) == ["the old violin"]
 
@@ -204,7 +204,7 @@ async def test_a_local_embedder_finds_what_words_do_not() -> None:
     reads.say("gamma", numbers=[0, 1])
 
     async with searcher_of(reads, Compass()) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("eastwards", top_k=1, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("eastwards", top_k=1, now_ms=None))
 
     assert texts(result) == ["beta"]
     assert result.hits[0].similarity == pytest.approx(1.0, abs=0.01)
@@ -216,7 +216,7 @@ async def test_a_query_of_stop_words_is_embedded_as_it_stands() -> None:
     reads.say("beta", numbers=[0, 1])
 
     async with searcher_of(reads, Compass()) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("who are you?", top_k=2, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("who are you?", top_k=2, now_ms=None))
 
     assert [hit.similarity for hit in result.hits] == pytest.approx([1.0, 0.0], abs=0.01)
 
@@ -228,8 +228,8 @@ async def test_a_remote_embedder_is_asked_once_for_a_query() -> None:
 
     async with searcher_of(reads, embedder) as searcher:
         for _ in range(2):
-            await searcher.search([reads.row()], SearchAsked("to the east", top_k=1, now_ms=None))
-        result = await searcher.search([reads.row()], SearchAsked("to the east", top_k=1, now_ms=None))
+            await searcher.search([reads.row()], SearchRequest("to the east", top_k=1, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("to the east", top_k=1, now_ms=None))
 
     assert embedder.asked == ["to the east"]
     assert texts(result) == ["beta"]
@@ -242,7 +242,7 @@ async def test_only_the_latest_queries_are_remembered(monkeypatch: pytest.Monkey
 
     async with searcher_of(reads, embedder) as searcher:
         for query in ("a", "b", "a", "c", "a", "b"):
-            await searcher.search([reads.row()], SearchAsked(query, top_k=1, now_ms=None))
+            await searcher.search([reads.row()], SearchRequest(query, top_k=1, now_ms=None))
 
     assert embedder.asked == ["a", "b", "c", "b"]
 
@@ -253,7 +253,7 @@ async def test_a_failing_embedder_leaves_words_and_says_so() -> None:
     reads.say("the old violin", numbers=[1, 0])
 
     async with searcher_of(reads, RemoteCompass(fails=True), stages) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=1, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
     assert result.degraded
     assert texts(result) == ["the old violin"]
@@ -266,7 +266,7 @@ async def test_a_slow_embedder_is_not_waited_for(monkeypatch: pytest.MonkeyPatch
     reads.say("the old violin")
 
     async with searcher_of(reads, RemoteCompass(answers=False)) as searcher:
-        result = await searcher.search([reads.row()], SearchAsked("violin", top_k=1, now_ms=None))
+        result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
     assert result.degraded
     assert texts(result) == ["the old violin"]
@@ -280,9 +280,13 @@ async def test_times_are_relative_to_now_or_to_the_latest_message() -> None:
         stored[days] = stored[days]._replace(occurred_at_ms=START_MS + days * 10 * DAY_MS)
 
     async with searcher_of(reads) as searcher:
-        latest = await searcher.search([reads.row()], SearchAsked("What did we see 10 days ago?", top_k=1, now_ms=None))
+        latest = await searcher.search(
+            [reads.row()], SearchRequest("What did we see 10 days ago?", top_k=1, now_ms=None)
+        )
         given = START_MS + 20 * DAY_MS
-        then = await searcher.search([reads.row()], SearchAsked("What did we see 10 days ago?", top_k=1, now_ms=given))
+        then = await searcher.search(
+            [reads.row()], SearchRequest("What did we see 10 days ago?", top_k=1, now_ms=given)
+        )
 
     assert [hit.message.ordinal for hit in latest.hits] == [2]
     assert [hit.message.ordinal for hit in then.hits] == [1]
@@ -295,7 +299,7 @@ async def test_many_searches_at_a_time_see_the_same() -> None:
 
     async with searcher_of(reads, Compass()) as searcher:
         found = await asyncio.gather(
-            *(searcher.search([reads.row()], SearchAsked("number 7", top_k=3, now_ms=None)) for _ in range(20))
+            *(searcher.search([reads.row()], SearchRequest("number 7", top_k=3, now_ms=None)) for _ in range(20))
         )
 
     assert all(result == found[0] for result in found)
@@ -306,6 +310,6 @@ async def test_every_stage_is_timed() -> None:
     reads.say("tea")
 
     async with searcher_of(reads, RemoteCompass(), stages) as searcher:
-        await searcher.search([reads.row()], SearchAsked("tea", top_k=1, now_ms=None))
+        await searcher.search([reads.row()], SearchRequest("tea", top_k=1, now_ms=None))
 
     assert sorted(stages.seen) == ["embed", "fetch", "load", "rank"]

@@ -8,7 +8,7 @@ from tests.running.imports import EVERY_TEST, PROJECT, SERVERS, Imports, module_
 @pytest.mark.parametrize(
     ("path", "module"),
     [
-        ("engram/log/book.py", "engram.log.book"),
+        ("engram/log/address_book.py", "engram.log.address_book"),
         ("engram/log/__init__.py", "engram.log"),
         ("client/engram_client/retry.py", "engram_client.retry"),
         ("hatch_build.py", None),
@@ -45,9 +45,11 @@ def test_in_this_project_tests_are_reached_by_what_they_test_alone() -> None:
 
     by_recall, by_a_package = project.reached({"engram.recall.ranking.rank"}), project.reached({"engram.recall"})
     assert {"tests.recall.test_hostile_queries", "tests.cli.test_serve"} <= by_recall <= by_a_package
-    assert "tests.log.test_book" not in by_a_package
-    assert "engram.node.fronts.pool" in project.reached({"engram.node.fronts.front"})  # which it starts by its name
-    assert "tests.log.test_book" in project.reached({"engram"})
+    assert "tests.log.test_address_book" not in by_a_package
+    assert "engram.node.frontends.pool" in project.reached(
+        {"engram.node.frontends.process"}
+    )  # which it starts by its name
+    assert "tests.log.test_address_book" in project.reached({"engram"})
 
 
 def test_in_this_project_a_free_port_is_no_server() -> None:

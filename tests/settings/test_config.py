@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from engram.addresses import Address
 from engram.errors import ConfigError
 from engram.settings.catalog import SETTINGS
 from engram.settings.config import Config
+from engram.util.addresses import Address
 
 SECRET = "sk-very-secret"
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from engram.log.book import Member, encode_book
+from engram.log.address_book import Member, encode_book
 from engram.log.consensus.types import Change, ChangeKind, ConfChange, ConfState, Entry, EntryKind, Transition
 from tests.simulation.disk import Disk
 from tests.simulation.weather import ELECTION_TICKS, TICK_US

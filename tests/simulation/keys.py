@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram.events import Event, KeyMade, KeyRevoked
-from engram.projections.ledger.state import Outcome, Verdict
+from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import signed
 from tests.simulation.dice import Dice
 from tests.simulation.referee import Foul

@@ -5,7 +5,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from engram.log.book import Roster
+from engram.log.address_book import Roster
 from engram.log.consensus.rawnode import RawNode, Ready
 from engram.log.consensus.types import (
     LOCAL_APPEND_THREAD,
@@ -21,7 +21,7 @@ from engram.log.consensus.types import (
     Role,
     decode_conf_change,
 )
-from engram.log.disk.changes import Append
+from engram.log.disk.write_plan import Append
 from tests.simulation.clients import Waiting
 from tests.simulation.disk import Disk
 from tests.simulation.machine import Machine

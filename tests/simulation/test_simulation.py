@@ -16,7 +16,7 @@ from engram.log.consensus import elections
 from engram.log.consensus.raft import Raft
 from engram.log.consensus.raftlog import RaftLog
 from engram.log.consensus.types import Message, MessageType
-from engram.projections.ledger.key import Key
+from engram.projections.state_machine.key_state import Key
 from tests.simulation.run import Outcome, explained, run_seed
 
 PROJECT = Path(__file__).parents[2]

@@ -5,8 +5,8 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
-from benchmarks.connection import Answer, build_request
-from benchmarks.conversations import Conversations
+from benchmarks.measurement.http_connection import Answer, build_request
+from benchmarks.measurement.random_conversations import Conversations
 from tests.cluster.asking import told
 from tests.projection_drill.expectations import Expected, Said
 from tests.soak import readings, sessions

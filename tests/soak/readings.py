@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from benchmarks.connection import Answer
+from benchmarks.measurement.http_connection import Answer
 from tests.cluster.asking import told
 from tests.projection_drill.expectations import shown, wrong_facts, wrong_hits, wrong_page
 from tests.soak import sessions

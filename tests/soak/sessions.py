@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from benchmarks.connection import session_path
+from benchmarks.measurement.http_connection import session_path
 from tests.projection_drill.expectations import Expected, shown
 
 

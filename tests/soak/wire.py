@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from benchmarks.connection import Answer, Connection
+from benchmarks.measurement.http_connection import Answer, Connection
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause
 from tests.soak.tally import Tally

@@ -9,9 +9,9 @@ import numpy as np
 import pytest
 from aiohttp.test_utils import TestServer
 
-from engram.clock import SystemClock
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
+from engram.util.clock import SystemClock
 from tools.local_embed_server import Server, main
 
 TEXTS = ["My sister plays the viola.", "The train was late."]

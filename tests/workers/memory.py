@@ -5,11 +5,11 @@ from collections.abc import Callable, Sequence
 
 from engram.errors import UnavailableError
 from engram.events import TENANT_DEFAULT, Event, MessageEmbedded, WorkAbandoned
-from engram.metrics import Metrics
-from engram.projections.ledger.state import Outcome, Verdict
+from engram.observability.metrics import Metrics
 from engram.projections.primary.embeddings import Others
 from engram.projections.primary.rows import PendingEmbedding, Space
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt, Recorder
 
 AT_MS = 1_777_636_800_000

@@ -12,8 +12,8 @@ from engram.commands import MessageDraft, abandon_work, append_messages, delete_
 from engram.errors import ConflictError, NoLeaderError, OverloadedError
 from engram.events import TENANT_DEFAULT, Event, MessagesSummarized, WorkAbandoned
 from engram.inference.remote.summarizer import ANSWER_TOKENS, OpenAISummarizer
-from engram.inference.summarizer import MockSummarizer, Said, Summarizer
-from engram.metrics import Metrics
+from engram.inference.summarizer import MockSummarizer, Summarizer, TranscriptLine
+from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Receipt
@@ -28,8 +28,8 @@ from engram.workers.consolidation import (
     SHARE,
     ConsolidationWorker,
     Limits,
+    transcript_lines,
 )
-from engram.workers.portions import said
 from tests.fake_openai import FakeOpenAI, hangs, needs_for_characters, refuses
 from tests.recall.rows import NOON_MS, TOKENS, message
 from tests.recall.stored import AT_MS, AtOnce
@@ -95,7 +95,7 @@ class Slow(MockSummarizer):
         self.then: Callable[[], Awaitable[object]] | None = None
         """What happens during the first one."""
 
-    async def summarize(self, messages: Sequence[Said]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
         self._clock.now_s += self.takes_s
         if self.then is not None:
             then, self.then = self.then, None
@@ -558,11 +558,11 @@ def test_a_summary_is_told_the_days_that_the_user_had() -> None:
         message(2, "Nice", "assistant", at_ms=NOON_MS + 11 * 3_600_000),
     ]
 
-    assert [each.day for each in said(rows)] == ["2026-05-02", "2026-05-02"]
+    assert [each.day for each in transcript_lines(rows)] == ["2026-05-02", "2026-05-02"]
 
 
 def test_a_summary_is_not_told_that_the_user_said_what_a_tool_returned() -> None:
     original = '{"role":"user","content":[{"type":"tool_result","tool_use_id":"t1","content":"12 degrees"}]}'
     rows = [message(1, "How cold is it?"), message(2, "12 degrees")._replace(original=original)]
 
-    assert [each.speaker for each in said(rows)] == ["user", "tool"]
+    assert [each.speaker for each in transcript_lines(rows)] == ["user", "tool"]

@@ -9,14 +9,14 @@ import pytest
 from engram.commands import delete_message
 from engram.events import TENANT_DEFAULT
 from engram.inference.remote.embedder import OpenAIEmbedder
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import Space
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.context.answer import Context
-from engram.recall.context.reader import ContextAsked, ContextReader
+from engram.recall.context.reader import ContextReader, ContextRequest
+from engram.recall.context.response import Context
 from engram.recall.search import Searcher
-from engram.workers.embedding.pending import EmbeddingWorker
 from engram.workers.embedding.reembedding import Reembedded, reembed
+from engram.workers.embedding.worker import EmbeddingWorker
 from tests.fake_openai import FakeOpenAI
 from tests.recall.rows import TOKENS
 from tests.recall.stored import AT_MS, AtOnce
@@ -63,7 +63,7 @@ class Node:
 
     async def read(self, query: str, *, threshold: float | None = None) -> Context:
         return await self.contexts.read(
-            ContextAsked(
+            ContextRequest(
                 "s1",
                 max_tokens=8000,
                 similarity_threshold=threshold,

@@ -21,7 +21,7 @@ from engram.events import (
 from engram.log.consensus.types import Entry, Role
 from engram.log.replica import Replica
 from engram.log.status import ReplicaStatus
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from engram.workers.retention import DAY_MS, PASS_S, SHARE, STEP_ENTRIES, Reduced, Retention

@@ -10,8 +10,8 @@ import msgspec
 from engram.errors import NoLeaderError
 from engram.events import Event, KeyMade, TenantDeleted, TenantLimits, TenantSet, encode
 from engram.projections.eraser import Eraser
-from engram.projections.ledger.state import Outcome
 from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt, Recorder
 from engram.workers.tenant_removal import TenantRemoval
 from tests.projections.histories import Entry, MemoryLog, embedded, ended, open_store, said

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from engram.clock import SystemClock
 from engram.disk import files
-from engram.metrics import Metrics
-from engram.settings.values import hour
+from engram.observability.metrics import Metrics
+from engram.settings.parsers import hour
+from engram.util.clock import SystemClock
 from engram.workers import verification
 from engram.workers.verification import left_s, run_upkeep, verify_daily
-from tests.projections.upkeep.test_jobs import scene
+from tests.projections.maintenance.test_runner import scene
 
 HOUR_MS = 3_600_000
 

@@ -4,8 +4,8 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import Any
 
 from engram_client import routes
-from engram_client.asynchronous.copies import read_copy
-from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.asynchronous.backup_export import read_copy
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import Call, Route, encode, reader
 from engram_client.wire import (
     ClusterView,

@@ -11,20 +11,20 @@ import httpx2
 
 from engram_client import routes
 from engram_client.asynchronous.administration import AsyncAdmin
-from engram_client.asynchronous.copies import read_copy, take_in
+from engram_client.asynchronous.backup_export import read_copy, take_in
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
-from engram_client.asynchronous.exchange import AsyncExchange
 from engram_client.asynchronous.graph import AsyncSharedGraph
-from engram_client.asynchronous.pages import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.asynchronous.user import AsyncUser
 from engram_client.call import AsOf, Call, Value, brief, encode, page_reader, reader, when
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owners import context_of, owner_of, search_of
-from engram_client.trust import Verify
+from engram_client.owner_queries import context_of, owner_of, search_of
+from engram_client.tls import Verify
 from engram_client.version import __version__
 from engram_client.wire import (
     ClusterView,

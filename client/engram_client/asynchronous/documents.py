@@ -5,12 +5,12 @@ from dataclasses import replace
 from typing import Any, Final, Literal
 
 from engram_client import routes
-from engram_client.answers import index_of, was_deleted
-from engram_client.asynchronous.exchange import AsyncExchange
-from engram_client.asynchronous.pages import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import AsOf, Call, Value, encode, identifier_of, page_reader, reader
+from engram_client.document_batches import Operation, conditional, namespace_of, parts, path_of
 from engram_client.errors import NotFoundError, TooLargeError
-from engram_client.operations import Operation, conditional, namespace_of, parts, path_of
+from engram_client.responses import index_of, was_deleted
 from engram_client.wire import (
     DocumentFilter,
     DocumentResults,

@@ -8,12 +8,12 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.answers import reason_of, stranger
-from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import Call, Value, as_it_is
+from engram_client.concurrency import async_pause
+from engram_client.responses import reason_of, stranger
 from engram_client.retry import WAIT_S
-from engram_client.stream import EventReader
-from engram_client.surroundings import async_pause
+from engram_client.sse_parser import EventReader
 from engram_client.wire import EventView
 
 STREAM: Final = "text/event-stream"

@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol
 
-from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import Call, identifier_of
 from engram_client.errors import DeniedError
 from engram_client.identifiers import is_new_id

@@ -5,10 +5,10 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from engram_client import routes
-from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import Call, Route, Value, reader
 from engram_client.errors import NotFoundError
-from engram_client.owners import Owner
+from engram_client.owner_queries import Owner
 from engram_client.wire import (
     ConflictList,
     ConflictView,

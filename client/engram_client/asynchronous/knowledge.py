@@ -9,13 +9,13 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.answers import was_deleted
-from engram_client.asynchronous.exchange import AsyncExchange
-from engram_client.asynchronous.pages import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import AsOf, Call, Page, Route, encode, page_reader, reader, when
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
-from engram_client.owners import Owner
+from engram_client.owner_queries import Owner
+from engram_client.responses import was_deleted
 from engram_client.wire import (
     EdgeView,
     KnowledgeView,

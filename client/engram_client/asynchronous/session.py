@@ -8,12 +8,11 @@ from typing import Any, Final
 import httpx2
 
 from engram_client import routes
-from engram_client.answers import fact_id_of, was_deleted
-from engram_client.asynchronous.exchange import AsyncExchange
 from engram_client.asynchronous.facts import unpin
 from engram_client.asynchronous.graph import IN_SESSION, AsyncGraph
 from engram_client.asynchronous.knowledge import OF_SESSION, AsyncKnowledge
-from engram_client.asynchronous.pages import AsyncPages
+from engram_client.asynchronous.pagination import AsyncPages
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import (
     AsOf,
     Call,
@@ -28,10 +27,11 @@ from engram_client.call import (
     reader,
     when,
 )
-from engram_client.drafts import Draft, Drafted, batches
 from engram_client.errors import EngramError, NotFoundError
 from engram_client.identifiers import new_id
-from engram_client.owners import Owner, context_of, search_of
+from engram_client.message_batches import Draft, Drafted, batches
+from engram_client.owner_queries import Owner, context_of, search_of
+from engram_client.responses import fact_id_of, was_deleted
 from engram_client.wire import (
     Consolidation,
     Context,

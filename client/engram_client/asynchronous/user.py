@@ -3,13 +3,13 @@
 from collections.abc import AsyncGenerator
 
 from engram_client import routes
-from engram_client.answers import fact_id_of, was_deleted
-from engram_client.asynchronous.copies import read_copy
-from engram_client.asynchronous.exchange import AsyncExchange
+from engram_client.asynchronous.backup_export import read_copy
 from engram_client.asynchronous.facts import unpin
 from engram_client.asynchronous.knowledge import OF_USER, AsyncKnowledge
+from engram_client.asynchronous.transport import AsyncExchange
 from engram_client.call import AsOf, Call, encode, identifier_of, reader
 from engram_client.identifiers import new_id
+from engram_client.responses import fact_id_of, was_deleted
 from engram_client.wire import FactList, FactView, UserGone, UserView
 
 _facts = reader(FactList)

@@ -11,8 +11,8 @@ from typing import Final
 
 from engram_client.errors import EngramError
 from engram_client.local import LocalNode
-from engram_client.mcp.home import Home
-from engram_client.mcp.memory import Memory
+from engram_client.mcp.storage import Home
+from engram_client.mcp.tools import Memory
 from engram_client.version import __version__
 
 try:

@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from engram_client.mcp.listing import beginnings
-from engram_client.mcp.truth import OWN
+from engram_client.mcp.formatting import beginnings
+from engram_client.mcp.knowledge import OWN
 
 DISTINCTIVE_FACTS_MAX: Final = 3
 """A word that more facts have, such as the user's name, does not put them before a message."""

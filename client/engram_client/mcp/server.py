@@ -17,7 +17,7 @@ from pydantic.json_schema import SkipJsonSchema
 
 from engram_client.errors import EngramError, InvalidError, NotFoundError
 from engram_client.mcp.arguments import SHOWN_CHARACTERS, at_most, flag, given, is_day, misfit, moment, period, span
-from engram_client.mcp.memory import Memory
+from engram_client.mcp.tools import Memory
 from engram_client.version import __version__
 
 P = ParamSpec("P")

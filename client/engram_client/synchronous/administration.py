@@ -6,8 +6,8 @@ from typing import Any
 
 from engram_client import routes
 from engram_client.call import Call, Route, encode, reader
-from engram_client.synchronous.copies import read_copy
-from engram_client.synchronous.exchange import Exchange
+from engram_client.synchronous.backup_export import read_copy
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import (
     ClusterView,
     JobView,

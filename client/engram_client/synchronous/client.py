@@ -15,17 +15,17 @@ from engram_client.call import AsOf, Call, Value, brief, encode, page_reader, re
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owners import context_of, owner_of, search_of
+from engram_client.owner_queries import context_of, owner_of, search_of
 from engram_client.synchronous.administration import Admin
-from engram_client.synchronous.copies import read_copy, take_in
+from engram_client.synchronous.backup_export import read_copy, take_in
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
-from engram_client.synchronous.exchange import Exchange
 from engram_client.synchronous.graph import SharedGraph
-from engram_client.synchronous.pages import Pages
+from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
+from engram_client.synchronous.transport import Exchange
 from engram_client.synchronous.user import User
-from engram_client.trust import Verify
+from engram_client.tls import Verify
 from engram_client.version import __version__
 from engram_client.wire import (
     ClusterView,

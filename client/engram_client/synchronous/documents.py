@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import Any, Final, Literal
 
 from engram_client import routes
-from engram_client.answers import index_of, was_deleted
 from engram_client.call import AsOf, Call, Value, encode, identifier_of, page_reader, reader
+from engram_client.document_batches import Operation, conditional, namespace_of, parts, path_of
 from engram_client.errors import NotFoundError, TooLargeError
-from engram_client.operations import Operation, conditional, namespace_of, parts, path_of
-from engram_client.synchronous.exchange import Exchange
-from engram_client.synchronous.pages import Pages
+from engram_client.responses import index_of, was_deleted
+from engram_client.synchronous.pagination import Pages
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import (
     DocumentFilter,
     DocumentResults,

@@ -9,12 +9,12 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.answers import reason_of, stranger
 from engram_client.call import Call, Value, as_it_is
+from engram_client.concurrency import pause
+from engram_client.responses import reason_of, stranger
 from engram_client.retry import WAIT_S
-from engram_client.stream import EventReader
-from engram_client.surroundings import pause
-from engram_client.synchronous.exchange import Exchange
+from engram_client.sse_parser import EventReader
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import EventView
 
 STREAM: Final = "text/event-stream"

@@ -8,7 +8,7 @@ from typing import Protocol
 from engram_client.call import Call, identifier_of
 from engram_client.errors import DeniedError
 from engram_client.identifiers import is_new_id
-from engram_client.synchronous.exchange import Exchange
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import FactView
 
 

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 from engram_client import routes
 from engram_client.call import Call, Route, Value, reader
 from engram_client.errors import NotFoundError
-from engram_client.owners import Owner
-from engram_client.synchronous.exchange import Exchange
+from engram_client.owner_queries import Owner
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import (
     ConflictList,
     ConflictView,

@@ -10,13 +10,13 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.answers import was_deleted
 from engram_client.call import AsOf, Call, Page, Route, encode, page_reader, reader, when
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
-from engram_client.owners import Owner
-from engram_client.synchronous.exchange import Exchange
-from engram_client.synchronous.pages import Pages
+from engram_client.owner_queries import Owner
+from engram_client.responses import was_deleted
+from engram_client.synchronous.pagination import Pages
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import (
     EdgeView,
     KnowledgeView,

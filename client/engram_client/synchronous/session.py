@@ -9,7 +9,6 @@ from typing import Any, Final
 import httpx2
 
 from engram_client import routes
-from engram_client.answers import fact_id_of, was_deleted
 from engram_client.call import (
     AsOf,
     Call,
@@ -24,15 +23,16 @@ from engram_client.call import (
     reader,
     when,
 )
-from engram_client.drafts import Draft, Drafted, batches
 from engram_client.errors import EngramError, NotFoundError
 from engram_client.identifiers import new_id
-from engram_client.owners import Owner, context_of, search_of
-from engram_client.synchronous.exchange import Exchange
+from engram_client.message_batches import Draft, Drafted, batches
+from engram_client.owner_queries import Owner, context_of, search_of
+from engram_client.responses import fact_id_of, was_deleted
 from engram_client.synchronous.facts import unpin
 from engram_client.synchronous.graph import IN_SESSION, Graph
 from engram_client.synchronous.knowledge import OF_SESSION, Knowledge
-from engram_client.synchronous.pages import Pages
+from engram_client.synchronous.pagination import Pages
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import (
     Consolidation,
     Context,

@@ -4,13 +4,13 @@
 from collections.abc import Generator
 
 from engram_client import routes
-from engram_client.answers import fact_id_of, was_deleted
 from engram_client.call import AsOf, Call, encode, identifier_of, reader
 from engram_client.identifiers import new_id
-from engram_client.synchronous.copies import read_copy
-from engram_client.synchronous.exchange import Exchange
+from engram_client.responses import fact_id_of, was_deleted
+from engram_client.synchronous.backup_export import read_copy
 from engram_client.synchronous.facts import unpin
 from engram_client.synchronous.knowledge import OF_USER, Knowledge
+from engram_client.synchronous.transport import Exchange
 from engram_client.wire import FactList, FactView, UserGone, UserView
 
 _facts = reader(FactList)

@@ -6,18 +6,18 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.calls import Call
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
+from engram.api.request_context import RequestContext
 from engram.api.route import Route
 from engram.api.schemas.resources import Count
 from engram.errors import NotReadyError
-from engram.inference.choice import EmbedderKind, Move, WantedEmbedder
-from engram.projections.upkeep.comparison import StoreDifference, place_of
-from engram.projections.upkeep.job import Job, Target, What
-from engram.projections.upkeep.jobs import Upkeep
+from engram.inference.factory import EmbedderKind, EmbedderRequest, Move
+from engram.projections.maintenance.comparison import StoreDifference, place_of
+from engram.projections.maintenance.job import Job, Target, What
+from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.session_ids import is_of_client
-from engram.workers.embedding.requests import ReembedRequests
+from engram.workers.embedding.reembed_requests import ReembedRequests
 
 
 class RebuildWanted(Struct, kw_only=True):
@@ -56,29 +56,29 @@ class JobView(Struct, kw_only=True):
 _rebuild_wanted = msgspec.json.Decoder(RebuildWanted)
 
 
-async def start_verify(call: Call) -> Reply:
+async def start_verify(call: RequestContext) -> Reply:
     """Start a verification: replay the log, and compare this node's read models with the result. It changes nothing."""
-    return say(_view_job(_upkeep(call).start("verify")), is_begun=True)
+    return json_reply(_view_job(_upkeep(call).start("verify")), is_begun=True)
 
 
-async def get_verify(call: Call) -> Reply:
+async def get_verify(call: RequestContext) -> Reply:
     """Return the progress of the verification, or the findings of the last one."""
-    return say(_view_job(_upkeep(call).last_verify))
+    return json_reply(_view_job(_upkeep(call).last_verify))
 
 
-async def start_rebuild(call: Call) -> Reply:
+async def start_rebuild(call: RequestContext) -> Reply:
     """Start to rebuild a projection of this node: the read models from the log, or another store from the read models."""
     upkeep = _upkeep(call)
     wanted = await call.body(_rebuild_wanted)
-    return say(_view_job(upkeep.start(wanted.what)), is_begun=True)
+    return json_reply(_view_job(upkeep.start(wanted.what)), is_begun=True)
 
 
-async def get_rebuild(call: Call) -> Reply:
+async def get_rebuild(call: RequestContext) -> Reply:
     """Return the progress of the rebuild, or the result of the last one."""
-    return say(_view_job(_upkeep(call).last_rebuild))
+    return json_reply(_view_job(_upkeep(call).last_rebuild))
 
 
-def _upkeep(call: Call) -> Upkeep:
+def _upkeep(call: RequestContext) -> MaintenanceRunner:
     upkeep = call.node.upkeep
     if upkeep is None:
         raise NotReadyError("this node verifies and rebuilds nothing")
@@ -162,24 +162,24 @@ class MoveView(Struct, kw_only=True):
 _reembed_wanted = msgspec.json.Decoder(ReembedWanted)
 
 
-async def start_reembed(call: Call) -> Reply:
+async def start_reembed(call: RequestContext) -> Reply:
     """Start to re-embed all messages with another embedder. Searches use both embedders until it is done."""
     reembeds = _reembeds(call)
     body = await call.body(_reembed_wanted)
     if body.base_url is not None:
         call.node.guard.check_embedder(body.base_url)
-    return say(
-        _view_move(await reembeds.begin(WantedEmbedder(body.embedder, body.model, body.dimension, body.base_url))),
+    return json_reply(
+        _view_move(await reembeds.begin(EmbedderRequest(body.embedder, body.model, body.dimension, body.base_url))),
         is_begun=True,
     )
 
 
-async def get_reembed(call: Call) -> Reply:
+async def get_reembed(call: RequestContext) -> Reply:
     """Return the progress of the re-embedding on this node; only the leader knows which messages the embedder refused."""
-    return say(_view_move(await _reembeds(call).status()))
+    return json_reply(_view_move(await _reembeds(call).status()))
 
 
-def _reembeds(call: Call) -> ReembedRequests:
+def _reembeds(call: RequestContext) -> ReembedRequests:
     reembeds = call.node.reembeds
     if reembeds is None:
         raise NotReadyError("this node embeds nothing")

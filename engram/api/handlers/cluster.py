@@ -7,11 +7,10 @@ from ipaddress import IPv6Address
 
 import msgspec
 
-from engram.addresses import PORT_MAX
-from engram.api.calls import Call
-from engram.api.http.explain import shown
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
+from engram.api.http.validation_errors import shown
+from engram.api.request_context import RequestContext
 from engram.api.route import Route
 from engram.api.schemas.cluster import (
     ADDRESS_PATTERN,
@@ -28,8 +27,9 @@ from engram.api.schemas.cluster import (
 )
 from engram.errors import InvalidError, NotClusteredError, NotReadyError
 from engram.log.cluster import Cluster
-from engram.log.status import NOTHING_FOLDED, Folded
-from engram.projections.upkeep.digests import Digests
+from engram.log.status import NOTHING_FOLDED, StateDigest
+from engram.projections.maintenance.digests import Digests
+from engram.util.addresses import PORT_MAX
 
 _log = logging.getLogger(__name__)
 
@@ -38,19 +38,19 @@ _membership = msgspec.json.Decoder(Membership)
 _transfer = msgspec.json.Decoder(Transfer)
 
 
-async def get_cluster(call: Call) -> Reply:
+async def get_cluster(call: RequestContext) -> Reply:
     """Return the members of the cluster and its leader, as known to this node."""
     return _show(call, _cluster(call))
 
 
-async def init_cluster(call: Call) -> Reply:
+async def init_cluster(call: RequestContext) -> Reply:
     """Form a cluster of this node and its configured peers. This is idempotent."""
     cluster = _cluster(call)
     await cluster.initialize()
     return _show(call, cluster)
 
 
-async def add_learner(call: Call) -> Reply:
+async def add_learner(call: RequestContext) -> Reply:
     """Add a node as a learner. The answer comes when it has caught up."""
     cluster = _cluster(call)
     wanted = await call.body(_new_learner)
@@ -68,7 +68,7 @@ async def add_learner(call: Call) -> Reply:
     return _show(call, cluster)
 
 
-async def change_membership(call: Call) -> Reply:
+async def change_membership(call: RequestContext) -> Reply:
     """Set the voters. A voter that is left out is removed or, with `retain`, becomes a learner."""
     cluster = _cluster(call)
     wanted = await call.body(_membership)
@@ -82,22 +82,22 @@ async def change_membership(call: Call) -> Reply:
     return _show(call, cluster)
 
 
-async def transfer_leadership(call: Call) -> Reply:
+async def transfer_leadership(call: RequestContext) -> Reply:
     """Transfer leadership to a voter; without `node_id`, to the most up-to-date one."""
     cluster = _cluster(call)
     node_id = (await call.body_if_any(_transfer) or Transfer()).node_id
     voters = [member.node_id for member in cluster.status().members if member.is_voter]
     if node_id is not None and node_id not in voters:
         raise InvalidError(f"node_id is {node_id}, which is no voter; it takes {_listed(voters)}")
-    return say(Transferred(leader_id=await cluster.transfer_leadership(node_id)))
+    return json_reply(Transferred(leader_id=await cluster.transfer_leadership(node_id)))
 
 
-async def take_snapshot(call: Call) -> Reply:
+async def take_snapshot(call: RequestContext) -> Reply:
     """Take a snapshot: compact the log up to the applied index. Followers that are further behind get the snapshot."""
-    return say(SnapshotTaken(base_index=await _cluster(call).snapshot()))
+    return json_reply(SnapshotTaken(base_index=await _cluster(call).snapshot()))
 
 
-def _cluster(call: Call) -> Cluster:
+def _cluster(call: RequestContext) -> Cluster:
     cluster = call.node.cluster
     if cluster is None:
         raise NotClusteredError("the node runs standalone; NODE_ID and RAFT_ADDR make it part of a cluster")
@@ -130,17 +130,17 @@ def _digests(latest: Digests | None) -> DigestsView | None:
     return None if latest is None else DigestsView(index=latest.log_index, models=dict(latest.by_model))
 
 
-def folded(digests: Digests | None) -> Folded:
+def folded(digests: Digests | None) -> StateDigest:
     """Return what a node tells the others of its read models."""
-    return NOTHING_FOLDED if digests is None else Folded(digests.log_index, digests.together())
+    return NOTHING_FOLDED if digests is None else StateDigest(digests.log_index, digests.together())
 
 
-def _agrees(own: Folded, other: Folded | None) -> bool | None:
+def _agrees(own: StateDigest, other: StateDigest | None) -> bool | None:
     """Return whether two nodes have equal digests of their read models; None: the digests are of different log indexes."""
     return None if other is None or not own.log_index or own.log_index != other.log_index else own == other
 
 
-def _show(call: Call, cluster: Cluster) -> Reply:
+def _show(call: RequestContext, cluster: Cluster) -> Reply:
     status, digests = cluster.status(), call.node.digests()
     own = folded(digests)
     known = {**status.folded, status.node_id: own}
@@ -179,7 +179,7 @@ def _show(call: Call, cluster: Cluster) -> Reply:
             for each in reversed(status.elections)
         ],
     )
-    return say(view)
+    return json_reply(view)
 
 
 _ANY_HOSTS = frozenset({"0.0.0.0", "[::]"})  # noqa: S104 - compared with, not bound to

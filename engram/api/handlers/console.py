@@ -10,10 +10,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.access.login import address_of, cookie
-from engram.api.calls import Call
+from engram.api.auth.login import address_of, cookie
 from engram.api.http.errors import UnknownPathError
 from engram.api.http.responses import Reply
+from engram.api.request_context import RequestContext
 from engram.api.route import Route
 
 POLICY: Final = {
@@ -36,14 +36,14 @@ ASSETS: Final = {
 """Read once, at import: no request waits for the disk."""
 
 
-async def console(call: Call) -> Reply:
+async def console(call: RequestContext) -> Reply:
     """Return the console: a web page to browse memory."""
     if "Accept" not in call.request.headers:  # no browser, and no tool that shows pages
         raise UnknownPathError("no route has this path")
     return _PAGE
 
 
-async def console_asset(call: Call) -> Reply:
+async def console_asset(call: RequestContext) -> Reply:
     """Return a file of the console."""
     [name] = call.segments
     if name not in ASSETS:
@@ -60,7 +60,7 @@ class Login(Struct, kw_only=True):
 _login = msgspec.json.Decoder(Login)
 
 
-async def log_in(call: Call) -> Reply:
+async def log_in(call: RequestContext) -> Reply:
     """Exchange a key for a login cookie, valid for 12 hours and only for the node's own pages."""
     wanted = await call.body(_login)
     entrance = call.node.entrance
@@ -68,7 +68,7 @@ async def log_in(call: Call) -> Reply:
     return Reply(headers=cookie(call.request, token, entrance.home()))
 
 
-async def log_out(call: Call) -> Reply:
+async def log_out(call: RequestContext) -> Reply:
     """Delete the login cookie."""
     return Reply(headers=cookie(call.request, "", call.node.entrance.home()))
 

@@ -2,22 +2,22 @@
 
 from typing import Final
 
-from engram.api.calls import Call
 from engram.api.http.responses import Reply, deletion_headers
-from engram.projections.ledger.state import Outcome
+from engram.api.request_context import RequestContext
+from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt
 
 NOTHING_DELETED: Final = Reply(headers=deletion_headers(was_deleted=False))
 
 
-async def reply_when_erased(call: Call, receipt: Receipt) -> Reply:
+async def reply_when_erased(call: RequestContext, receipt: Receipt) -> Reply:
     """Return the response to the delete of one item, when it is erased from disk."""
     await call.wait_erased(receipt.log_index)
     was_deleted = receipt.verdicts[0].outcome is Outcome.ACCEPTED
     return Reply(log_index=receipt.log_index, headers=deletion_headers(was_deleted=was_deleted))
 
 
-async def is_missing(call: Call, session_id: str) -> bool:
+async def is_missing(call: RequestContext, session_id: str) -> bool:
     """Return whether there is no session to delete something from: an entry would only leave its id in the log.
 
     A restricted key gets its 404 from the delete itself.

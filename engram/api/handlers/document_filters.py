@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from engram.api.http.explain import shown
+from engram.api.http.validation_errors import shown
 from engram.api.schemas.documents import DocumentFilter
 from engram.api.schemas.filters import VALUES_MAX, FilterSize
 from engram.errors import InvalidError
-from engram.recall.documents.conditions import AnyOf, Comparing, DocumentCondition, Every, NoneOf, Part
-from engram.recall.documents.paths import read_path
+from engram.recall.documents.filters import AnyOf, Comparing, DocumentCondition, Every, NoneOf, Part
+from engram.recall.documents.json_paths import read_path
 
 DEPTH_MAX: Final = 16
 """Of `and`, `or` and `not` inside one another."""

@@ -8,17 +8,17 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, Meta, Raw
 
-from engram.api.calls import Call, QueryCall
-from engram.api.handlers import document_past
+from engram.api.handlers import document_history
 from engram.api.handlers.document_filters import parse_filter
 from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.explain import shown
 from engram.api.http.parameters import Identifier
-from engram.api.http.responses import DELETED, Reply, deletion_headers, say
+from engram.api.http.responses import DELETED, Reply, deletion_headers, json_reply
 from engram.api.http.times import format_time
-from engram.api.memory.documents import Documents, Labels, NamespacesAsked, Put, Written, compact
-from engram.api.owners import OwnerQuery
-from engram.api.queries import PageQuery, PastQuery
+from engram.api.http.validation_errors import shown
+from engram.api.memory.documents import Documents, Labels, NamespaceFilter, Put, Written, compact
+from engram.api.owner_check import OwnerQuery
+from engram.api.query_params import PageQuery, PastQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.documents import (
     DocumentHitView,
@@ -43,9 +43,9 @@ from engram.errors import ForbiddenError, InvalidError, NotFoundError, RequestEr
 from engram.events import Right
 from engram.limits import check_id, check_namespace, check_text
 from engram.projections.primary.rows import RecordRow
-from engram.recall.documents.budget import ReadBudget
-from engram.recall.documents.paths import check_index_paths
-from engram.recall.documents.search import DocumentHit, DocumentsAsked, count_in_answer
+from engram.recall.documents.json_paths import check_index_paths
+from engram.recall.documents.read_budget import ReadBudget
+from engram.recall.documents.search import DocumentHit, DocumentSearchRequest, count_in_answer
 from engram.session_ids import labels_of, namespace_id
 
 IF_MATCH, IF_NONE_MATCH, ETAG = "If-Match", "If-None-Match", "ETag"
@@ -56,25 +56,25 @@ _document_ops = msgspec.json.Decoder(DocumentOps)
 _version = re.compile(r'\s*(?:W/)?"?([0-9]{1,19})"?\s*', re.ASCII)
 
 
-async def put_document(call: Call) -> Reply:
+async def put_document(call: RequestContext) -> Reply:
     """Give a document a value, in place of the one that it had; with `If-Match` or `If-None-Match: *` only if it has that version."""
     labels, key = _name(call)
     wanted = await call.body(_new_document)
     put = _put(wanted, key, _expected(call))
     index = (await call.memory.documents.write(labels, [put], {}, call.see_acknowledged)).indexes[key]
     if call.wants_representation():
-        return say(_view(labels, await _found(call, labels, key)), log_index=index, headers=_etag(index))
+        return json_reply(_view(labels, await _found(call, labels, key)), log_index=index, headers=_etag(index))
     return Reply(log_index=index, headers=_etag(index))
 
 
-async def get_document(call: QueryCall[PastQuery]) -> Reply:
+async def get_document(call: QueryContext[PastQuery]) -> Reply:
     """Return a document."""
     labels, key = _name(call)
     row = await _found(call, labels, key)
-    return say(_view(labels, row), headers=_etag(row.version))
+    return json_reply(_view(labels, row), headers=_etag(row.version))
 
 
-async def delete_document(call: Call) -> Reply:
+async def delete_document(call: RequestContext) -> Reply:
     """Forget a document with all its versions, with `If-Match` only if it has that one; one that is not there is no error."""
     labels, key = _name(call)
     written = await call.memory.documents.write(labels, [], {key: _expected(call)}, call.see_acknowledged)
@@ -83,10 +83,10 @@ async def delete_document(call: Call) -> Reply:
     return Reply(log_index=index or None, headers=deletion_headers(was_deleted=index > 0))
 
 
-async def search_documents(call: QueryCall[PastQuery]) -> Reply:
+async def search_documents(call: QueryContext[PastQuery]) -> Reply:
     """Search the documents of all namespaces that begin with some labels: by a question, or those that changed last."""
     wanted = await call.body(_documents_query)
-    return say(await _searched(call.memory.documents, wanted, ReadBudget()))
+    return json_reply(await _searched(call.memory.documents, wanted, ReadBudget()))
 
 
 class NamespacesPage(PageQuery, frozen=True, kw_only=True):
@@ -99,21 +99,21 @@ class NamespacesPage(PageQuery, frozen=True, kw_only=True):
     agent_id: Annotated[Identifier, Meta(description="Leave out those of other agents.")] | None = None
 
 
-async def list_namespaces(call: QueryCall[NamespacesPage]) -> Reply:
+async def list_namespaces(call: QueryContext[NamespacesPage]) -> Reply:
     """List the namespaces that have documents."""
     query = call.query
     of: tuple[object, ...] = ("namespaces", call.memory.tenant, query.prefix, query.suffix, query.max_depth)
     if query.user_id or query.agent_id:
         of += (query.user_id, query.agent_id)
     start = 0 if query.cursor is None else read_cursor(query.cursor, of)
-    asked = NamespacesAsked(_labels(query.prefix), _labels(query.suffix), query.max_depth, _owner(query))
+    asked = NamespaceFilter(_labels(query.prefix), _labels(query.suffix), query.max_depth, _owner(query))
     found = await call.memory.documents.namespaces(asked)
     end = start + query.limit
     more = write_cursor(end, of) if len(found) > end else None
-    return say(NamespaceList(namespaces=list(found[start:end]), next_cursor=more))
+    return json_reply(NamespaceList(namespaces=list(found[start:end]), next_cursor=more))
 
 
-async def change_documents(call: Call) -> Reply:
+async def change_documents(call: RequestContext) -> Reply:
     """Do several things in one request: reads see what was there before its writes, and each namespace is written as a whole."""
     ops = (await call.body(_document_ops)).ops
     writes = [_write_in(op) for op in ops]
@@ -138,10 +138,10 @@ async def change_documents(call: Call) -> Reply:
         for place, key in keys.items():
             results[place] = OpResult(index=done.indexes.get(key, 0)) if isinstance(done, Written) else done
     await _wait_erased(call, erasing)
-    return say(DocumentsDone(results=results), log_index=log_index)
+    return json_reply(DocumentsDone(results=results), log_index=log_index)
 
 
-def _check_rights(call: Call, ops: Sequence[DocumentOp]) -> None:
+def _check_rights(call: RequestContext, ops: Sequence[DocumentOp]) -> None:
     """Refuse the whole batch, before any of it is done, if the key lacks a right that an operation needs."""
     needed: Mapping[Right, bool] = {
         "read": any(_write_in(op) is None for op in ops),
@@ -152,7 +152,7 @@ def _check_rights(call: Call, ops: Sequence[DocumentOp]) -> None:
             raise ForbiddenError(f"the request takes a key with the right {right!r}, too")
 
 
-async def _wait_erased(call: Call, log_indexes: Iterable[int]) -> None:
+async def _wait_erased(call: RequestContext, log_indexes: Iterable[int]) -> None:
     for log_index in log_indexes:
         await call.wait_erased(log_index)
 
@@ -166,7 +166,7 @@ def _write_in(op: DocumentOp) -> PutOp | DocumentName | None:
     return op.put or op.delete or op.touch
 
 
-async def _answered(call: Call, op: DocumentOp, budget: ReadBudget) -> OpResult:
+async def _answered(call: RequestContext, op: DocumentOp, budget: ReadBudget) -> OpResult:
     documents = call.memory.documents
     budget.spend_steps(1)
     await asyncio.sleep(0)  # small reads do not leave the event loop
@@ -181,7 +181,7 @@ async def _answered(call: Call, op: DocumentOp, budget: ReadBudget) -> OpResult:
     if op.search is not None:
         return OpResult(results=(await _searched(documents, op.search, budget)).results)
     query = op.namespaces or NamespacesQuery()
-    selection = NamespacesAsked(query.prefix, query.suffix, query.max_depth, _owner(query))
+    selection = NamespaceFilter(query.prefix, query.suffix, query.max_depth, _owner(query))
     page = list((await documents.namespaces(selection, budget))[query.offset : query.offset + query.limit])
     budget.answer.add(compact.encode(page).decode())
     return OpResult(namespaces=page)
@@ -191,7 +191,7 @@ def _owner(request: DocumentName | DocumentsQuery | NamespacesQuery | Namespaces
     return OwnerQuery(user_id=request.user_id, agent_id=request.agent_id)
 
 
-async def _written(call: Call, labels: Labels, ops: Sequence[DocumentOp]) -> Written | OpResult:
+async def _written(call: RequestContext, labels: Labels, ops: Sequence[DocumentOp]) -> Written | OpResult:
     """Carry out the writes to one namespace, all or none; of two to a key the last one counts. Return the problem, if there is one."""
     documents = call.memory.documents
     last: dict[str, Put | None] = {}
@@ -239,7 +239,7 @@ async def _searched(documents: Documents, wanted: DocumentsQuery, budget: ReadBu
         check_namespace(wanted.prefix)
     if wanted.query is not None:
         check_text("query", wanted.query)
-    asked = DocumentsAsked(
+    asked = DocumentSearchRequest(
         wanted.query, await documents.now_ms(), wanted.limit, wanted.offset, parse_filter(wanted.filter), budget
     )
     found = await documents.search_in(wanted.prefix, asked, _owner(wanted))
@@ -264,7 +264,7 @@ def _put(wanted: NewDocument, key: str, expected_index: int | None) -> Put:
     )
 
 
-def _expected(call: Call) -> int | None:
+def _expected(call: RequestContext) -> int | None:
     """Return the version that the request's headers ask for; 0: none must be there; None: they ask for none."""
     headers = call.request.headers
     if IF_NONE_MATCH in headers:
@@ -281,7 +281,7 @@ def _expected(call: Call) -> int | None:
     return int(match[1])
 
 
-def _name(call: Call) -> tuple[Labels, str]:
+def _name(call: RequestContext) -> tuple[Labels, str]:
     namespace, key = call.segments
     return check_namespace(_labels(namespace)), key
 
@@ -290,7 +290,7 @@ def _labels(text: str | None) -> Labels:
     return text.split(".") if text else ()
 
 
-async def _found(call: Call, labels: Labels, key: str) -> RecordRow:
+async def _found(call: RequestContext, labels: Labels, key: str) -> RecordRow:
     row = await call.memory.documents.find(labels, key)
     if row is None or not row.value:
         raise NotFoundError("document", key)
@@ -327,7 +327,7 @@ _DOCUMENT: Final = "/documents/{namespace}/{key}"
 _EXAMPLE: Final = {"value": {"city": "Porto", "likes": ["tea"]}}
 
 ROUTES: Sequence[Route] = (
-    *document_past.ROUTES,
+    *document_history.ROUTES,
     Route(
         "PUT", _DOCUMENT, put_document, needs="write", tag="documents", request=[NewDocument], representation=DocumentView,
         request_headers=["Prefer", IF_MATCH, IF_NONE_MATCH], answer_headers=[ETAG], example=_EXAMPLE,

@@ -5,12 +5,12 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, field
 
-from engram.api.calls import QueryCall
 from engram.api.http.parameters import Time, Words
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time, parse_time
 from engram.api.memory.knowledge import Shared
-from engram.api.queries import PastQuery, ReadQuery
+from engram.api.query_params import PastQuery, ReadQuery
+from engram.api.request_context import QueryContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.knowledge import (
     ConflictList,
@@ -23,12 +23,12 @@ from engram.api.schemas.knowledge import (
     RelatedView,
     SharedKnowledgeView,
 )
-from engram.api.schemas.knowledge_views import view_edge, view_entities
+from engram.api.schemas.views import view_edge, view_entities
 from engram.errors import InvalidError, NotFoundError
-from engram.knowledge.disagreement import conflicts
+from engram.knowledge.conflicts import conflicts
 from engram.knowledge.graph import dot, entities, name_of, path, related
-from engram.knowledge.names import name_key
-from engram.knowledge.statements import Held, Said, history
+from engram.knowledge.normalization import name_key
+from engram.knowledge.statements import SourcedStatement, ValidityPeriod, history
 
 DOT: Final = "text/vnd.graphviz"
 
@@ -81,7 +81,7 @@ class SharedExportQuery(SharedQuery, frozen=True, kw_only=True):
     format: InFormat = "json"
 
 
-async def get_entity(call: QueryCall[GraphQuery]) -> Reply:
+async def get_entity(call: QueryContext[GraphQuery]) -> Reply:
     """Return what a conversation has of a name: what it does, then what is done to it."""
     session_id, name = call.segments
     at_ms = await _at_ms(call)
@@ -89,65 +89,65 @@ async def get_entity(call: QueryCall[GraphQuery]) -> Reply:
     page = _entity_page(held, name, at_ms)
     if not page.related:
         raise NotFoundError("entity", name)
-    return say(page)
+    return json_reply(page)
 
 
-async def get_path(call: QueryCall[PathQuery]) -> Reply:
+async def get_path(call: QueryContext[PathQuery]) -> Reply:
     """Return the shortest way from one name to another."""
     said = await _said_in(call, call.segments[0])
-    return say(await _path(call, said))
+    return json_reply(await _path(call, said))
 
 
-async def export_knowledge(call: QueryCall[ExportQuery]) -> Reply:
+async def export_knowledge(call: QueryContext[ExportQuery]) -> Reply:
     """Return all that is true in a conversation, as JSON or as a drawing."""
     session_id = call.segments[0]
     return await _export(call, session_id, await _said_in(call, session_id))
 
 
-async def get_shared_knowledge(call: QueryCall[SharedQuery]) -> Reply:
+async def get_shared_knowledge(call: QueryContext[SharedQuery]) -> Reply:
     """Return what the sessions know together that are `Shared`."""
     shared = await call.memory.knowledge.shared()
     at_ms = await _at_ms(call)
     held = _holding(shared.said, at_ms)
     edges = await _edges(call, held, at_ms)
-    return say(
+    return json_reply(
         SharedKnowledgeView(entities=view_entities(held), edges=edges, sessions_left_out=shared.sessions_left_out)
     )
 
 
-async def get_shared_entity(call: QueryCall[SharedQuery]) -> Reply:
+async def get_shared_entity(call: QueryContext[SharedQuery]) -> Reply:
     """Return what shared sessions know of a name."""
     at_ms = await _at_ms(call)
     held = _holding((await call.memory.knowledge.shared()).said, at_ms)
-    return say(_entity_page(held, call.segments[0], at_ms))
+    return json_reply(_entity_page(held, call.segments[0], at_ms))
 
 
-async def get_entity_sources(call: QueryCall[SharedQuery]) -> Reply:
+async def get_entity_sources(call: QueryContext[SharedQuery]) -> Reply:
     """Return the shared sessions that name something."""
     name = call.segments[0]
     held = _holding((await call.memory.knowledge.shared()).said, await _at_ms(call))
     sources = {said.session_id for step in related(held, name) for said in step.held.sources}
-    return say(EntitySources(entity_name=name, sources=sorted(sources)))
+    return json_reply(EntitySources(entity_name=name, sources=sorted(sources)))
 
 
-async def get_shared_path(call: QueryCall[SharedPathQuery]) -> Reply:
+async def get_shared_path(call: QueryContext[SharedPathQuery]) -> Reply:
     """Return the shortest way from one name to another through what shared sessions know."""
-    return say(await _path(call, (await call.memory.knowledge.shared()).said))
+    return json_reply(await _path(call, (await call.memory.knowledge.shared()).said))
 
 
-async def export_shared_knowledge(call: QueryCall[SharedExportQuery]) -> Reply:
+async def export_shared_knowledge(call: QueryContext[SharedExportQuery]) -> Reply:
     """Return all that shared sessions know, as JSON or as a drawing."""
     return await _export(call, "global", (await call.memory.knowledge.shared()).said)
 
 
-async def get_conflicts(call: QueryCall[SharedQuery]) -> Reply:
+async def get_conflicts(call: QueryContext[SharedQuery]) -> Reply:
     """Return where users of shared sessions say different things."""
     shared = await call.memory.knowledge.shared()
     at_ms = await _at_ms(call)
-    return say(ConflictList(conflicts=await _conflicts(call, shared, at_ms)))
+    return json_reply(ConflictList(conflicts=await _conflicts(call, shared, at_ms)))
 
 
-async def _conflicts(call: QueryCall[SharedQuery], shared: Shared, at_ms: int) -> list[ConflictView]:
+async def _conflicts(call: QueryContext[SharedQuery], shared: Shared, at_ms: int) -> list[ConflictView]:
     return [
         ConflictView(
             from_name=name_of(conflict.subject),
@@ -159,28 +159,28 @@ async def _conflicts(call: QueryCall[SharedQuery], shared: Shared, at_ms: int) -
     ]
 
 
-async def _said_in(call: QueryCall[GraphQuery], session_id: str) -> Sequence[Said]:
+async def _said_in(call: QueryContext[GraphQuery], session_id: str) -> Sequence[SourcedStatement]:
     session = await call.memory.session(session_id)
     return () if session is None else await call.memory.knowledge.said(session)
 
 
-async def _at_ms(call: QueryCall[GraphQuery] | QueryCall[SharedQuery]) -> int:
+async def _at_ms(call: QueryContext[GraphQuery] | QueryContext[SharedQuery]) -> int:
     at = call.query.valid_at
     return await call.memory.now_ms() if at is None else parse_time("valid_at", at)
 
 
-def _holding(said: Sequence[Said], at_ms: int) -> list[Held]:
+def _holding(said: Sequence[SourcedStatement], at_ms: int) -> list[ValidityPeriod]:
     return [held for held in history(said) if held.holds_at(at_ms)]
 
 
 async def _edges(
-    call: QueryCall[GraphQuery] | QueryCall[SharedQuery], held: Sequence[Held], at_ms: int
+    call: QueryContext[GraphQuery] | QueryContext[SharedQuery], held: Sequence[ValidityPeriod], at_ms: int
 ) -> list[EdgeView]:
     messages = await call.memory.knowledge.messages_of(source for each in held for source in each.sources)
     return [view_edge(each, at_ms, messages) for each in held]
 
 
-def _entity_page(held: Sequence[Held], name: str, at_ms: int) -> EntityPage:
+def _entity_page(held: Sequence[ValidityPeriod], name: str, at_ms: int) -> EntityPage:
     kinds = {name_key(entity.name): entity for entity in entities(held)}
     return EntityPage(
         entity_name=name,
@@ -199,7 +199,9 @@ def _entity_page(held: Sequence[Held], name: str, at_ms: int) -> EntityPage:
     )
 
 
-async def _path(call: QueryCall[PathQuery] | QueryCall[SharedPathQuery], said: Sequence[Said]) -> PathView:
+async def _path(
+    call: QueryContext[PathQuery] | QueryContext[SharedPathQuery], said: Sequence[SourcedStatement]
+) -> PathView:
     start, end, at_ms = call.query.start, call.query.to, await _at_ms(call)
     if start is None or end is None:
         raise InvalidError(f"{'from' if start is None else 'to'} is missing: a way leads from one name to another")
@@ -208,13 +210,13 @@ async def _path(call: QueryCall[PathQuery] | QueryCall[SharedPathQuery], said: S
 
 
 async def _export(
-    call: QueryCall[ExportQuery] | QueryCall[SharedExportQuery], session_id: str, said: Sequence[Said]
+    call: QueryContext[ExportQuery] | QueryContext[SharedExportQuery], session_id: str, said: Sequence[SourcedStatement]
 ) -> Reply:
     at_ms = await _at_ms(call)
     held = _holding(said, at_ms)
     if call.query.format == "dot":
         return Reply(dot(held).encode(), DOT)
-    return say(
+    return json_reply(
         KnowledgeExport(session_id=session_id, entities=view_entities(held), edges=await _edges(call, held, at_ms))
     )
 

@@ -9,18 +9,18 @@ from typing import Annotated, Final, Literal, get_args
 
 from msgspec import Meta
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.sessions import find_session
-from engram.api.http.cursors import PAGE_BYTES_MAX, read_cursor, say_page, write_cursor
-from engram.api.http.explain import shown
+from engram.api.http.cursors import PAGE_BYTES_MAX, page_reply, read_cursor, write_cursor
 from engram.api.http.responses import Reply
-from engram.api.memory.events import BATCH_ENTRIES, FIRST_ENTRIES, EventsWanted
-from engram.api.queries import AfterIndex, OfSession, PageQuery
+from engram.api.http.validation_errors import shown
+from engram.api.memory.events import BATCH_ENTRIES, FIRST_ENTRIES, EventFilter
+from engram.api.query_params import AfterIndex, OfSession, PageQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.events import EventHistory, EventPage, EventType, EventView, Happened, Place, view_event
+from engram.api.schemas.events import EventHistory, EventPage, EventType, EventView, LoggedEvent, Place, view_event
 from engram.errors import InvalidError
-from engram.projections.ledger.state import ENTRY_BITS, first_slot, log_index_of
 from engram.projections.primary.rows import SessionRow
+from engram.projections.state_machine.state import ENTRY_BITS, first_slot, log_index_of
 
 SCAN_ENTRIES_MAX = 8_192
 """Most entries that one page reads, however few events match: a second or two of work."""
@@ -87,13 +87,13 @@ class EventsQuery(HistoryQuery, frozen=True, kw_only=True):
     )
 
 
-async def get_history(call: QueryCall[SessionHistoryQuery]) -> Reply:
+async def get_history(call: QueryContext[SessionHistoryQuery]) -> Reply:
     """List the events of a session that took effect, oldest first or newest first."""
     await settle(call)
     return await page_of_history(call, await find_session(call, call.segments[0]))
 
 
-async def page_of_history(call: QueryCall[SessionHistoryQuery], session: SessionRow) -> Reply:
+async def page_of_history(call: QueryContext[SessionHistoryQuery], session: SessionRow) -> Reply:
     """Return a page of the events of a session, or of a namespace, after `settle`.
 
     A cursor holds the position at which its page begins; a negative one stands for the page that ends before that position.
@@ -117,14 +117,14 @@ async def page_of_history(call: QueryCall[SessionHistoryQuery], session: Session
             events=views[:count], next_cursor=_cursor(following, of), previous_cursor=_cursor(before, of)
         )
 
-    return say_page(views, page)
+    return page_reply(views, page)
 
 
 async def _walk(
-    call: QueryCall[SessionHistoryQuery], session: SessionRow, wanted: EventsWanted, start: int, step: int
-) -> tuple[Sequence[Happened], int | None]:
+    call: QueryContext[SessionHistoryQuery], session: SessionRow, wanted: EventFilter, start: int, step: int
+) -> tuple[Sequence[LoggedEvent], int | None]:
     """Return one page of events, ascending or descending from `start`, and where the next one begins, if there may be more."""
-    found: list[Happened] = []
+    found: list[LoggedEvent] = []
     looked, limit = 0, call.query.limit
     async for batch in call.memory.events.of_session(session, log_index_of(start) - step, wanted, descending=step < 0):
         found += [each for each in batch.events if step * (_slot(each.place) - start) >= 0]
@@ -138,14 +138,14 @@ async def _walk(
     return found, None
 
 
-async def page_of_events(call: QueryCall[EventsQuery], wanted: EventsWanted) -> Reply:
+async def page_of_events(call: QueryContext[EventsQuery], wanted: EventFilter) -> Reply:
     """Return a page of the whole log's events, in log order."""
     await settle(call)
     after, limit, up_to = call.query.after, call.query.limit, call.read_index
     of = _list("events", call.memory.tenant, after, wanted.session_id, wanted=wanted)
     position = _position(call.query.cursor, of, first_slot(after + 1))
     reached, entries = log_index_of(position) - 1, FIRST_ENTRIES
-    found: list[Happened] = []
+    found: list[LoggedEvent] = []
     stop = min(up_to, reached + SCAN_ENTRIES_MAX)
     while reached < stop and not _is_full(found, limit):
         batch = await call.memory.events.read(wanted, reached, up_to, min(entries, stop - reached))
@@ -159,21 +159,21 @@ async def page_of_events(call: QueryCall[EventsQuery], wanted: EventsWanted) -> 
             more = write_cursor(first_slot(reached + 1), of)
         return EventPage(events=views[:count], next_cursor=more, index=max(after, up_to))
 
-    return say_page(views, page)
+    return page_reply(views, page)
 
 
-async def latest_events(call: QueryCall[EventsQuery], wanted: EventsWanted) -> Reply:
+async def latest_events(call: QueryContext[EventsQuery], wanted: EventFilter) -> Reply:
     """Return a page of the whole log's events, the latest first. A cursor holds the position of the next one."""
     await settle(call)
     after, limit = call.query.after, call.query.limit
     of = _list("events", call.memory.tenant, after, wanted.session_id, wanted=wanted, is_latest_first=True)
     position = _position(call.query.cursor, of, first_slot(call.read_index + 1) - 1)
     last, entries = log_index_of(position), FIRST_ENTRIES
-    found: list[Happened] = []
+    found: list[LoggedEvent] = []
     stop = max(after, last - SCAN_ENTRIES_MAX)
     while last > stop and not _is_full(found, limit):
         first = max(stop, last - entries)
-        events: list[Happened] = []
+        events: list[LoggedEvent] = []
         reached = first
         while reached < last:  # a read can return fewer entries than it is asked for
             batch = await call.memory.events.read(wanted, reached, last, last - reached)
@@ -189,10 +189,10 @@ async def latest_events(call: QueryCall[EventsQuery], wanted: EventsWanted) -> R
             more = write_cursor(first_slot(last + 1) - 1, of)
         return EventPage(events=views[:count], next_cursor=more, index=max(after, call.read_index))
 
-    return say_page(views, page)
+    return page_reply(views, page)
 
 
-async def settle(call: Call) -> None:
+async def settle(call: RequestContext) -> None:
     """Set the index to read at, and wait until everything deleted up to it is erased from the log.
 
     Raises:
@@ -202,14 +202,14 @@ async def settle(call: Call) -> None:
     await call.memory.events.wait_clean()
 
 
-def wanted_of(call: QueryCall[HistoryQuery], session_id: str | None) -> EventsWanted:
+def wanted_of(call: QueryContext[HistoryQuery], session_id: str | None) -> EventFilter:
     """Return what the query asks for."""
     include = (call.query.include or "").split(",")
     types = None if call.query.types is None else frozenset(call.query.types.split(","))
-    return EventsWanted(session_id, "refused" in include, "vectors" in include, types)
+    return EventFilter(session_id, "refused" in include, "vectors" in include, types)
 
 
-def _list(*of: object, wanted: EventsWanted, is_latest_first: bool = False) -> Sequence[object]:
+def _list(*of: object, wanted: EventFilter, is_latest_first: bool = False) -> Sequence[object]:
     """Return the parameters that identify a list: it refuses cursors of a list with others."""
     narrowed = () if wanted.types is None else (sorted(wanted.types),)
     order = ("desc",) if is_latest_first else ()
@@ -224,21 +224,21 @@ def _slot(place: Place) -> int:
     return (place.log_index << ENTRY_BITS) + place.position
 
 
-def _from(events: Sequence[Happened], position: int) -> list[Happened]:
+def _from(events: Sequence[LoggedEvent], position: int) -> list[LoggedEvent]:
     return [each for each in events if _slot(each.place) >= position]
 
 
-def _is_full(found: Sequence[Happened], limit: int) -> bool:
+def _is_full(found: Sequence[LoggedEvent], limit: int) -> bool:
     """Return whether there is more than fits a page."""
     return len(found) > limit or sum(map(_characters, found)) > PAGE_BYTES_MAX
 
 
-def _characters(happened: Happened) -> int:
+def _characters(happened: LoggedEvent) -> int:
     """Return the length of what may be long in an event: the parts of a message, or the value of a document."""
     return sum(len(getattr(happened.event, name, None) or "") for name in ("text", "data", "original", "value"))
 
 
-def _views(found: Sequence[Happened], wanted: EventsWanted) -> list[EventView]:
+def _views(found: Sequence[LoggedEvent], wanted: EventFilter) -> list[EventView]:
     return [view_event(each, with_vectors=wanted.with_vectors) for each in found]
 
 
@@ -246,7 +246,7 @@ def _cursor(position: int | None, of: Sequence[object]) -> str | None:
     return None if position is None else write_cursor(position, of)
 
 
-def _cursor_at(found: Sequence[Happened], count: int, of: Sequence[object]) -> str | None:
+def _cursor_at(found: Sequence[LoggedEvent], count: int, of: Sequence[object]) -> str | None:
     """Return the cursor of the page after the first `count` events; None when none of `found` is left."""
     return write_cursor(_slot(found[count].place), of) if len(found) > count else None
 

@@ -7,14 +7,14 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.parameters import Time, Words
-from engram.api.http.responses import DELETED, Reply, say
+from engram.api.http.responses import DELETED, Reply, json_reply
 from engram.api.http.times import parse_time
 from engram.api.memory.knowledge import Stated, StatementDraft
-from engram.api.queries import Cursor, PastQuery
+from engram.api.query_params import Cursor, PastQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.knowledge import (
     EdgeView,
@@ -27,11 +27,11 @@ from engram.api.schemas.knowledge import (
     StatementsDone,
     UserKnowledgeView,
 )
-from engram.api.schemas.knowledge_views import view_edge, view_entities
 from engram.api.schemas.resources import SessionIfNew
+from engram.api.schemas.views import view_edge, view_entities
 from engram.errors import InvalidError
-from engram.knowledge.names import name_key, relation_key, replaces_by_default, subject_of
-from engram.knowledge.statements import Said, Statement, history
+from engram.knowledge.normalization import name_key, relation_key, replaces_by_default, subject_of
+from engram.knowledge.statements import SourcedStatement, Statement, history
 from engram.limits import check_id, check_text
 from engram.session_ids import is_home
 
@@ -53,46 +53,52 @@ class KnowledgeQuery(PastQuery, frozen=True, kw_only=True):
     cursor: Cursor | None = None
 
 
-async def state_knowledge(call: Call) -> Reply:
+async def state_knowledge(call: RequestContext) -> Reply:
     """State what is true in a conversation. What it replaces stays readable as history."""
     wanted = await call.body(_new_statements)
     return await _state(call, call.segments[0], wanted.session, wanted.statements)
 
 
-async def state_user_knowledge(call: Call) -> Reply:
+async def state_user_knowledge(call: RequestContext) -> Reply:
     """State what is true of a user, or for them, in every conversation."""
     wanted = await call.body(_new_user_statements)
     user_id = call.segments[0]
     return await _state(call, call.memory.users.home(user_id), SessionIfNew(user_id=user_id), wanted.statements)
 
 
-async def get_knowledge(call: QueryCall[KnowledgeQuery]) -> Reply:
+async def get_knowledge(call: QueryContext[KnowledgeQuery]) -> Reply:
     """Return what a conversation has as knowledge: what is true now, or all that ever was."""
     session_id = call.segments[0]
     page = await _page(call, session_id)
-    return say(KnowledgeView(session_id=session_id, entities=page.entities, edges=page.edges, next_cursor=page.more))
+    return json_reply(
+        KnowledgeView(session_id=session_id, entities=page.entities, edges=page.edges, next_cursor=page.more)
+    )
 
 
-async def get_user_knowledge(call: QueryCall[KnowledgeQuery]) -> Reply:
+async def get_user_knowledge(call: QueryContext[KnowledgeQuery]) -> Reply:
     """Return what is known of a user, whatever the conversation."""
     user_id = call.segments[0]
     page = await _page(call, call.memory.users.home(user_id))
-    return say(UserKnowledgeView(user_id=user_id, entities=page.entities, edges=page.edges, next_cursor=page.more))
+    return json_reply(
+        UserKnowledgeView(user_id=user_id, entities=page.entities, edges=page.edges, next_cursor=page.more)
+    )
 
 
-async def forget_statement(call: Call) -> Reply:
+async def forget_statement(call: RequestContext) -> Reply:
     """Forget a statement that was never true; the one before it holds again."""
     session_id, statement_id = call.segments
     return await _forget(call, session_id, statement_id)
 
 
-async def forget_user_statement(call: Call) -> Reply:
+async def forget_user_statement(call: RequestContext) -> Reply:
     """Forget a statement about a user that was never true; the one before it holds again."""
     user_id, statement_id = call.segments
     return await _forget(call, call.memory.users.home(user_id), statement_id)
 
 
-async def _state(call: Call, session_id: str, owner: SessionIfNew | None, statements: Sequence[NewStatement]) -> Reply:
+async def _state(
+    call: RequestContext, session_id: str, owner: SessionIfNew | None, statements: Sequence[NewStatement]
+) -> Reply:
     next_id = call.ids_of_key(session_id, "statement")
     drafts: dict[str, StatementDraft] = {}
     for place, wanted in enumerate(statements):
@@ -105,7 +111,7 @@ async def _state(call: Call, session_id: str, owner: SessionIfNew | None, statem
     if not call.access.may("read"):
         stated = [each._replace(ended=(), beside=()) for each in stated]
     views = list(map(_view_done, stated, statements))
-    return say(StatementsDone(statements=views), log_index=max(each.log_index for each in stated))
+    return json_reply(StatementsDone(statements=views), log_index=max(each.log_index for each in stated))
 
 
 def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: bool) -> StatementDraft:
@@ -144,7 +150,7 @@ def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: b
     return StatementDraft(statement_id, statement, None if is_in_home else wanted.message_id)
 
 
-async def _forget(call: Call, session_id: str, statement_id: str) -> Reply:
+async def _forget(call: RequestContext, session_id: str, statement_id: str) -> Reply:
     await call.see_acknowledged()
     if await call.memory.session(session_id) is None:
         return NOTHING_DELETED
@@ -159,7 +165,7 @@ class _Page(msgspec.Struct):
     more: str | None
 
 
-async def _page(call: QueryCall[KnowledgeQuery], session_id: str) -> _Page:
+async def _page(call: QueryContext[KnowledgeQuery], session_id: str) -> _Page:
     query = call.query
     session = await call.memory.session(session_id)
     said = () if session is None else await call.memory.knowledge.said(session)
@@ -181,7 +187,7 @@ async def _page(call: QueryCall[KnowledgeQuery], session_id: str) -> _Page:
     )
 
 
-def _about(said: Sequence[Said], subject: str | None, relation: str | None) -> Sequence[Said]:
+def _about(said: Sequence[SourcedStatement], subject: str | None, relation: str | None) -> Sequence[SourcedStatement]:
     """Return the statements with a subject and a relation; None: any."""
     named = None if subject is None else name_key(subject_of(subject))
     related = None if relation is None else relation_key(relation)

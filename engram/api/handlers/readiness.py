@@ -4,15 +4,15 @@ from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
 
-from engram.api.parts import LEADER, Dependency
-from engram.disk.room import MEBIBYTE, Room
+from engram.api.handler_services import LEADER, Dependency
+from engram.disk.free_space import MEBIBYTE, FreeSpaceGuard
 from engram.inference.embedder import EmbedderError
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.log.replica import Replica
 from engram.projections.lance.feed import LanceStatus
-from engram.projections.redis.memory import RedisProjection
+from engram.projections.redis.projection import RedisProjection
 from engram.recall.ranking.query_vectors import Embedder
-from engram.tls.renewal import told
+from engram.tls.reload import describe_validity
 from engram.workers.consolidation import ConsolidationWorker
 
 LAG_READY_ENTRIES: Final = 1000
@@ -28,7 +28,7 @@ def leader(replica: Replica, trouble: str = "") -> Dependency:
     return Dependency(LEADER, ready=status.leader_id != 0 and not trouble, detail=trouble or detail)
 
 
-def disk_room(room: Room) -> Dependency:
+def disk_room(room: FreeSpaceGuard) -> Dependency:
     """Return how much room there is on the disk; without it nothing new is taken, and everything else goes on."""
     free = ", ".join(f"{name} {free_bytes // MEBIBYTE} MiB" for name, free_bytes in room.free_bytes.items())
     return Dependency("disk", ready=room.refusal is None, detail=room.refusal or f"free: {free}", required=False)
@@ -52,7 +52,7 @@ def wall_clock(ahead_ms: int) -> Dependency:
 
 def certificate(listener: str, left_s: float, trouble: str) -> Dependency:
     """Return the certificate of a listener. `trouble` is why a newer one is not in use; empty: there is none."""
-    detail = f"the certificate {told(left_s)}"
+    detail = f"the certificate {describe_validity(left_s)}"
     if trouble:
         detail += "; a newer one cannot be used: the log has the reason"
     return Dependency(f"{listener}_tls", ready=left_s > 0 and not trouble, detail=detail, required=False)

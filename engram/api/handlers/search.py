@@ -7,13 +7,13 @@ from typing import Annotated, Final, NamedTuple, TypeVar, get_args
 import msgspec
 from msgspec import Meta
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.recalls import note
-from engram.api.http.explain import shown, shown_json
 from engram.api.http.parameters import Time, Words
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time, parse_offset, parse_time
-from engram.api.queries import OfAgent, OfUser, PastQuery
+from engram.api.http.validation_errors import shown, shown_json
+from engram.api.query_params import OfAgent, OfUser, PastQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.filters import FIELDS, TEXT_CHARACTERS_MAX, Filter, FilterSize
 from engram.api.schemas.resources import TOP_K, HitView, OwnersQuery, SearchQuery, SearchResults
@@ -21,12 +21,12 @@ from engram.errors import InvalidError
 from engram.events import Role, Scalar
 from engram.limits import TIME_MS_MAX, TIME_MS_MIN, AnswerSize, check_id, check_text
 from engram.projections.primary.rows import SessionRow
-from engram.recall.context.answer import Context, ContextFormat
-from engram.recall.context.reader import ContextAsked, Owner, Scope
+from engram.recall.context.reader import ContextRequest, Owner, Scope
+from engram.recall.context.response import Context, ContextFormat
 from engram.recall.ranking.filters import METADATA_PREFIX, All, Comparison, Condition, Not, Operator, Some
 from engram.recall.ranking.query_vectors import QUERY_CHARS_MAX
-from engram.recall.search_types import Hit, SearchAsked
-from engram.recall.text.times import minutes_ahead, names_time
+from engram.recall.search_types import Hit, SearchRequest
+from engram.recall.text.date_parsing import names_time, utc_offset_minutes
 
 RECENT_MESSAGES = 20
 """Messages that are searched for the user's offset from UTC."""
@@ -75,18 +75,18 @@ class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
     user_id: OfUser | None = None
 
 
-async def get_context(call: QueryCall[SessionContextQuery]) -> Reply:
+async def get_context(call: QueryContext[SessionContextQuery]) -> Reply:
     """Return the context for a session: its most relevant memories, within an exact token budget."""
     return await _context(call, call.segments[0], call.query.scope)
 
 
-async def get_context_of_owner(call: QueryCall[OwnerContextQuery]) -> Reply:
+async def get_context_of_owner(call: QueryContext[OwnerContextQuery]) -> Reply:
     """Return a context from all sessions of a user or an agent, for a conversation that has not begun."""
     owner = _owner(call.query.user_id, call.query.agent_id)
     return await _context(call, owner, "agent" if owner.user_id is None else "user")
 
 
-async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope) -> Reply:
+async def _context(call: QueryContext[ContextQuery], of: str | Owner, scope: Scope) -> Reply:
     metrics, clock, query = call.node.metrics, call.node.clock, call.query
     metrics.memory_context_requests_total.inc()
     started_s = clock.monotonic_s()
@@ -95,7 +95,7 @@ async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope)
         # A recall is repeated with `now` and `as_of`, so its parameters have to say that it had the date.
         query = msgspec.structs.replace(query, today=True)
     context = await call.memory.context(
-        ContextAsked(
+        ContextRequest(
             of,
             query.max_tokens,
             query=query.query,
@@ -116,10 +116,10 @@ async def _context(call: QueryCall[ContextQuery], of: str | Owner, scope: Scope)
         call, "context", query, session_id=of if isinstance(of, str) else None, now_ms=now_ms, index=context.index,
         tokens=context.tokens, results=sum(len(part.items) for part in context.sections), took_s=took_s,
     )  # fmt: skip
-    return say(context if query.explain else _unexplained(context), log_index=context.index)
+    return json_reply(context if query.explain else _unexplained(context), log_index=context.index)
 
 
-async def search(call: QueryCall[PastQuery]) -> Reply:
+async def search(call: QueryContext[PastQuery]) -> Reply:
     """Search a session for the messages that match a query best; an unknown session has none."""
     wanted = await call.body(_search_query)
     sought = await _checked(call, wanted)
@@ -127,7 +127,7 @@ async def search(call: QueryCall[PastQuery]) -> Reply:
     return await _search(call, sought, scope, partial(_ahead_in_session, call))
 
 
-async def search_of_owner(call: QueryCall[PastQuery]) -> Reply:
+async def search_of_owner(call: QueryContext[PastQuery]) -> Reply:
     """Search all sessions of a user or an agent, or of everybody, for the messages that match a query best."""
     wanted = await call.body(_owners_query)
     owner = _whose(wanted)
@@ -144,20 +144,20 @@ class _Sought(NamedTuple):
     where: Condition | None
 
 
-async def _checked(call: Call, wanted: SearchQuery | OwnersQuery) -> _Sought:
+async def _checked(call: RequestContext, wanted: SearchQuery | OwnersQuery) -> _Sought:
     check_text("query", wanted.query)
     now_ms = await call.memory.now_ms() if wanted.now is None else parse_time("now", wanted.now)
     return _Sought(wanted, now_ms, condition_of(wanted.filter))
 
 
 async def _search(
-    call: Call, sought: _Sought, scope: Sequence[SessionRow], ahead_min: Callable[[], Awaitable[int]]
+    call: RequestContext, sought: _Sought, scope: Sequence[SessionRow], ahead_min: Callable[[], Awaitable[int]]
 ) -> Reply:
     wanted, now_ms, where = sought
     started_s = call.node.clock.monotonic_s()
     found = await call.memory.search(
         scope,
-        SearchAsked(
+        SearchRequest(
             wanted.query.lstrip()[:QUERY_CHARS_MAX],
             top_k=wanted.top_k or TOP_K,
             now_ms=now_ms,
@@ -176,7 +176,7 @@ async def _search(
         call, "search", wanted, session_id=call.segments[0] if call.segments else None, now_ms=now_ms, index=call.read_index,
         tokens=None, results=len(results), took_s=call.node.clock.monotonic_s() - started_s, has_session=bool(scope),
     )  # fmt: skip
-    return say(
+    return json_reply(
         SearchResults(
             results=results,
             degraded=found.degraded,
@@ -194,9 +194,9 @@ async def _ahead_min(wanted: SearchQuery | OwnersQuery, told_last: Callable[[], 
     return await told_last()
 
 
-async def _ahead_in_session(call: Call) -> int:
+async def _ahead_in_session(call: RequestContext) -> int:
     known = await call.memory.conversation(call.segments[0], RECENT_MESSAGES)
-    return 0 if known is None else minutes_ahead([*known.asked, *known.recent])
+    return 0 if known is None else utc_offset_minutes([*known.asked, *known.recent])
 
 
 def _whose(wanted: OwnersQuery) -> Owner:
@@ -217,7 +217,7 @@ def _owner(user_id: str | None, agent_id: str | None) -> Owner:
     return Owner(user_id, agent_id)
 
 
-async def _scope(call: Call, session_id: str, scope: Scope) -> Sequence[SessionRow]:
+async def _scope(call: RequestContext, session_id: str, scope: Scope) -> Sequence[SessionRow]:
     session = await call.memory.session(session_id)
     if session is None:
         return ()

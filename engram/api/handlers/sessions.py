@@ -6,15 +6,15 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.deletions import reply_when_erased
 from engram.api.http.cursors import read_cursor, write_cursor
 from engram.api.http.parameters import Identifier
-from engram.api.http.responses import DELETED, Reply, say
+from engram.api.http.responses import DELETED, Reply, json_reply
 from engram.api.http.times import format_time
 from engram.api.memory.writes import first_index
-from engram.api.owners import ANY_OWNER
-from engram.api.queries import OfAgent, OfUser, PageQuery, PastQuery, ReadQuery
+from engram.api.owner_check import ANY_OWNER
+from engram.api.query_params import OfAgent, OfUser, PageQuery, PastQuery, ReadQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import (
     NewSession,
@@ -27,15 +27,15 @@ from engram.api.schemas.resources import (
 from engram.api.schemas.views import view_previewed, view_session
 from engram.errors import NotFoundError
 from engram.events import Reach, Role
-from engram.projections.ledger.state import Outcome
 from engram.projections.primary.outline import Point
 from engram.projections.primary.rows import SessionRow
+from engram.projections.state_machine.state import Outcome
 
 _new_session = msgspec.json.Decoder(NewSession)
 _visibility_wanted = msgspec.json.Decoder(VisibilityWanted)
 
 
-async def create_session(call: Call) -> Reply:
+async def create_session(call: RequestContext) -> Reply:
     """Create a session; without an id it gets a generated one."""
     wanted = await call.body_if_any(_new_session) or NewSession()
     keyed = call.id_of_key()
@@ -48,8 +48,8 @@ async def create_session(call: Call) -> Reply:
     index = first_index("session", session_id, receipt.verdicts[0])
     is_new = receipt.verdicts[0].outcome is Outcome.ACCEPTED
     if call.wants_representation() and (is_new or call.access.may("read")):
-        return say(view_session(await find_session(call, session_id)), log_index=index)
-    return say(SessionMade(session_id=session_id), log_index=index)
+        return json_reply(view_session(await find_session(call, session_id)), log_index=index)
+    return json_reply(SessionMade(session_id=session_id), log_index=index)
 
 
 Preview = Annotated[bool, Meta(description="Adds the title and the latest message, as they are now.")]
@@ -68,7 +68,7 @@ class SessionsQuery(PageQuery, frozen=True, kw_only=True):
     preview: Preview = False
 
 
-async def list_sessions(call: QueryCall[SessionsQuery]) -> Reply:
+async def list_sessions(call: QueryContext[SessionsQuery]) -> Reply:
     """List sessions by creation time, oldest first or newest first, or by their latest message."""
     if call.query.order == "active":
         return await _active_sessions(call)
@@ -86,10 +86,12 @@ async def list_sessions(call: QueryCall[SessionsQuery]) -> Reply:
         of_clients=True,
     )
     more = write_cursor(rows[limit - 1].session_key, of) if len(rows) > limit else None
-    return say(SessionList(sessions=await _views(call, rows[:limit], with_preview=query.preview), next_cursor=more))
+    return json_reply(
+        SessionList(sessions=await _views(call, rows[:limit], with_preview=query.preview), next_cursor=more)
+    )
 
 
-async def _active_sessions(call: QueryCall[SessionsQuery]) -> Reply:
+async def _active_sessions(call: QueryContext[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. One that gets a new one meanwhile is no more on the pages that follow."""
     query, limit = call.query, call.query.limit
     wanted = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
@@ -98,10 +100,10 @@ async def _active_sessions(call: QueryCall[SessionsQuery]) -> Reply:
     found = await call.memory.latest.sessions(wanted, before=before, limit=limit + 1)
     more = write_cursor(found[limit - 1].said_index, of) if len(found) > limit else None
     rows = [each.session for each in found[:limit]]
-    return say(SessionList(sessions=await _views(call, rows, with_preview=query.preview), next_cursor=more))
+    return json_reply(SessionList(sessions=await _views(call, rows, with_preview=query.preview), next_cursor=more))
 
 
-async def _views(call: Call, rows: Sequence[SessionRow], *, with_preview: bool) -> list[SessionView]:
+async def _views(call: RequestContext, rows: Sequence[SessionRow], *, with_preview: bool) -> list[SessionView]:
     if not with_preview:
         return list(map(view_session, rows))
     ends = await call.memory.latest.ends([row.session_key for row in rows])
@@ -114,11 +116,11 @@ class SessionQuery(PastQuery, frozen=True, kw_only=True):
     preview: Preview = False
 
 
-async def get_session(call: QueryCall[SessionQuery]) -> Reply:
+async def get_session(call: QueryContext[SessionQuery]) -> Reply:
     """Return a session: its owner, its metadata and its counts."""
     row = await call.memory.whole_session(await find_session(call, call.segments[0]))
     [view] = await _views(call, [row], with_preview=call.query.preview)
-    return say(view)
+    return json_reply(view)
 
 
 class OutlinePoint(Struct, kw_only=True):
@@ -157,7 +159,7 @@ class OutlineQuery(ReadQuery, frozen=True, kw_only=True):
     parts: Annotated[int, Meta(ge=2, le=1000, description="Messages at most.")] = 240
 
 
-async def get_outline(call: QueryCall[OutlineQuery]) -> Reply:
+async def get_outline(call: QueryContext[OutlineQuery]) -> Reply:
     """Return an outline of a session: evenly spaced messages, including the first and the last."""
     session = await find_session(call, call.segments[0])
     points = await call.memory.outline(session, call.query.parts)
@@ -166,7 +168,7 @@ async def get_outline(call: QueryCall[OutlineQuery]) -> Reply:
         OutlineMark(kind=mark.kind, position=mark.next_ordinal, index=mark.log_index)
         for mark in await call.memory.marks(session, call.query.parts)
     ]
-    return say(Outline(messages=session.message_count, points=shown, marks=marks))
+    return json_reply(Outline(messages=session.message_count, points=shown, marks=marks))
 
 
 def _point(point: Point) -> OutlinePoint:
@@ -176,13 +178,13 @@ def _point(point: Point) -> OutlinePoint:
     )  # fmt: skip
 
 
-async def delete_session(call: Call) -> Reply:
+async def delete_session(call: RequestContext) -> Reply:
     """Delete a session. The answer comes when its text is erased from the log and the projections."""
     await call.see_acknowledged()  # the event says whose session it was
     return await reply_when_erased(call, await call.memory.delete_session(call.segments[0], call.owner.user_id))
 
 
-async def put_visibility(call: Call) -> Reply:
+async def put_visibility(call: RequestContext) -> Reply:
     """Set whether the shared knowledge may use a session."""
     wanted = await call.body(_visibility_wanted)
     session_id = call.segments[0]
@@ -190,11 +192,11 @@ async def put_visibility(call: Call) -> Reply:
     receipt = await call.memory.change_visibility(session_id, wanted.visibility, owner)
     index = first_index("session", session_id, receipt.verdicts[0])
     if call.wants_representation() and call.access.may("read"):
-        return say(view_session(await find_session(call, session_id)), log_index=index)
+        return json_reply(view_session(await find_session(call, session_id)), log_index=index)
     return Reply(log_index=index)
 
 
-async def find_session(call: Call, session_id: str) -> SessionRow:
+async def find_session(call: RequestContext, session_id: str) -> SessionRow:
     """Return a session.
 
     Raises:

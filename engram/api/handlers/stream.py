@@ -8,15 +8,15 @@ import re
 from collections.abc import AsyncGenerator, Sequence
 from typing import NamedTuple
 
-from engram.api.calls import Call, QueryCall
+from engram.api.handler_services import HandlerServices
 from engram.api.handlers.history import EventsQuery, latest_events, page_of_events, wanted_of
-from engram.api.http.explain import shown
 from engram.api.http.open_streams import ENDLESS
 from engram.api.http.responses import Answer, Stream
-from engram.api.memory.events import EventsWanted
-from engram.api.parts import Parts
+from engram.api.http.validation_errors import shown
+from engram.api.memory.events import EventFilter
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
-from engram.api.schemas.events import EventPage, Happened, write_event
+from engram.api.schemas.events import EventPage, LoggedEvent, write_event
 from engram.errors import InvalidError, NotReadyError
 
 MEDIA_TYPE = "text/event-stream"
@@ -39,7 +39,7 @@ class Seen(NamedTuple):
     events: int = 0
     total: int = 0
 
-    def includes(self, happened: Happened) -> bool:
+    def includes(self, happened: LoggedEvent) -> bool:
         """Return whether the client has seen an event after `up_to`.
 
         An entry that has lost events since, by an erasure, is sent again as a whole.
@@ -48,7 +48,7 @@ class Seen(NamedTuple):
         return place.log_index == self.up_to + 1 and place.total == self.total and place.position < self.events
 
 
-async def list_events(call: QueryCall[EventsQuery]) -> Answer:
+async def list_events(call: QueryContext[EventsQuery]) -> Answer:
     """List the events of the log, a page at a time; with `Accept: text/event-stream`, stream them and all new ones."""
     wanted = wanted_of(call, call.query.session_id)
     if MEDIA_TYPE in call.request.headers.get("Accept", ""):
@@ -56,7 +56,7 @@ async def list_events(call: QueryCall[EventsQuery]) -> Answer:
     return await (latest_events if call.query.order == "desc" else page_of_events)(call, wanted)
 
 
-def stream_events(call: QueryCall[EventsQuery], wanted: EventsWanted) -> Stream:
+def stream_events(call: QueryContext[EventsQuery], wanted: EventFilter) -> Stream:
     """Return the stream that the call asks for.
 
     Raises:
@@ -86,7 +86,7 @@ def read_event_id(text: str) -> Seen:
     return Seen(index) if not total else Seen(index - 1, events, total)
 
 
-async def _stream(call: Call, wanted: EventsWanted, seen: Seen) -> AsyncGenerator[bytes]:
+async def _stream(call: RequestContext, wanted: EventFilter, seen: Seen) -> AsyncGenerator[bytes]:
     node = call.node
     with node.streams.admit():
         call.request[ENDLESS] = True
@@ -104,7 +104,7 @@ async def _stream(call: Call, wanted: EventsWanted, seen: Seen) -> AsyncGenerato
             yield part
 
 
-async def _read(call: Call, wanted: EventsWanted, reached: int, seen: Seen) -> tuple[bytes, int]:
+async def _read(call: RequestContext, wanted: EventFilter, reached: int, seen: Seen) -> tuple[bytes, int]:
     """Return the next matching events after the index `reached`, and the index up to which the log was read."""
     up_to = call.applied_index
     await call.memory.events.wait_clean()
@@ -126,7 +126,7 @@ def _heartbeat(reached: int) -> bytes:
     return b"id: %d\n: nothing else up to here\n\n" % reached
 
 
-async def _wait_for_more(node: Parts, reached: int) -> int:
+async def _wait_for_more(node: HandlerServices, reached: int) -> int:
     """Wait up to `look_s` for an entry after the index `reached`; return 1 when there was none."""
     try:
         await node.applied.wait_applied(reached + 1, node.streams.look_s)
@@ -135,7 +135,7 @@ async def _wait_for_more(node: Parts, reached: int) -> int:
     return 0
 
 
-def _is_over(call: Call) -> bool:
+def _is_over(call: RequestContext) -> bool:
     transport = call.request.transport
     is_gone = transport is None or transport.is_closing()
     return is_gone or call.is_over

@@ -6,11 +6,11 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.sessions import find_session
 from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.responses import Reply, say
-from engram.api.queries import PastPageQuery
+from engram.api.http.responses import Reply, json_reply
+from engram.api.query_params import PastPageQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.resources import SummaryList
 from engram.api.schemas.views import view_summary
@@ -36,7 +36,7 @@ class Consolidation(Struct, kw_only=True):
     messages: Annotated[int, Meta(ge=1, description="how many messages are to be summarized, as of now")]
 
 
-async def list_summaries(call: QueryCall[PastPageQuery]) -> Reply:
+async def list_summaries(call: QueryContext[PastPageQuery]) -> Reply:
     """List a session's summaries in the order of the conversation, or in reverse."""
     session = await find_session(call, call.segments[0])
     limit, cursor, descending = call.query.limit, call.query.cursor, call.query.order == "desc"
@@ -52,17 +52,17 @@ async def list_summaries(call: QueryCall[PastPageQuery]) -> Reply:
     views = [
         view_summary(row, of_row) for row, of_row in zip(rows, ids, strict=False) if of_row
     ]  # none: deleted since the rows were read
-    return say(SummaryList(summaries=views, next_cursor=more))
+    return json_reply(SummaryList(summaries=views, next_cursor=more))
 
 
-async def consolidate(call: Call) -> Reply:
+async def consolidate(call: RequestContext) -> Reply:
     """Summarize the older part of a conversation now, without waiting until it is long enough."""
     consolidates = call.node.consolidates
     if consolidates is None:
         raise ConflictError("this node summarizes nothing: SUMMARIZER is off", code="summarizer_off")
     wanted = await call.body_if_any(_wanted) or Consolidate()
     messages = await consolidates.ask(await find_session(call, call.segments[0]), again=wanted.again)
-    return say(Consolidation(status="consolidation enqueued", messages=messages), is_begun=True)
+    return json_reply(Consolidation(status="consolidation enqueued", messages=messages), is_begun=True)
 
 
 ROUTES: Sequence[Route] = (

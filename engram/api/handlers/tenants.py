@@ -8,13 +8,13 @@ import msgspec
 from msgspec import Meta, Struct
 from msgspec.structs import asdict
 
-from engram.api.calls import Call, QueryCall
 from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.explain import shown
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
-from engram.api.memory.tenants import Holder
-from engram.api.queries import PageQuery
+from engram.api.http.validation_errors import shown
+from engram.api.memory.tenants import TenantWithUsage
+from engram.api.query_params import PageQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import INDEX_MAX, Count
 from engram.errors import InvalidError
@@ -59,7 +59,7 @@ class TenantList(Struct, kw_only=True):
 _quotas = msgspec.json.Decoder(Quotas)
 
 
-async def put_tenant(call: Call) -> Reply:
+async def put_tenant(call: RequestContext) -> Reply:
     """Create a tenant, or change its limits. Without a body, an existing tenant keeps its limits."""
     [name] = call.segments
     if _tenant.fullmatch(name) is None:
@@ -70,25 +70,25 @@ async def put_tenant(call: Call) -> Reply:
     return await get_tenant(call)
 
 
-async def get_tenant(call: Call) -> Reply:
+async def get_tenant(call: RequestContext) -> Reply:
     """Return a tenant: its creation time, its usage and its limits."""
-    return say(_view(await call.tenants.find(call.segments[0])))
+    return json_reply(_view(await call.tenants.find(call.segments[0])))
 
 
-async def list_tenants(call: QueryCall[PageQuery]) -> Reply:
+async def list_tenants(call: QueryContext[PageQuery]) -> Reply:
     """List the tenants by creation time, the default one first."""
     limit, cursor = call.query.limit, call.query.cursor
     found = await call.tenants.page(None if cursor is None else read_cursor(cursor, ["tenants"]), limit + 1)
     more = write_cursor(found[limit - 1].tenant.made_index, ["tenants"]) if len(found) > limit else None
-    return say(TenantList(tenants=list(map(_view, found[:limit])), next_cursor=more))
+    return json_reply(TenantList(tenants=list(map(_view, found[:limit])), next_cursor=more))
 
 
-async def delete_tenant(call: Call) -> Reply:
+async def delete_tenant(call: RequestContext) -> Reply:
     """Delete a tenant: its keys are revoked at once, and its data is deleted in the background."""
-    return say(_view(await call.tenants.delete(call.segments[0])), is_begun=True)
+    return json_reply(_view(await call.tenants.delete(call.segments[0])), is_begun=True)
 
 
-def _view(holder: Holder) -> TenantView:
+def _view(holder: TenantWithUsage) -> TenantView:
     tenant = holder.tenant
     return TenantView(
         name=tenant.tenant,

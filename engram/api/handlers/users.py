@@ -5,13 +5,13 @@ from typing import Final
 
 import msgspec
 
-from engram.api.calls import Call, QueryCall
 from engram.api.handlers.deletions import NOTHING_DELETED, reply_when_erased
 from engram.api.handlers.facts import FACT_ID, pin, reply_with_facts
 from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.responses import DELETED, Reply, say
+from engram.api.http.responses import DELETED, Reply, json_reply
 from engram.api.http.times import format_time
-from engram.api.queries import PageQuery, PastQuery, ReadQuery
+from engram.api.query_params import PageQuery, PastQuery, ReadQuery
+from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import FactList, FactView, NewFact, SessionIfNew
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
@@ -28,21 +28,21 @@ WAITS_MAX: Final = 5
 _fact = msgspec.json.Decoder(UserFact)
 
 
-async def list_users(call: QueryCall[PageQuery]) -> Reply:
+async def list_users(call: QueryContext[PageQuery]) -> Reply:
     """List the users who have sessions, facts or documents."""
     of, limit, cursor = ("users", call.memory.tenant), call.query.limit, call.query.cursor
     found = await call.memory.users.page(None if cursor is None else read_cursor(cursor, of), limit + 1)
     more = write_cursor(found[limit - 1].user_hash, of) if len(found) > limit else None
-    return say(UserList(users=[ListedUser(user_id=user.user_id) for user in found[:limit]], next_cursor=more))
+    return json_reply(UserList(users=[ListedUser(user_id=user.user_id) for user in found[:limit]], next_cursor=more))
 
 
-async def get_user(call: QueryCall[ReadQuery]) -> Reply:
+async def get_user(call: QueryContext[ReadQuery]) -> Reply:
     """Return how much is kept of a user."""
     [user_id] = call.segments
-    return say(_view(user_id, await call.memory.users.find(user_id)))
+    return json_reply(_view(user_id, await call.memory.users.find(user_id)))
 
 
-async def delete_user(call: Call) -> Reply:
+async def delete_user(call: RequestContext) -> Reply:
     """Forget a user: every session, fact and document, at once. The answer comes when the files are clean of it."""
     forgotten = await call.memory.users.forget(call.segments[0])
     for log_index in await call.memory.users.pending(forgotten.log_index):  # a retry waits for the first try
@@ -55,10 +55,10 @@ async def delete_user(call: Call) -> Reply:
         namespaces=namespaces[:NAMED_MAX],
         keys=list(forgotten.key_ids),
     )
-    return say(gone, log_index=forgotten.log_index)
+    return json_reply(gone, log_index=forgotten.log_index)
 
 
-async def pin_user_fact(call: Call) -> Reply:
+async def pin_user_fact(call: RequestContext) -> Reply:
     """Pin a fact of a user: it is in the contexts of all of that user's sessions."""
     [user_id] = call.segments
     wanted = await call.body(_fact)
@@ -68,13 +68,13 @@ async def pin_user_fact(call: Call) -> Reply:
     return await pin(call, home, NewFact(fact=wanted.fact, id=wanted.id, replaces=wanted.replaces, session=owner))
 
 
-async def list_user_facts(call: QueryCall[PastQuery]) -> Reply:
+async def list_user_facts(call: QueryContext[PastQuery]) -> Reply:
     """List the facts of a user in the order in which they were pinned, without those of single sessions."""
     facts = await call.memory.core(call.memory.users.home(call.segments[0]))
     return reply_with_facts(facts or ())
 
 
-async def unpin_user_fact(call: Call) -> Reply:
+async def unpin_user_fact(call: RequestContext) -> Reply:
     """Delete a fact of a user."""
     user_id, fact_id = call.segments
     home = call.memory.users.home(user_id)
@@ -84,7 +84,7 @@ async def unpin_user_fact(call: Call) -> Reply:
     return await reply_when_erased(call, await call.memory.unpin_fact(home, fact_id))
 
 
-async def _wait_erased(call: Call, log_index: int) -> None:
+async def _wait_erased(call: RequestContext, log_index: int) -> None:
     """Wait like other deletions, but for WAITS_MAX times as long."""
     for tries_left in reversed(range(WAITS_MAX)):
         try:

@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from engram.api.http.responses import Reply, say
+from engram.api.http.responses import Reply, json_reply
 from engram.errors import InvalidError
 
 PAGE_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -60,9 +60,9 @@ def read_cursor(cursor: str, of: Sequence[object]) -> int:
     return position
 
 
-def say_page(items: Sequence[object], page: Callable[[int], object]) -> Reply:
+def page_reply(items: Sequence[object], page: Callable[[int], object]) -> Reply:
     """Return `page` of all `items`, or of as many as fit PAGE_BYTES_MAX, from the first on, but of one at least."""
-    reply = say(page(len(items)))
+    reply = json_reply(page(len(items)))
     if reply.body is None or len(reply.body) <= PAGE_BYTES_MAX:
         return reply
     room = PAGE_BYTES_MAX - _ENVELOPE_BYTES
@@ -72,7 +72,7 @@ def say_page(items: Sequence[object], page: Callable[[int], object]) -> Reply:
         if room < 0:
             break
         count += 1
-    return say(page(max(1, count)))
+    return json_reply(page(max(1, count)))
 
 
 async def read_rows(

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from aiohttp import web
 
-from engram.api.http.connections import BACKLOG
+from engram.api.http.connection_limits import BACKLOG
 
 HANDSHAKE_S: Final = 10.0
 """How long a client may take for the handshake."""

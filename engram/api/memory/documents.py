@@ -9,18 +9,18 @@ import msgspec
 from engram.api.memory.namespace_claims import find_conflict
 from engram.api.memory.records import Records
 from engram.api.memory.writes import TRIES_MAX
-from engram.api.owners import ANY_OWNER, OwnerQuery, check_owner, format_owner, mismatch
+from engram.api.owner_check import ANY_OWNER, OwnerQuery, check_owner, format_owner, mismatch
 from engram.api.schemas.resources import SessionIfNew
+from engram.chat_formats.compare import is_same_json
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, ForbiddenError, OverloadedError
 from engram.events import record_name
-from engram.originals.sameness import is_same_json
-from engram.projections.ledger.state import Outcome
-from engram.projections.past.reads import PastReads
+from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.owners import OwnerKind
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.documents.budget import STEPS_MAX, ReadBudget
-from engram.recall.documents.search import DocumentsAsked, DocumentsFound
+from engram.projections.state_machine.state import Outcome
+from engram.recall.documents.read_budget import STEPS_MAX, ReadBudget
+from engram.recall.documents.search import DocumentSearchRequest, DocumentsFound
 from engram.session_ids import labels_of, namespace_id
 
 ANY: Final = "*"
@@ -53,7 +53,7 @@ class Written(NamedTuple):
     """Of the entry; 0: nothing had to be written."""
 
 
-class NamespacesAsked(NamedTuple):
+class NamespaceFilter(NamedTuple):
     """Which namespaces to list."""
 
     prefix: Labels = ()
@@ -75,14 +75,16 @@ class Documents(Records):
         if owner != ANY_OWNER and (session := await self.session(namespace_id(labels))) is not None:
             check_owner(session, owner, may_read=self._access.may("read"))
 
-    async def search_in(self, prefix: Labels, asked: DocumentsAsked, owner: OwnerQuery = ANY_OWNER) -> DocumentsFound:
+    async def search_in(
+        self, prefix: Labels, asked: DocumentSearchRequest, owner: OwnerQuery = ANY_OWNER
+    ) -> DocumentsFound:
         """Return documents of the namespaces that begin with `prefix`, and have no other owner; raises like `expect_owner`."""
         past = self._reads if isinstance(self._reads, PastReads) else None
         await self.expect_owner(prefix, owner)
         scope = await self._under(prefix, owner, asked.budget)
         return await self._services.searches.documents.search(scope, asked, past)
 
-    async def namespaces(self, asked: NamespacesAsked, budget: ReadBudget | None = None) -> Sequence[Labels]:
+    async def namespaces(self, asked: NamespaceFilter, budget: ReadBudget | None = None) -> Sequence[Labels]:
         """Return the namespaces that have documents, in order; cut to `max_depth` labels, each is returned once."""
         fixed = list(_until_any(asked.prefix))
         scope = await self._under(fixed, asked.owner, budget)

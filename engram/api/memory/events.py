@@ -4,14 +4,14 @@ import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import NamedTuple
 
-from engram.api.access.rights import Access
-from engram.api.schemas.events import Happened, Place
+from engram.api.auth.rights import Access
+from engram.api.schemas.events import LoggedEvent, Place
 from engram.api.services import Services
 from engram.errors import NotReadyError
 from engram.events import UserForgotten
 from engram.projections.entries import LogEntry, decoded, has_events
-from engram.projections.ledger.fold import Decoded
 from engram.projections.primary.rows import SessionRow
+from engram.projections.state_machine.fold import Decoded
 from engram.session_ids import is_home
 
 BATCH_ENTRIES = 128
@@ -26,7 +26,7 @@ GAP_ENTRIES_MAX = 8
 ERASURES_MAX = 256
 
 
-class EventsWanted(NamedTuple):
+class EventFilter(NamedTuple):
     """Which events, and how much of them."""
 
     session_id: str | None
@@ -40,7 +40,7 @@ class EventsBatch(NamedTuple):
     """The matching events of some entries, and the index of the last entry read."""
 
     reached: int
-    events: Sequence[Happened]
+    events: Sequence[LoggedEvent]
     entries: int = 0
     """How many were read for it."""
 
@@ -70,14 +70,14 @@ class Events:
                 "until it is, the log cannot be read"
             ) from None
 
-    async def read(self, wanted: EventsWanted, after: int, up_to: int, entries_max: int = BATCH_ENTRIES) -> EventsBatch:
+    async def read(self, wanted: EventFilter, after: int, up_to: int, entries_max: int = BATCH_ENTRIES) -> EventsBatch:
         """Return the matching events of some entries after the index `after`, up to `up_to`, which is applied."""
         entries = await self._services.log.read(after, min(entries_max, up_to - after))
         held = [entry for entry in entries if entry.index <= up_to]
         return EventsBatch(held[-1].index if held else up_to, await self._happened(wanted, held))
 
     async def of_session(
-        self, session: SessionRow, after: int, wanted: EventsWanted, *, descending: bool = False
+        self, session: SessionRow, after: int, wanted: EventFilter, *, descending: bool = False
     ) -> AsyncIterator[EventsBatch]:
         """Yield the events of a session after the index `after`, or, the latest first, those before it."""
         reads = self._services.reads
@@ -95,7 +95,7 @@ class Events:
                     yield batch
             after, limit = indexes[-1], min(2 * limit, BATCH_ENTRIES)
 
-    async def _of_run(self, run: Sequence[int], wanted: EventsWanted) -> AsyncIterator[EventsBatch]:
+    async def _of_run(self, run: Sequence[int], wanted: EventFilter) -> AsyncIterator[EventsBatch]:
         """Yield the events of entries that are near each other, given by their ascending indexes."""
         reached, inside = run[0] - 1, frozenset(run)
         while reached < run[-1]:
@@ -104,7 +104,7 @@ class Events:
             reached = entries[-1].index if entries else run[-1]
             yield EventsBatch(reached, await self._happened(wanted, held), len(held))
 
-    async def _happened(self, wanted: EventsWanted, entries: Sequence[LogEntry]) -> list[Happened]:
+    async def _happened(self, wanted: EventFilter, entries: Sequence[LogEntry]) -> list[LoggedEvent]:
         named = None if wanted.session_id is None else wanted.session_id.encode()
         read = [decoded(entry) for entry in entries if has_events(entry) and (named is None or named in entry.data)]
         read = [entry for entry in read if self._is_wanted(entry, wanted)]
@@ -114,7 +114,7 @@ class Events:
             return []
         users = await self._users(read)
         return [
-            Happened(Place(entry.log_index, position, len(entry.events)), event, counts, users.get(event.session_id))
+            LoggedEvent(Place(entry.log_index, position, len(entry.events)), event, counts, users.get(event.session_id))
             for entry, verdicts in zip(read, await self._services.reads.effective(read), strict=True)
             for position, (event, counts) in enumerate(zip(entry.events, verdicts, strict=True))
             if (counts or wanted.with_refused) and (wanted.types is None or type(event).__name__ in wanted.types)
@@ -138,7 +138,7 @@ class Events:
         }
         return [entry for entry in entries if entry.events[0].session_id in seen]
 
-    def _is_wanted(self, entry: Decoded, wanted: EventsWanted) -> bool:
+    def _is_wanted(self, entry: Decoded, wanted: EventFilter) -> bool:
         first = entry.events[0]
         if wanted.types is not None and not any(type(event).__name__ in wanted.types for event in entry.events):
             return False

@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from engram.api.access.credentials import Credential, make_key
-from engram.api.access.rights import DUTIES, MEMORY, granted
-from engram.api.memory.spreading import Spreading
+from engram.api.auth.credentials import Credential, make_key
+from engram.api.auth.rights import DUTIES, MEMORY, granted
+from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, ForbiddenError, InvalidError, NotFoundError, PendingError
 from engram.events import DUTIES_LEVEL, KEYS_LEVEL, TENANT_DEFAULT, KeyMade, KeyRevoked, Right
-from engram.projections.ledger.key import Key
+from engram.projections.state_machine.key_state import Key
 from engram.session_ids import MARK
 
 
@@ -28,7 +28,7 @@ def _shown(key: Key) -> Key:
     return key._replace(user_id=None) if key.user_id is not None and key.user_id.startswith(MARK) else key
 
 
-class Keys(Spreading):
+class Keys(ReplicatedWriter):
     """What a request may do with the keys of its tenant."""
 
     def all(self) -> Sequence[Key]:

@@ -9,18 +9,26 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from engram.api.memory.records import Records
-from engram.api.schemas.knowledge_views import QUOTE_CHARACTERS
 from engram.api.schemas.resources import SessionIfNew
+from engram.api.schemas.views import QUOTE_CHARACTERS
 from engram.commands import RecordDraft
 from engram.errors import ConflictError, NotFoundError
 from engram.events import record_name
-from engram.knowledge.disagreement import named_by
-from engram.knowledge.found import found_in
-from engram.knowledge.names import name_key
-from engram.knowledge.statements import COLLECTION, Said, Statement, by_topic, history, said_in, topic_of
-from engram.projections.ledger.state import ENTRY_BITS, Outcome
+from engram.knowledge.conflicts import named_by
+from engram.knowledge.extraction import found_in
+from engram.knowledge.normalization import name_key
+from engram.knowledge.statements import (
+    COLLECTION,
+    SourcedStatement,
+    Statement,
+    by_topic,
+    history,
+    statement_from_row,
+    topic_of,
+)
 from engram.projections.primary.queries import EVERY
 from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
+from engram.projections.state_machine.state import ENTRY_BITS, Outcome
 from engram.recorder import Receipt
 
 STATEMENTS_MAX: Final = 10_000
@@ -39,7 +47,7 @@ MESSAGES_MAX: Final = 200_000
 class Shared(NamedTuple):
     """Knowledge that several sessions share."""
 
-    said: Sequence[Said]
+    said: Sequence[SourcedStatement]
     speakers: Mapping[str, str]
     """Who speaks, by session id: a user, or the session itself where it has none."""
     sessions_left_out: int
@@ -68,18 +76,18 @@ class Stated(NamedTuple):
 class Knowledge(Records):
     """Reads and writes statements."""
 
-    async def said(self, session: SessionRow) -> Sequence[Said]:
+    async def said(self, session: SessionRow) -> Sequence[SourcedStatement]:
         """Return what clients stated in a session or of a user, and what people say in its messages."""
         found = await self._services.reads.found_in(session, found_in) if self._services.finds_knowledge else ()
         return [
-            *(said_in(row, session.session_id) for row in await self._rows(session)),
+            *(statement_from_row(row, session.session_id) for row in await self._rows(session)),
             *(said._replace(session_id=session.session_id) for said in found),
         ]
 
     async def shared(self) -> Shared:
         """Return what the sessions say that are open to the tenant's shared knowledge, the latest ones if they are too many."""
         left = MESSAGES_MAX
-        said: list[Said] = []
+        said: list[SourcedStatement] = []
         speakers: dict[str, str] = {}
         left_out = 0
         for session in filter(self._sees, await self._services.reads.shared_sessions(self.tenant)):
@@ -131,7 +139,7 @@ class Knowledge(Records):
         """Forget a statement, with all its versions."""
         return await self.delete(session_id, {record_name(COLLECTION, statement_id): None})
 
-    async def messages_of(self, said: Iterable[Said]) -> Mapping[tuple[str, str], MessageRow]:
+    async def messages_of(self, said: Iterable[SourcedStatement]) -> Mapping[tuple[str, str], MessageRow]:
         """Return the beginnings of the messages that say these statements, by session id and message id. Those that are gone are missing."""
         places = {(each.session_id, each.message_id) for each in said if each.message_id is not None}
         sessions = {session_id: await self.session(session_id) for session_id in {place[0] for place in places}}
@@ -167,7 +175,7 @@ class Knowledge(Records):
         )
 
 
-def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: int, at_ms: int) -> Said:
+def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: int, at_ms: int) -> SourcedStatement:
     """Return what a record says that was just written, over the one that was `there`."""
     slot = (log_index << ENTRY_BITS) + place
     created_at_ms = at_ms if there is None else there.created_at_ms
@@ -175,7 +183,7 @@ def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: 
         0, slot, "", COLLECTION, draft.key, draft.value, None, draft.message_id, None, at_ms, log_index, created_at_ms,
         slot, at_ms,
     )  # fmt: skip
-    return said_in(row)
+    return statement_from_row(row)
 
 
 def _is_there(row: RecordRow | None, draft: RecordDraft) -> bool:
@@ -210,10 +218,10 @@ def _check_written(drafts: Sequence[RecordDraft], receipt: Receipt) -> None:
 
 
 def _effects(
-    drafts: Sequence[StatementDraft], rows: Iterable[RecordRow], written: Sequence[Said], at_ms: int
+    drafts: Sequence[StatementDraft], rows: Iterable[RecordRow], written: Sequence[SourcedStatement], at_ms: int
 ) -> list[tuple[Sequence[str], Sequence[str]]]:
     """Return for each statement which objects are current no more after `written`, and which others are."""
-    before, added = by_topic(map(said_in, rows)), by_topic(written)
+    before, added = by_topic(map(statement_from_row, rows)), by_topic(written)
     corrected = {said.statement_id for said in written}
     topics = [topic_of(draft.statement) for draft in drafts]
     then, now = {}, {}
@@ -234,6 +242,6 @@ def _effect(then: Mapping[str, str], now: Mapping[str, str], own: str) -> tuple[
     return list(islice(ended, TOLD_MAX))[::-1], list(islice(beside, TOLD_MAX))[::-1]
 
 
-def _current(said: Iterable[Said], at_ms: int) -> Mapping[str, str]:
+def _current(said: Iterable[SourcedStatement], at_ms: int) -> Mapping[str, str]:
     """Return the current objects of one topic by what equal names have in common, the newest first."""
     return {name_key(held.object): held.object for held in reversed(history(said)) if held.holds_at(at_ms)}

@@ -1,28 +1,65 @@
-"""The memory of one tenant, to read and to write."""
+"""The memory of one tenant, to read and to write.
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
+What happened last in one tenant's memory, of those sessions that the caller sees.
+"""
+
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
 
 from engram import commands
-from engram.api.memory.comparison import MomentsCompared
+from engram.api.auth.rights import Access
+from engram.api.memory.diff import MomentsCompared
 from engram.api.memory.documents import Documents
 from engram.api.memory.events import Events
 from engram.api.memory.knowledge import Knowledge
-from engram.api.memory.latest import Latest
 from engram.api.memory.records import Records
 from engram.api.memory.users import Users
 from engram.api.memory.writes import Writes
 from engram.api.schemas.resources import SessionIfNew
+from engram.api.services import Services
 from engram.commands import MessageDraft, Vectors
 from engram.errors import NotReadyError
-from engram.events import Event, Label, optional_digest
+from engram.events import Event, Label, Reach, optional_digest
+from engram.import_export.import_online import ImportCounts, ImportLine
+from engram.import_export.import_plan import Deletions
 from engram.limits import check_id
-from engram.moving.import_running import ImportLine, Tally
-from engram.moving.import_sorting import Deletions
-from engram.projections.ledger.state import Subject
-from engram.projections.primary import deleted_sessions
+from engram.projections.primary import deleted_sessions, recent_activity
+from engram.projections.primary.recent_activity import ActiveSession, Ends, OwnedFact
+from engram.projections.state_machine.state import Subject
 from engram.recorder import Receipt
+
+
+class Latest:
+    """Answers questions about the present, the latest first."""
+
+    def __init__(self, services: Services, access: Access) -> None:
+        self._reads = services.reads
+        self._access = access
+
+    async def sessions(self, of: Reach, *, before: int | None, limit: int) -> Sequence[ActiveSession]:
+        """Return sessions by their latest message; only those whose latest one is before a log index."""
+        seen = of.within(self._access.reach)
+        if seen is None:
+            return ()
+        asked = partial(
+            recent_activity.active_sessions, tenant=self._access.tenant, of=seen, before=before, limit=limit
+        )
+        return await self._reads.ask(asked)
+
+    async def ends(self, session_keys: Sequence[int]) -> Mapping[int, Ends]:
+        """Return by its key how each session begins and ends."""
+        return await self._reads.ask(partial(recent_activity.ends, session_keys=session_keys))
+
+    async def facts(self, of: Reach, *, limit: int) -> Sequence[OwnedFact]:
+        """Return the facts that were pinned last."""
+        seen = of.within(self._access.reach)
+        if seen is None:
+            return ()
+        return await self._reads.ask(
+            partial(recent_activity.latest_facts, tenant=self._access.tenant, of=seen, limit=limit)
+        )
+
 
 IndexAt = Callable[[int], Awaitable[int]]
 
@@ -191,7 +228,7 @@ class Memory(Writes):
         return self._services.intake.admit()
 
     async def take(
-        self, lines: Sequence[ImportLine], tally: Tally, *, deletions: Deletions, skips_conflicts: bool
+        self, lines: Sequence[ImportLine], tally: ImportCounts, *, deletions: Deletions, skips_conflicts: bool
     ) -> None:
         """Import lines of an export, whatever tenant it was made of; raises like `Intake.take`."""
         assert self._services.intake is not None, "within `importing`"

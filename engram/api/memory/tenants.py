@@ -5,30 +5,30 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from engram.api.memory.spreading import Spreading
+from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.events import KEYS_LEVEL, LIMITS_LEVEL, TENANT_DEFAULT, TenantDeleted, TenantLimits, TenantSet
-from engram.projections.ledger.key import Held, Tenant
-from engram.projections.ledger.state import Outcome
 from engram.projections.primary.keyring import NOTHING, find_held, find_unfinished
+from engram.projections.state_machine.key_state import Tenant, TenantUsage
+from engram.projections.state_machine.state import Outcome
 
 _DEFAULT: Final = Tenant(TENANT_DEFAULT, 0, 0)
 """The default tenant. It exists from the start, so it is the first in lists."""
 
 
-class Holder(NamedTuple):
+class TenantWithUsage(NamedTuple):
     """A tenant, and what it has."""
 
     tenant: Tenant
-    held: Held
+    held: TenantUsage
     keys: int
     """The number of its valid keys."""
 
 
-class Tenants(Spreading):
+class Tenants(ReplicatedWriter):
     """What a request may do with the tenants."""
 
-    async def find(self, name: str) -> Holder:
+    async def find(self, name: str) -> TenantWithUsage:
         """Return a tenant.
 
         Raises:
@@ -40,11 +40,11 @@ class Tenants(Spreading):
             raise NotFoundError("tenant", name)
         return there[0]
 
-    async def page(self, after: int | None, limit: int) -> Sequence[Holder]:
+    async def page(self, after: int | None, limit: int) -> Sequence[TenantWithUsage]:
         """Return tenants in order of creation, after the log index `after`."""
         ordered = sorted(self._known().values(), key=lambda tenant: tenant.made_index)
         later = [tenant for tenant in ordered if after is None or tenant.made_index > after]
-        found: list[Holder] = []
+        found: list[TenantWithUsage] = []
         while later and len(found) < limit:  # completely deleted ones are left out
             found += await self._there(later[:limit])
             later = later[limit:]
@@ -69,7 +69,7 @@ class Tenants(Spreading):
                 code="tenant_deleted",
             )
 
-    async def delete(self, name: str) -> Holder:
+    async def delete(self, name: str) -> TenantWithUsage:
         """Close a tenant and its keys; return it with the amount of data that is yet to be deleted. Idempotent.
 
         Raises:
@@ -92,7 +92,7 @@ class Tenants(Spreading):
         default = tenants.get(TENANT_DEFAULT, _DEFAULT)
         return {**tenants, TENANT_DEFAULT: default._replace(made_index=0)}
 
-    async def _there(self, tenants: Sequence[Tenant]) -> list[Holder]:
+    async def _there(self, tenants: Sequence[Tenant]) -> list[TenantWithUsage]:
         """Return those of `tenants` that were not deleted, or of which something is left."""
         reads, now_ms = self._services.reads, self._services.clock.now_ms()
         unfinished = {tenant.tenant for tenant in tenants if tenant.deleted_index}
@@ -101,4 +101,4 @@ class Tenants(Spreading):
         there = [tenant for tenant in tenants if not tenant.deleted_index or tenant.tenant in unfinished]
         held = await reads.ask(partial(find_held, tenants=[tenant.tenant for tenant in there]))
         keys = Counter(key.tenant for key in self._services.entrance.keyring.keys.values() if key.is_good(now_ms))
-        return [Holder(tenant, held.get(tenant.tenant, NOTHING), keys[tenant.tenant]) for tenant in there]
+        return [TenantWithUsage(tenant, held.get(tenant.tenant, NOTHING), keys[tenant.tenant]) for tenant in there]

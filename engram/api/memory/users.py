@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from engram.api.memory.spreading import SPREAD_S
+from engram.api.memory.replicated_writes import SPREAD_S
 from engram.api.memory.writes import Writes
 from engram.errors import ConflictError, ForbiddenError, NotFoundError
 from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
-from engram.projections.ledger.erasures import ErasureKind
-from engram.projections.ledger.state import Subject
-from engram.projections.ledger.users import grave_of
 from engram.projections.primary import deleted_sessions, users
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.users import FIRST, Listed
+from engram.projections.state_machine.erasures import ErasureKind
+from engram.projections.state_machine.state import Subject
+from engram.projections.state_machine.users import grave_of
 from engram.recorder import Receipt
 from engram.session_ids import home_id
 

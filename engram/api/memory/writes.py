@@ -5,7 +5,7 @@ from typing import Final
 
 from engram import commands
 from engram.api.memory.reads import Reads
-from engram.api.owners import format_owner
+from engram.api.owner_check import format_owner
 from engram.api.schemas.resources import SessionIfNew
 from engram.errors import (
     ConflictError,
@@ -15,8 +15,8 @@ from engram.errors import (
     UnauthenticatedError,
 )
 from engram.events import Event
-from engram.projections.ledger.state import Outcome, Verdict
 from engram.projections.primary.rows import SessionRow
+from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt, signed
 
 TRIES_MAX: Final = 5

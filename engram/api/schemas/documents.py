@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType, field
 
-from engram.api.http.values import Id
+from engram.api.http.common_schemas import Id
 from engram.api.schemas.resources import INDEX_MAX, Index, Text
 from engram.limits import LABELS_MAX
 

@@ -5,7 +5,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct, field
 
-from engram.api.http.values import NOT_BLANK, Id
+from engram.api.http.common_schemas import NOT_BLANK, Id
 from engram.api.schemas.filters import When
 from engram.api.schemas.resources import Index, SessionIfNew
 from engram.knowledge.graph import Direction, EntityType

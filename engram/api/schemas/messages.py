@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
-from engram.api.http.values import Id
+from engram.api.http.common_schemas import Id
 from engram.api.schemas.resources import Count, Index
 from engram.events import Label, Role
 from engram.projections.primary.rows import EmbeddingStatus

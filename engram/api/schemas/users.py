@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from engram.api.http.values import Id
+from engram.api.http.common_schemas import Id
 from engram.api.schemas.resources import Count, Text
 
 

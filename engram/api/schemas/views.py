@@ -1,16 +1,25 @@
-"""Rows of the projections as they go over the wire."""
+"""Rows of the projections as they go over the wire.
+
+What is known, as it goes over the wire.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Final
 
 import msgspec
 from msgspec import UNSET, Raw
 
 from engram.api.http.times import format_time
+from engram.api.schemas.knowledge import EdgeView, EntityView, Source
 from engram.api.schemas.messages import MessageView
 from engram.api.schemas.resources import Counts, FactView, FoundFact, GivenUp, LastSaid, SessionView, SummaryView, Work
-from engram.api.titles import LAST_CHARACTERS_MAX, last_said, shortened, title_of
-from engram.originals.giving import restore
-from engram.projections.primary.latest import Ends, OwnedFact
+from engram.api.session_titles import LAST_CHARACTERS_MAX, last_said, shortened, title_of
+from engram.chat_formats.render import restore
+from engram.knowledge.graph import entities, name_of
+from engram.knowledge.statements import SourcedStatement, ValidityPeriod
+from engram.projections.primary.recent_activity import Ends, OwnedFact
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
-from engram.session_ids import is_of_client
+from engram.session_ids import is_home, is_of_client
 
 
 def view_session(row: SessionRow) -> SessionView:
@@ -104,4 +113,46 @@ def view_summary(row: SummaryRow, message_ids: list[str]) -> SummaryView:
         last_timestamp=format_time(row.last_when_ms),
         model=row.model,
         prompt_version=row.prompt_version,
+    )
+
+
+QUOTE_CHARACTERS: Final = 300
+"""Length of the beginning of a message that a source shows."""
+
+
+def view_entities(held: Iterable[ValidityPeriod]) -> list[EntityView]:
+    """Return what is named."""
+    return [EntityView(name=entity.name, entity_type=entity.type) for entity in entities(held)]
+
+
+def view_edge(held: ValidityPeriod, at_ms: int, messages: Mapping[tuple[str, str], MessageRow]) -> EdgeView:
+    """Return what held as clients see it; `messages` are those that say it, as far as they are there."""
+    first = held.sources[0]
+    stated = {(said.session_id, said.message_id) for said in held.sources if said.by == "client"}
+    return EdgeView(
+        from_name=name_of(held.subject),
+        relationship_type=held.relation,
+        to=held.object,
+        id=first.statement_id or None,
+        valid_from=format_time(held.from_ms),
+        valid_to=None if held.to_ms is None else format_time(held.to_ms),
+        current=held.holds_at(at_ms),
+        by=first.by,
+        sources=[
+            _view_source(said, messages.get((said.session_id, said.message_id or "")))
+            for said in held.sources
+            if said.by == "client" or (said.session_id, said.message_id) not in stated
+        ],
+    )
+
+
+def _view_source(said: SourcedStatement, message: MessageRow | None) -> Source:
+    is_gone = said.message_id is not None and message is None
+    return Source(
+        statement_id=said.statement_id or None,
+        session_id=None if is_gone or is_home(said.session_id) else said.session_id,
+        message_id=None if message is None else message.message_id,
+        index=said.log_index,
+        timestamp=format_time(said.at_ms if message is None else message.when_ms),
+        quote=said.quote or ("" if message is None else message.text[:QUOTE_CHARACTERS]),
     )

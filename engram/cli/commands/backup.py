@@ -12,21 +12,21 @@ import msgspec
 from engram import __version__
 from engram.cli.commands.cluster import own_url
 from engram.cli.files import STANDARD, checked, output
+from engram.cli.node_client import stream_from
+from engram.cli.offline import open_clean_log
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import stream_from
-from engram.cli.stopped import open_clean_log
-from engram.clock import Clock, SystemClock
 from engram.errors import ConfigError
-from engram.moving.backup_format import BackupReader, Head
-from engram.moving.copying import backup
-from engram.moving.encryption import encrypted, public_keys
+from engram.import_export.backup_format import BackupReader, Head
+from engram.import_export.dump import backup
+from engram.import_export.encryption import encrypted, public_keys
 from engram.settings.config import Config
+from engram.util.clock import Clock, SystemClock
 
 SUFFIX = ".backup"
 ENCRYPTED = f"{SUFFIX}.age"
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class BackupOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Where to write, and of which node."""
 
     target: str
@@ -41,7 +41,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     """The file with the public keys to encrypt to; None: the backup is not encrypted."""
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: BackupOptions, progress: ShownProgress) -> int:
     """Write a backup and check it while it is written.
 
     Raises:
@@ -65,7 +65,9 @@ async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
 
 
 @asynccontextmanager
-async def _source(config: Config, wanted: Wanted, progress: ShownProgress) -> AsyncIterator[AsyncGenerator[bytes]]:
+async def _source(
+    config: Config, wanted: BackupOptions, progress: ShownProgress
+) -> AsyncIterator[AsyncGenerator[bytes]]:
     url = own_url(config) if wanted.is_running else wanted.url
     if url is not None:
         progress.say(f"backing up the node at {url}")

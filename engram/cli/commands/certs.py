@@ -9,14 +9,14 @@ from typing import Final
 import msgspec
 
 from engram.cli.progress import ShownProgress
-from engram.clock import SystemClock
 from engram.errors import ConfigError, StorageError
 from engram.tls.nodes import AUTHORITY_DAYS, CERTIFICATE, KEY, ROOTS, name_of
+from engram.util.clock import SystemClock
 
 AUTHORITY_KEY: Final = "ca.key"
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class CertsOptions(msgspec.Struct, frozen=True, kw_only=True):
     """For which nodes, for how long, and where to put them."""
 
     nodes: Sequence[int]
@@ -24,7 +24,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     days: int
 
 
-async def run(wanted: Wanted, progress: ShownProgress) -> int:
+async def run(wanted: CertsOptions, progress: ShownProgress) -> int:
     """Make the authority, unless the folder has one, and the certificates, which replace those that are there.
 
     Raises:
@@ -38,7 +38,7 @@ async def run(wanted: Wanted, progress: ShownProgress) -> int:
     return 0
 
 
-def _make(wanted: Wanted, progress: ShownProgress) -> None:
+def _make(wanted: CertsOptions, progress: ShownProgress) -> None:
     from engram.tls import x509  # noqa: PLC0415 - see engram/tls/__init__.py
 
     folder, now_ms = wanted.folder, SystemClock().now_ms()

@@ -14,14 +14,14 @@ import msgspec
 from msgspec.structs import replace
 
 from engram.cli.commands import rebuild
+from engram.cli.offline import StoppedLog, open_clean_log
 from engram.cli.progress import ShownProgress
-from engram.cli.stopped import StoppedLog, open_clean_log
 from engram.disk.files import remove, remove_all, write_durably
 from engram.events import Event, encode
-from engram.moving.foreign.conversation import ForeignConversation
-from engram.moving.foreign.sessions import name_of
+from engram.import_export.importers.conversation import ForeignConversation
+from engram.import_export.importers.sessions import name_of
 from engram.projections.entries import decoded
-from engram.projections.lance.place import is_inside
+from engram.projections.lance.table_name import is_inside
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 
@@ -47,13 +47,13 @@ Names = Mapping[tuple[str, str], str]
 """New ids of sessions, by tenant and old id."""
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class CleanIdsOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The arguments of the command."""
 
     is_sure: bool
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: CleanIdsOptions, progress: ShownProgress) -> int:
     """Rename sessions in the log, and build the read models again. After an interruption, another run continues.
 
     Raises:

@@ -12,23 +12,23 @@ import msgspec
 
 from engram import __version__
 from engram.api.as_of import index_among
-from engram.api.handlers.differences import DifferenceView, Shown, check_order, compare
-from engram.api.handlers.document_past import DocumentsDifferenceView, compare_documents
-from engram.api.memory.comparison import MomentsCompared
+from engram.api.handlers.diff import DifferenceView, Shown, check_order, compare
+from engram.api.handlers.document_history import DocumentsDifferenceView, compare_documents
+from engram.api.memory.diff import MomentsCompared
+from engram.cli.node_client import decoded, stream_from
+from engram.cli.offline import StoppedLog, committed, open_folded, open_log
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import decoded, stream_from
-from engram.cli.stopped import StoppedLog, committed, open_folded, open_log
-from engram.clock import SystemClock
 from engram.errors import InvalidError
 from engram.events import TENANT_DEFAULT
 from engram.inference.tokens import TokenCounter
-from engram.metrics import Metrics
-from engram.node.foundation import check_embedding_space, make_embedder
+from engram.node.storage import check_embedding_space, make_embedder
+from engram.observability.metrics import Metrics
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.lookback import Lookback
+from engram.recall.as_of import AsOfReader
 from engram.recall.search import Searcher
 from engram.session_ids import labels_of
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 TEXT_CHARACTERS_MAX = 100
 """How much of a text a line shows; --json shows all of it."""
@@ -37,7 +37,7 @@ TEXT_CHARACTERS_MAX = 100
 AnyView = DifferenceView | DocumentsDifferenceView
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class DiffOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What to compare, where, and how to print it."""
 
     session: str
@@ -50,7 +50,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     is_json: bool
 
 
-async def run(config: Config, wanted: Wanted, out: TextIO, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: DiffOptions, out: TextIO, progress: ShownProgress) -> int:
     """Print what changed to `out`.
 
     Raises:
@@ -66,7 +66,7 @@ async def run(config: Config, wanted: Wanted, out: TextIO, progress: ShownProgre
     return 0
 
 
-async def _running(url: str, wanted: Wanted) -> AnyView:
+async def _running(url: str, wanted: DiffOptions) -> AnyView:
     query = {"from": wanted.first, "to": wanted.last, "query": wanted.query}
     asked = urlencode({name: value for name, value in query.items() if value is not None})
     labels = labels_of(wanted.session)
@@ -76,21 +76,21 @@ async def _running(url: str, wanted: Wanted) -> AnyView:
     return decoded(url, data, DifferenceView) if labels is None else decoded(url, data, DocumentsDifferenceView)
 
 
-async def _stopped(config: Config, wanted: Wanted, progress: ShownProgress) -> AnyView:
+async def _stopped(config: Config, wanted: DiffOptions, progress: ShownProgress) -> AnyView:
     async with open_log(config, read_only=False) as log:
         stopped = committed(log)
         async with open_folded(config, stopped, progress) as store:
             return await _compare(config, wanted, stopped, store)
 
 
-async def _compare(config: Config, wanted: Wanted, log: StoppedLog, store: PrimaryStore) -> AnyView:
+async def _compare(config: Config, wanted: DiffOptions, log: StoppedLog, store: PrimaryStore) -> AnyView:
     embedder = await asyncio.to_thread(make_embedder, config, SystemClock(), await store.embedding_space())
     tokens = await asyncio.to_thread(TokenCounter)
     await check_embedding_space(store, embedder)
     searcher = Searcher(
         store, embedder, cache_bytes_max=config.recall_cache_bytes_max, metrics=Metrics(version=__version__)
     )
-    lookback = Lookback(
+    lookback = AsOfReader(
         store,
         log,
         searcher,

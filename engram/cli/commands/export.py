@@ -9,17 +9,17 @@ import msgspec
 
 from engram import __version__
 from engram.cli.files import checked, output
+from engram.cli.node_client import stream_from
+from engram.cli.offline import open_clean_log
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import stream_from
-from engram.cli.stopped import open_clean_log
-from engram.clock import SystemClock
 from engram.events import TENANT_DEFAULT
-from engram.moving.copying import export
-from engram.moving.export_format import ExportHead, ExportReader
+from engram.import_export.dump import export
+from engram.import_export.export_format import ExportHead, ExportReader
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class ExportOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What to export, and where to."""
 
     file: str
@@ -48,7 +48,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
         return urlencode({name: value for name, value in named.items() if value is not None})
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: ExportOptions, progress: ShownProgress) -> int:
     """Write an export and check it while it is written.
 
     Raises:
@@ -67,7 +67,9 @@ async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
 
 
 @asynccontextmanager
-async def _source(config: Config, wanted: Wanted, progress: ShownProgress) -> AsyncIterator[AsyncGenerator[bytes]]:
+async def _source(
+    config: Config, wanted: ExportOptions, progress: ShownProgress
+) -> AsyncIterator[AsyncGenerator[bytes]]:
     if wanted.url is not None:
         async with stream_from(wanted.url, f"/export?{wanted.query()}") as parts:
             yield parts

@@ -5,16 +5,16 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from engram.cli.files import chunks
-from engram.cli.import_running import Manner, import_into
+from engram.cli.import_online import ImportPolicy, import_into
+from engram.cli.offline import check_empty, prepare
 from engram.cli.progress import ShownProgress
-from engram.cli.stopped import check_empty, prepare
-from engram.clock import SystemClock
 from engram.errors import ConfigError, CorruptionError, InvalidError
+from engram.import_export.import_offline import Importer
 from engram.log.consensus.types import Entry
-from engram.log.disk.restoring import make_log
-from engram.moving.import_new import Importer
-from engram.node.foundation import STANDALONE_ID
+from engram.log.disk.restore import make_log
+from engram.node.storage import STANDALONE_ID
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 BATCH_ROWS = 512
 BATCH_BYTES = 4 * 1024 * 1024
@@ -24,7 +24,7 @@ BATCH_BYTES = 4 * 1024 * 1024
 INTO_A_NODE = ", or start the node that has the data and name it with --url http://HOST:PORT"
 
 
-class Wanted(Manner, frozen=True, kw_only=True):
+class ImportOptions(ImportPolicy, frozen=True, kw_only=True):
     """Which exports, in order, and where to."""
 
     files: Sequence[str]
@@ -32,7 +32,7 @@ class Wanted(Manner, frozen=True, kw_only=True):
     """None: into the data folder in the settings, which has to be empty."""
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: ImportOptions, progress: ShownProgress) -> int:
     """Send the exports to the node that is named, or make a log of them.
 
     After a crash, or when an export is damaged, the log is either absent or complete.

@@ -13,23 +13,23 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from engram.cli.archives import ByteLimit, Found, files_in, size_of
 from engram.cli.commands import import_
 from engram.cli.files import CHUNK_BYTES, STANDARD, standard_input
-from engram.cli.foreign_files import ByteLimit, Found, files_in, size_of
 from engram.cli.import_target import open_target
+from engram.cli.node_client import RemoteError
+from engram.cli.offline import check_empty
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import RemoteError
-from engram.cli.stopped import check_empty
-from engram.clock import SystemClock
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
+from engram.import_export.importers.conversion import Conversion, ConversionOptions
+from engram.import_export.importers.formats import FORMATS, kind_of
+from engram.import_export.importers.json_stream import Record, is_json, is_list, records
+from engram.import_export.importers.sessions import TargetNode
+from engram.import_export.line_reader import describe_file_type
 from engram.inference.tokens import TokenCounter
 from engram.limits import check_id
-from engram.moving.foreign.conversion import Conversion, ConversionOptions
-from engram.moving.foreign.formats import FORMATS, kind_of
-from engram.moving.foreign.json_text import Record, is_json, is_list, records
-from engram.moving.foreign.sessions import TargetNode
-from engram.moving.lines import told
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 RECORDS_TRIED: Final = 20
 """How many records are tried to detect the format of a file: the first ones may be damaged or empty."""
@@ -43,7 +43,7 @@ _FORMAT_BYTES: Final = 64
 _PLAIN: Final = 'messages of your own are taken as {"role": "user", "content": "..."}, in a list or a line each'
 
 
-class Wanted(import_.Wanted, frozen=True, kw_only=True):
+class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     """What to import, and whose it is."""
 
     kind: str | None
@@ -60,7 +60,7 @@ class _Step(NamedTuple):
     read_bytes: int
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: ForeignImportOptions, progress: ShownProgress) -> int:
     """Import exports of engram, or of another program.
 
     Raises:
@@ -148,7 +148,9 @@ def _is_other_json(beginning: bytes) -> bool:
 
 
 @asynccontextmanager
-async def _converted(wanted: Wanted, node: TargetNode | None, progress: ShownProgress) -> AsyncIterator[Path]:
+async def _converted(
+    wanted: ForeignImportOptions, node: TargetNode | None, progress: ShownProgress
+) -> AsyncIterator[Path]:
     """Yield a temporary file, an export of engram made from the wanted files; it is deleted on exit."""
     counter = None if wanted.url or wanted.is_dry_run else await asyncio.to_thread(TokenCounter)
     count = (lambda _: 0) if counter is None else counter.count  # a running node counts tokens itself
@@ -186,7 +188,7 @@ def _write_next(steps: Iterator[_Step], file: Path) -> _Step | None:
     return step
 
 
-def _steps(wanted: Wanted, conversion: Conversion, progress: ShownProgress) -> Iterator[_Step]:
+def _steps(wanted: ForeignImportOptions, conversion: Conversion, progress: ShownProgress) -> Iterator[_Step]:
     """Yield the export in parts of a MiB or so."""
     room = ByteLimit()
     held, read_bytes = bytearray(conversion.begin()), 0
@@ -199,7 +201,9 @@ def _steps(wanted: Wanted, conversion: Conversion, progress: ShownProgress) -> I
     yield _Step(bytes(held) + conversion.end(), room.read_bytes - read_bytes)
 
 
-def _lines(wanted: Wanted, conversion: Conversion, room: ByteLimit, progress: ShownProgress) -> Iterator[bytes]:
+def _lines(
+    wanted: ForeignImportOptions, conversion: Conversion, room: ByteLimit, progress: ShownProgress
+) -> Iterator[bytes]:
     others: list[str] = []
     has_any = False
     for found in files_in(wanted.files, room):
@@ -240,7 +244,7 @@ def _opened(found: Found, room: ByteLimit, wanted: str | None) -> tuple[str, Ite
 
 def _stranger(found: Found, wanted: str | None) -> CorruptionError:
     hint = f"; {_PLAIN}" if is_json(found.beginning) else ""
-    return CorruptionError(f"this is no export of {_kinds(wanted)}: {told(found.beginning)}{hint}")
+    return CorruptionError(f"this is no export of {_kinds(wanted)}: {describe_file_type(found.beginning)}{hint}")
 
 
 def _kinds(wanted: str | None) -> str:

@@ -11,22 +11,22 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from engram.api.access.credentials import signer_of
-from engram.api.access.entrance import DAY_MS
-from engram.api.access.tokens import TokenClaims, sign
+from engram.api.auth.authenticator import DAY_MS
+from engram.api.auth.credentials import signer_of
+from engram.api.auth.tokens import TokenClaims, sign
 from engram.api.handlers.keys import KeyList, KeyMadeView, KeyView
 from engram.api.http.times import format_time
 from engram.cli.commands.cluster import ANSWER_S, WIDE, Remote, own_url
 from engram.cli.files import new_file
+from engram.cli.node_client import CONNECT_S, open_client, own_key
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import CONNECT_S, open_client, own_key
-from engram.clock import SystemClock
 from engram.errors import ConfigError
-from engram.moving.encryption import new_pair
+from engram.import_export.encryption import new_pair
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class KeyOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What to do, with which key, and which node to ask."""
 
     action: str
@@ -42,7 +42,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     hours: int = 0
 
 
-async def run(config: Config, wanted: Wanted, out: TextIO, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: KeyOptions, out: TextIO, progress: ShownProgress) -> int:
     """Do what is wanted.
 
     Raises:
@@ -73,7 +73,7 @@ async def run(config: Config, wanted: Wanted, out: TextIO, progress: ShownProgre
     return 0
 
 
-def _sign(wanted: Wanted, out: TextIO, progress: ShownProgress) -> None:
+def _sign(wanted: KeyOptions, out: TextIO, progress: ShownProgress) -> None:
     """Print a token. No node has to check it now: a token never has more rights than its key."""
     signer = signer_of(own_key() or "")
     if signer is None:
@@ -91,7 +91,7 @@ def _sign(wanted: Wanted, out: TextIO, progress: ShownProgress) -> None:
     progress.say(f"good until {format_time(1000 * ends_s)}, and as long as the key {signer.key_id}")
 
 
-def _body(wanted: Wanted) -> dict[str, object]:
+def _body(wanted: KeyOptions) -> dict[str, object]:
     ends_ms = None if wanted.days is None else SystemClock().now_ms() + wanted.days * DAY_MS
     return {
         "name": wanted.name,

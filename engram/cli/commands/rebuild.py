@@ -7,21 +7,21 @@ in favour of requests, and wait for a store that is unavailable. Here nothing el
 import asyncio
 from pathlib import Path
 
+from engram.cli.offline import committed, open_folded, open_log, sqlite_files
 from engram.cli.progress import ShownProgress
-from engram.cli.stopped import committed, open_folded, open_log, sqlite_files
-from engram.clock import SystemClock
 from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
-from engram.node.foundation import open_redis_of, stored_space
+from engram.node.storage import open_redis_of, stored_space
 from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
-from engram.projections.lance.place import lance_of
 from engram.projections.lance.store import LanceError
+from engram.projections.lance.table_name import lance_of
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis import filling as redis_filling
-from engram.projections.redis.store import RedisChangedError, RedisFailedError
-from engram.recall.documents.long_term import describe
+from engram.projections.redis import backfill as redis_filling
+from engram.projections.redis.client import RedisChangedError, RedisFailedError
+from engram.recall.documents.lance_fields import describe
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 
 async def run(config: Config, target: str, progress: ShownProgress) -> int:

@@ -9,19 +9,19 @@ import msgspec
 from engram import __version__
 from engram.api.handlers.admin import REEMBED_PATH, MoveView
 from engram.cli.commands.rebuild import rebuild_lancedb
+from engram.cli.maintenance import POLL_S, watched
+from engram.cli.node_client import CONNECT_S, ask, open_client, refusal, silence
+from engram.cli.offline import open_log
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import CONNECT_S, ask, open_client, refusal, silence
-from engram.cli.stopped import open_log
-from engram.cli.upkeep import POLL_S, watched
-from engram.clock import SystemClock
 from engram.errors import ConfigError
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.choice import OWN, stored
-from engram.metrics import Metrics
-from engram.node.foundation import Foundation, make_embedder, open_foundation
+from engram.inference.factory import OWN, stored
+from engram.node.storage import NodeStorage, make_embedder, open_node_storage
+from engram.observability.metrics import Metrics
 from engram.recall.ranking.query_vectors import space_of
 from engram.settings.config import Config
-from engram.workers.embedding.change import embeds
+from engram.util.clock import SystemClock
+from engram.workers.embedding.model_switch import embeds
 from engram.workers.embedding.reembedding import Reembedded, census, reembed
 
 COUNT_MESSAGES = 20_000
@@ -34,7 +34,7 @@ AWAY_S: Final = 30.0
 """How long to wait for a node that restarts: it continues the move."""
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The arguments of the command; without an embedder it only shows the progress of a move."""
 
     url: str | None
@@ -55,7 +55,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
         return {name: value for name, value in named.items() if value is not None}
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: ReembedOptions, progress: ShownProgress) -> int:
     """Embed a stopped node's messages, or let a running one do it; return 1 if the embedder refused some messages.
 
     Raises:
@@ -78,7 +78,7 @@ async def _reembed(config: Config, progress: ShownProgress) -> int:
     async with open_log(config, read_only=True):
         pass  # there is a log, and no node has it open
     metrics = Metrics(version=__version__)
-    async with open_foundation(config, clock=SystemClock(), metrics=metrics) as foundation:
+    async with open_node_storage(config, clock=SystemClock(), metrics=metrics) as foundation:
         progress.say("folding the log")
         await foundation.wait_caught_up()
         result = await _embed(config, foundation, progress, metrics)
@@ -88,7 +88,7 @@ async def _reembed(config: Config, progress: ShownProgress) -> int:
     return 1 if result.refused else 0
 
 
-async def _embed(config: Config, foundation: Foundation, progress: ShownProgress, metrics: Metrics) -> Reembedded:
+async def _embed(config: Config, foundation: NodeStorage, progress: ShownProgress, metrics: Metrics) -> Reembedded:
     clock = SystemClock()
     embedder = await asyncio.to_thread(make_embedder, config, clock)
     store = foundation.store
@@ -104,7 +104,7 @@ async def _embed(config: Config, foundation: Foundation, progress: ShownProgress
                 await embedder.close()
 
 
-async def _move(wanted: Wanted, url: str, progress: ShownProgress) -> int:
+async def _move(wanted: ReembedOptions, url: str, progress: ShownProgress) -> int:
     """Start to move a node to another embedder, unless it is under way, and show the progress. The move continues if this is stopped."""
     timeout = aiohttp.ClientTimeout(total=ANSWER_S, connect=CONNECT_S)
     async with open_client(url, timeout) as client:
@@ -124,7 +124,7 @@ async def _move(wanted: Wanted, url: str, progress: ShownProgress) -> int:
     return 1 if move.refused else 0
 
 
-async def _begin(client: aiohttp.ClientSession, wanted: Wanted, progress: ShownProgress) -> str:
+async def _begin(client: aiohttp.ClientSession, wanted: ReembedOptions, progress: ShownProgress) -> str:
     """Begin the move; return the address of the leader, which runs it."""
     async with client.post(f"{wanted.url}{REEMBED_PATH}", json=wanted.body()) as answer:
         data = await answer.read()

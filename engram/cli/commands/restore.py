@@ -8,18 +8,18 @@ from pathlib import Path
 import msgspec
 
 from engram.cli.files import STANDARD, chunks
-from engram.cli.forgotten import LaterDeletions
+from engram.cli.offline import check_empty, open_clean_log, prepare
 from engram.cli.progress import ShownProgress
-from engram.cli.stopped import check_empty, open_clean_log, prepare
+from engram.cli.reapply_deletions import LaterDeletions
 from engram.errors import ConfigError
+from engram.import_export.backup_format import BackupReader, Head, Tail
 from engram.log.consensus.types import Entry
-from engram.log.disk.restoring import make_log
-from engram.moving.backup_format import BackupReader, Head, Tail
-from engram.node.foundation import STANDALONE_ID
+from engram.log.disk.restore import make_log
+from engram.node.storage import STANDALONE_ID
 from engram.settings.config import Config
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Which backup to restore; the settings name the data folder."""
 
     file: str
@@ -29,7 +29,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     """Exports with deletions that are later than the backup."""
 
 
-async def run(config: Config, wanted: Wanted, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: RestoreOptions, progress: ShownProgress) -> int:
     """Check the whole backup, then make the log from it; after a crash the log is either absent or complete.
 
     Raises:

@@ -13,14 +13,14 @@ from rich.table import Table
 
 from engram.api.handlers.tenants import TenantList, TenantView
 from engram.cli.commands.cluster import ANSWER_S, WIDE, Remote, own_url
+from engram.cli.node_client import CONNECT_S, open_client
 from engram.cli.progress import ShownProgress
-from engram.cli.remote import CONNECT_S, open_client
 from engram.settings.config import Config
 
 LIMITS = ("messages", "bytes", "sessions", "keys", "requests_per_s")
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class TenantOptions(msgspec.Struct, frozen=True, kw_only=True):
     """What to do, with which tenant, and which node to ask."""
 
     action: str
@@ -34,7 +34,7 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
     requests_per_s: int | UnsetType | None = UNSET
 
 
-async def run(config: Config, wanted: Wanted, out: TextIO, progress: ShownProgress) -> int:
+async def run(config: Config, wanted: TenantOptions, out: TextIO, progress: ShownProgress) -> int:
     """Do what is wanted.
 
     Raises:

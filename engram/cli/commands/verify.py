@@ -11,23 +11,23 @@ from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Final
 
+from engram.cli.offline import StoppedLog, committed, open_log, sqlite_files
 from engram.cli.progress import ShownProgress
-from engram.cli.stopped import StoppedLog, committed, open_log, sqlite_files
-from engram.clock import SystemClock
 from engram.errors import CorruptionError
 from engram.log.disk.sqlite import SqliteLog
-from engram.node.foundation import open_redis_of, stored_space
-from engram.projections.lance.place import lance_of
+from engram.node.storage import open_redis_of, stored_space
 from engram.projections.lance.store import LanceError
+from engram.projections.lance.table_name import lance_of
+from engram.projections.maintenance.comparison import StoreDifference
+from engram.projections.maintenance.integrity_check import check_file
+from engram.projections.maintenance.job import Job
+from engram.projections.maintenance.replay import fold
+from engram.projections.maintenance.scratch_folders import VERIFY, scratch
+from engram.projections.maintenance.verify import Verification
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.upkeep.comparison import StoreDifference
-from engram.projections.upkeep.file_check import check_file
-from engram.projections.upkeep.folding import fold
-from engram.projections.upkeep.job import Job
-from engram.projections.upkeep.scratch import VERIFY, scratch
-from engram.projections.upkeep.verifying import Verification
-from engram.recall.documents.long_term import describe
+from engram.recall.documents.lance_fields import describe
 from engram.settings.config import Config
+from engram.util.clock import SystemClock
 
 TARGETS: Final[Mapping[str, str]] = {"primary": "projections", "lancedb": "lancedb", "redis": "redis"}
 """The names of the projections in `engram rebuild`."""

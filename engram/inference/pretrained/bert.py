@@ -9,7 +9,7 @@ from itertools import accumulate, pairwise
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.inference.pretrained.family import NAMES, Names, Shape
+from engram.inference.pretrained.architectures import NAMES, Names, Shape
 from engram.inference.pretrained.tensors import Tensor, TensorFile
 
 Places = NDArray[np.intp]

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from engram.inference.embedder import Matrix
-from engram.inference.pretrained.sentences import QueryTokens, SentenceModel
+from engram.inference.pretrained.sentence_model import QueryTokens, SentenceModel
 
 
 class PretrainedEmbedder:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from engram.errors import UnavailableError
-from engram.inference.pretrained.pairs import PairModel
+from engram.inference.pretrained.cross_encoder import CrossEncoder
 
 THREADS_MAX: Final = 2
 """A search is read by so many threads at once, if there are as many cores: it takes little more than half the time."""
@@ -20,7 +20,7 @@ SEARCHES_MAX: Final = 8
 class PretrainedReranker:
     """Compares queries with texts."""
 
-    def __init__(self, model: PairModel) -> None:
+    def __init__(self, model: CrossEncoder) -> None:
         self._model = model
         self._count = min(THREADS_MAX, os.cpu_count() or 1)
         self._threads = ThreadPoolExecutor(self._count, "reranker")

@@ -13,14 +13,14 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.backoff import backoff_s
-from engram.clock import Clock
 from engram.inference.embedder import EmbedderError, FailureKind, Matrix
-from engram.inference.remote.connection import OpenAIConnection
-from engram.inference.remote.fitting import Fitting, Known, Vector
+from engram.inference.remote.lazy_client import OpenAIConnection
+from engram.inference.remote.limit_probing import Known, LimitProber, Vector
 from engram.inference.remote.limits import ServerLimits, estimated_tokens
 from engram.inference.remote.prefixes import prefixed, put_before
 from engram.inference.remote.truncation import WINDOWS, TruncationProbe
+from engram.util.backoff import backoff_s
+from engram.util.clock import Clock
 
 CHUNK_BYTES_MAX = 2_000
 """About 450 tokens of English: within the window of small models, and little enough for one vector to describe."""
@@ -118,7 +118,7 @@ class OpenAIEmbedder:
             bytes_max=REQUEST_BYTES_MAX,
             deadline_s=deadline_s,
         )
-        self._fitting = Fitting(self._limits, self._persist)
+        self._fitting = LimitProber(self._limits, self._persist)
         self._connection = OpenAIConnection(base_url=base_url, api_key=api_key, clock=clock, is_foreign=is_foreign)
         self._failures = Counter() if failures is None else failures
         self._clock = clock

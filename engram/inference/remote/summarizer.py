@@ -6,10 +6,10 @@ from typing import Final
 
 import msgspec
 
-from engram.clock import Clock
-from engram.inference.remote import answers
-from engram.inference.remote.connection import OpenAIConnection
-from engram.inference.summarizer import Said, SummarizerError
+from engram.inference.remote import summary_validation
+from engram.inference.remote.lazy_client import OpenAIConnection
+from engram.inference.summarizer import SummarizerError, TranscriptLine
+from engram.util.clock import Clock
 
 DEADLINE_S = 120.0
 """A model on a machine of one's own reads 16 000 tokens in a minute."""
@@ -135,7 +135,7 @@ class OpenAISummarizer:
         self._limit_fields: Sequence[str] = LIMIT_FIELDS
         """Names of the limit that the server may take."""
 
-    async def summarize(self, messages: Sequence[Said]) -> str:
+    async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
         said = transcript(messages)
         tokens_max = self._tokens_max
         while True:
@@ -193,7 +193,7 @@ class OpenAISummarizer:
         await self._connection.close()
 
 
-def transcript(messages: Sequence[Said]) -> str:
+def transcript(messages: Sequence[TranscriptLine]) -> str:
     """Return the messages as the model reads them: day, who speaks, and the text, long ones without their end."""
     return "\n\n".join(f"[{said.day}] {said.speaker}: {_beginning(said.text)}" for said in messages)
 
@@ -229,14 +229,14 @@ def read_answer(body: bytes, prompt_tokens: int = 0) -> str:
     return summary
 
 
-def summary_of(answer: str, messages: Sequence[Said]) -> str:
+def summary_of(answer: str, messages: Sequence[TranscriptLine]) -> str:
     """Return an answer as the summary of `messages`.
 
     Raises:
         SummarizerError: It cannot be one of them.
     """
-    summary = answers.without_beginning(answer, messages)
-    if not answers.is_of(summary, messages):
+    summary = summary_validation.without_beginning(answer, messages)
+    if not summary_validation.is_summary_of(summary, messages):
         raise SummarizerError(
             "the summarizer wrote nothing about the messages, or the same again and again",
             permanent=False,

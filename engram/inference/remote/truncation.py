@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from engram.inference.embedder import EmbedderError
-from engram.inference.remote.fitting import Vector
+from engram.inference.remote.limit_probing import Vector
 
 WINDOWS: Final = (128, 256, 384, 512, 1024)
 """Usual numbers of tokens that small models read. One that reads more takes any chunk."""

@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from engram.log.consensus.types import MessageType
-from engram.log.status import NOTHING_FOLDED, Folded
+from engram.log.status import NOTHING_FOLDED, StateDigest
 from engram.log.wire.codec import Batch, Hello, Introduction, Welcome
 
 _FORWARDED = frozenset({MessageType.PROPOSE, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER})
@@ -78,7 +78,7 @@ class Identity:
         clock_ms: int = 0,
         level: int = 0,
         read_index: int = 0,
-        folded: Folded = NOTHING_FOLDED,
+        folded: StateDigest = NOTHING_FOLDED,
     ) -> Introduction:
         """Return the answer to a request for an introduction."""
         return Introduction(
@@ -109,7 +109,7 @@ class Identity:
         )
 
 
-class Doorkeeper:
+class HandshakeValidator:
     """Admission of streams: remembers the newest start and stream of each peer, and refuses older ones.
 
     Args:

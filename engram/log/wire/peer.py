@@ -12,7 +12,7 @@ from engram.log.wire.handshake import Refusal, RefusedError
 from engram.log.wire.outbox import Outbox
 
 if TYPE_CHECKING:
-    from engram.log.wire.channels import Outgoing
+    from engram.log.wire.grpc_io import Outgoing
     from engram.log.wire.transport import Transport
 
 BATCH_BYTES_MAX = 1024 * 1024

@@ -3,10 +3,12 @@
 Only the order within a stream is guaranteed; the core repeats lost messages. All queued messages for a node share one frame,
 since a frame costs far more than a message. When an attempt to connect fails, the queue is dropped.
 
-Everything runs on one loop, and only `Exchange.received` may wait; meanwhile the sender is blocked, first by the flow control of
+Everything runs on one loop, and only `TransportAdapter.received` may wait; meanwhile the sender is blocked, first by the flow control of
 HTTP/2 and then by its own full outbox.
 
-Snapshots do not travel here, but on a connection of their own: see engram/log/wire/snapshots.py.
+Snapshots do not travel here, but on a connection of their own: see engram/log/wire/snapshot_sender.py.
+
+Tasks that are completed even if their caller is cancelled: their changes may be on disk already.
 """
 
 import asyncio
@@ -15,24 +17,76 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from engram.backoff import backoff_s
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.wire import codec
-from engram.log.wire.channels import GrpcServer, Incoming, Outgoing, ask, dial
 from engram.log.wire.codec import Hello, Introduction, MalformedMessageError, Welcome
-from engram.log.wire.handshake import Doorkeeper, Identity, Refusal, RefusedError, check_batch, check_certificate
-from engram.log.wire.incoming import Receiver
+from engram.log.wire.grpc_io import GrpcServer, Incoming, Outgoing, ask, dial
+from engram.log.wire.handshake import (
+    HandshakeValidator,
+    Identity,
+    Refusal,
+    RefusedError,
+    check_batch,
+    check_certificate,
+)
 from engram.log.wire.peer import Peer, PeerOptions, PeerStatus, StreamError
-from engram.log.wire.snapshots import Sender, SnapshotProgress
-from engram.log.wire.works import Works
+from engram.log.wire.snapshot_receiver import Receiver
+from engram.log.wire.snapshot_sender import Sender, SnapshotProgress
 from engram.tls.nodes import NodeTls
-
-if TYPE_CHECKING:
-    from engram.log.exchange import Exchange
+from engram.util.backoff import backoff_s
 
 T = TypeVar("T")
+
+
+class ShieldedTasks:
+    """The running tasks."""
+
+    def __init__(self) -> None:
+        self._tasks: set[asyncio.Task[Any]] = set()
+
+    async def complete(self, group: asyncio.TaskGroup | None, work: Coroutine[Any, Any, T]) -> T:
+        """Complete `work` as a task of `group`, even if the caller is cancelled; without a group this node is stopping."""
+        if group is None:
+            work.close()
+            raise StreamError("this node is stopping")
+        outcome_of_work = _outcome(work)
+        try:
+            task = group.create_task(outcome_of_work)
+        except RuntimeError:  # the group is ending, and does not close the coroutine that it refuses
+            outcome_of_work.close()
+            work.close()
+            raise StreamError("this node is stopping") from None
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(lambda _: work.close())  # or, cancelled before it began, it would never be awaited
+        await asyncio.wait([task])
+        outcome = task.result()
+        if isinstance(outcome, _Failed):
+            raise outcome.error
+        return outcome
+
+    def cancel(self) -> None:
+        """Cancel all tasks."""
+        for task in self._tasks:
+            task.cancel()
+
+
+class _Failed(NamedTuple):
+    error: Exception
+
+
+async def _outcome(work: Awaitable[T]) -> T | _Failed:
+    """Return an error of `work` instead of raising it: a task that raises would end its group."""
+    try:
+        return await work
+    except Exception as error:  # noqa: BLE001  the caller gets it
+        return _Failed(error)
+
+
+if TYPE_CHECKING:
+    from engram.log.transport_adapter import TransportAdapter
 
 
 class Transport:
@@ -52,7 +106,7 @@ class Transport:
         identity: Identity,
         *,
         listen: str,
-        exchange: "Exchange",
+        exchange: "TransportAdapter",
         rng: random.Random,
         options: PeerOptions | None = None,
         tls: NodeTls | None = None,
@@ -70,14 +124,14 @@ class Transport:
         self._exchange = exchange
         self._rng = rng
         self._options = options or PeerOptions()
-        self._door = Doorkeeper(identity, exchange.store_of, exchange.known_up_to, exchange.last_index)
+        self._door = HandshakeValidator(identity, exchange.store_of, exchange.known_up_to, exchange.last_index)
         self._greeting = asyncio.Lock()
         self._sender = Sender(self, self._options)
         self._receiver = Receiver(self, exchange, self._options)
         self._peers: dict[int, Peer] = {}
         self._streams = 0
         self._group: asyncio.TaskGroup | None = None
-        self._works = Works()
+        self._works = ShieldedTasks()
         self._failure: Exception | None = None
         self._answer: Callable[[bytes], Awaitable[bytes]] | None = None
         self._is_ready = asyncio.Event()
@@ -193,7 +247,7 @@ class Transport:
     def send(self, messages: Iterable[Message]) -> None:
         """Queue `messages`, each for the peer it is addressed to. Never waits; what cannot be queued is dropped.
 
-        A snapshot replaces the earlier one for the same node; `Exchange.snapshot_sent` gets the outcome.
+        A snapshot replaces the earlier one for the same node; `TransportAdapter.snapshot_sent` gets the outcome.
         """
         for message in messages:
             peer = self._peers.get(message.to)

@@ -12,22 +12,22 @@ from typing import Final, Never
 import numpy as np
 import numpy.typing as npt
 
-from engram.clock import Clock
 from engram.errors import EngramError, TimedOutError
-from engram.processes.channel import Channel, connected
-from engram.processes.supervisor import keep
-from engram.processes.topic import Answer, Asked, Topic
+from engram.processes.rpc import Channel, connected
+from engram.processes.rpc_method import Answer, Asked, RpcMethod
+from engram.processes.supervisor import supervise
 from engram.projections.entries import LogEntry, Read
-from engram.projections.feeds import feed_topics
-from engram.projections.feeds.feed_topics import FeedEntry, FeedsPlan, FeedsStatus
+from engram.projections.feeds import rpc_methods
+from engram.projections.feeds.rpc_methods import FeedEntry, FeedsPlan, FeedsStatus
 from engram.projections.lance.feed import NEAREST_S, LanceStatus, Nearest, Observer
 from engram.projections.lance.rows import LanceErasure, Scope
+from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.job import Job
 from engram.projections.primary.rows import Space
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.upkeep.digests import Digests
-from engram.projections.upkeep.job import Job
+from engram.util.clock import Clock
 
-TARGET: Final = "engram.node.feeds:serve"
+TARGET: Final = "engram.node.feeds_main:serve"
 
 NOT_OPEN: Final = LanceStatus(0, 0, 0, None, ready=False)
 
@@ -101,7 +101,7 @@ class Feeds:
                 await self._is_there.wait()
                 assert self._channel is not None
                 with suppress(TimedOutError):  # the process has ended: ask the next one
-                    await self._channel.ask(feed_topics.FORGET, erasure)
+                    await self._channel.ask(rpc_methods.FORGET, erasure)
                     return
         finally:
             self._waiting_erasures -= 1
@@ -112,19 +112,19 @@ class Feeds:
             return None
         try:
             async with asyncio.timeout(NEAREST_S):
-                return await self._channel.ask(feed_topics.NEAREST, (vector, scope, k))
+                return await self._channel.ask(rpc_methods.NEAREST, (vector, scope, k))
         except (TimeoutError, TimedOutError):
             return None
 
     def become(self, space: Space) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
         self._plan = self._plan._replace(wanted=space)
-        self._tell(feed_topics.BECOME, space)
+        self._tell(rpc_methods.BECOME, space)
 
     def refill(self) -> None:
         """Drop everything, and write it again."""
         self._plan = self._plan._replace(refill=self._plan.refill + 1)
-        self._tell(feed_topics.REFILL, self._plan.refill)
+        self._tell(rpc_methods.REFILL, self._plan.refill)
 
     async def verify(self, job: Job) -> None:
         """Compare the read models with the log, and LanceDB with them; `job` receives progress and findings.
@@ -136,7 +136,7 @@ class Feeds:
         assert self._channel is not None
         self._job = job
         try:
-            _take_over(job, await self._channel.ask(feed_topics.VERIFY, job))
+            _take_over(job, await self._channel.ask(rpc_methods.VERIFY, job))
         except TimedOutError as error:
             raise TimedOutError("the process that verified has ended; start it again") from error
         finally:
@@ -150,16 +150,16 @@ class Feeds:
             yield
             return
         with suppress(TimedOutError):
-            await channel.ask(feed_topics.HOLD)
+            await channel.ask(rpc_methods.HOLD)
         try:
             yield
         finally:
             with suppress(TimedOutError):
-                await channel.ask(feed_topics.REOPEN)
+                await channel.ask(rpc_methods.REOPEN)
 
     async def run(self) -> Never:
         """Keep the process running until cancelled, which ends it."""
-        await keep("feeds", TARGET, self._work, clock=self._clock, rng=self._rng)
+        await supervise("feeds", TARGET, self._work, clock=self._clock, rng=self._rng)
 
     async def _work(self, sockets: Sequence[socket.socket], _: int) -> None:
         [end] = sockets
@@ -167,12 +167,12 @@ class Feeds:
             try:
                 async with self._store.opening:
                     plan = self._plan
-                    await channel.ask(feed_topics.BEGIN, plan._replace(log_last_index=self._last_index()))
+                    await channel.ask(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
                 self._channel = channel
                 if self._plan.wanted is not None and self._plan.wanted != plan.wanted:  # ordered meanwhile
-                    self._tell(feed_topics.BECOME, self._plan.wanted)
+                    self._tell(rpc_methods.BECOME, self._plan.wanted)
                 if self._plan.refill != plan.refill:
-                    self._tell(feed_topics.REFILL, self._plan.refill)
+                    self._tell(rpc_methods.REFILL, self._plan.refill)
                 self._is_there.set()
                 await channel.ended.wait()
             except TimedOutError:
@@ -188,11 +188,11 @@ class Feeds:
 
     def _answers(self) -> Sequence[Answer]:
         return [
-            feed_topics.STATUS.by(self._take_status),
-            feed_topics.DIGESTS.by(self._take_digests),
-            feed_topics.PROGRESS.by(self._take_progress),
-            feed_topics.MEASURED.by(lambda measured: getattr(self._observer, measured[0])(*measured[1])),
-            feed_topics.READ.by(self._read_part),
+            rpc_methods.STATUS.by(self._take_status),
+            rpc_methods.DIGESTS.by(self._take_digests),
+            rpc_methods.PROGRESS.by(self._take_progress),
+            rpc_methods.MEASURED.by(lambda measured: getattr(self._observer, measured[0])(*measured[1])),
+            rpc_methods.READ.by(self._read_part),
         ]
 
     def _take_status(self, status: FeedsStatus) -> None:
@@ -213,12 +213,12 @@ class Feeds:
         entries = await self._read(*part)
         return [FeedEntry(entry.index, entry.term, int(entry.kind), entry.data) for entry in entries]
 
-    def _tell(self, topic: Topic[Asked, None], note: Asked) -> None:
+    def _tell(self, topic: RpcMethod[Asked, None], note: Asked) -> None:
         if self._channel is not None:
             self._channel.tell(topic, note)
 
     def _make_way(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - the store's property is set to it
-        self._tell(feed_topics.MAKE_WAY, is_scrubbing)
+        self._tell(rpc_methods.MAKE_WAY, is_scrubbing)
 
 
 def _take_over(job: Job, said: Job) -> None:

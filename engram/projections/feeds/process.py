@@ -11,20 +11,20 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from engram.allocator import bound_memory
-from engram.clock import SystemClock
-from engram.processes.channel import Channel, connected
-from engram.processes.topic import Answer
-from engram.projections.feeds import feed_topics
-from engram.projections.feeds.feed_topics import FeedEntry, FeedsPlan, FeedsStatus
+from engram.processes.rpc import Channel, connected
+from engram.processes.rpc_method import Answer
+from engram.projections.feeds import rpc_methods
+from engram.projections.feeds.rpc_methods import FeedEntry, FeedsPlan, FeedsStatus
 from engram.projections.lance.document_rows import Describe
 from engram.projections.lance.feed import LanceFeed
-from engram.projections.lance.place import lance_of
 from engram.projections.lance.rows import LanceErasure
-from engram.projections.primary.followed import FollowedStore
-from engram.projections.upkeep.digests import Digests, DigestTaker
-from engram.projections.upkeep.job import Job
-from engram.projections.upkeep.verifying import verify
+from engram.projections.lance.table_name import lance_of
+from engram.projections.maintenance.digests import Digests, DigestTaker
+from engram.projections.maintenance.job import Job
+from engram.projections.maintenance.verify import verify
+from engram.projections.primary.read_only_store import ReadOnlyStore
+from engram.util.allocator import bound_memory
+from engram.util.clock import SystemClock
 
 NICENESS: Final = 5
 """Gives a third of the CPU time of a process that answers requests, when both compete. With less, LanceDB would fall behind on a
@@ -50,14 +50,14 @@ async def serve(sockets: Sequence[socket.socket], describe: Describe) -> None:
         channel.learn(feeds.answers())
         channel.meanwhile(feeds.run())
 
-    async with connected(end, [feed_topics.BEGIN.by(begin)]) as channel:
+    async with connected(end, [rpc_methods.BEGIN.by(begin)]) as channel:
         await channel.ended.wait()
 
 
 class _Feeds:
     """The parts of the process."""
 
-    def __init__(self, plan: FeedsPlan, channel: Channel, store: FollowedStore, describe: Describe) -> None:
+    def __init__(self, plan: FeedsPlan, channel: Channel, store: ReadOnlyStore, describe: Describe) -> None:
         self._plan = plan
         self._channel = channel
         self._store = store
@@ -80,7 +80,7 @@ class _Feeds:
     @classmethod
     async def make(cls, plan: FeedsPlan, channel: Channel, describe: Describe) -> "_Feeds":
         """Open the read models."""
-        return cls(plan, channel, await FollowedStore.open(Path(plan.path)), describe)
+        return cls(plan, channel, await ReadOnlyStore.open(Path(plan.path)), describe)
 
     async def run(self) -> None:
         """Feed LanceDB and take digests, until cancelled."""
@@ -94,14 +94,14 @@ class _Feeds:
     def answers(self) -> Sequence[Answer]:
         """Return the handlers of the node's requests."""
         return [
-            feed_topics.FORGET.by(self._forget),
-            feed_topics.NEAREST.by(lambda near: self._feed.nearest(*near)),
-            feed_topics.BECOME.by(self._feed.become),
-            feed_topics.REFILL.by(self._fill_again),
-            feed_topics.VERIFY.by(self._verify),
-            feed_topics.MAKE_WAY.by(self._make_way),
-            feed_topics.HOLD.by(self._store.opening.acquire),
-            feed_topics.REOPEN.by(self._reopen),
+            rpc_methods.FORGET.by(self._forget),
+            rpc_methods.NEAREST.by(lambda near: self._feed.nearest(*near)),
+            rpc_methods.BECOME.by(self._feed.become),
+            rpc_methods.REFILL.by(self._fill_again),
+            rpc_methods.VERIFY.by(self._verify),
+            rpc_methods.MAKE_WAY.by(self._make_way),
+            rpc_methods.HOLD.by(self._store.opening.acquire),
+            rpc_methods.REOPEN.by(self._reopen),
         ]
 
     async def _forget(self, erasure: LanceErasure) -> None:
@@ -131,7 +131,7 @@ class _Feeds:
         return job
 
     async def _read(self, after: int, limit: int) -> Sequence[FeedEntry]:
-        return await self._channel.ask(feed_topics.READ, (after, limit))
+        return await self._channel.ask(rpc_methods.READ, (after, limit))
 
     async def _report(self) -> None:
         told: tuple[FeedsStatus | None, Digests | None] = None, None
@@ -140,11 +140,11 @@ class _Feeds:
                 self._refilled = self._refill
             status, digests = FeedsStatus(self._feed.status(), self._feed.space, self._refilled), self._digests.latest
             if status != told[0]:
-                self._channel.tell(feed_topics.STATUS, status)
+                self._channel.tell(rpc_methods.STATUS, status)
             if digests is not None and digests is not told[1]:
-                self._channel.tell(feed_topics.DIGESTS, digests)
+                self._channel.tell(rpc_methods.DIGESTS, digests)
             if self._job is not None:
-                self._channel.tell(feed_topics.PROGRESS, self._job)
+                self._channel.tell(rpc_methods.PROGRESS, self._job)
             told = status, digests
             await asyncio.sleep(REPORT_S)
 
@@ -172,7 +172,7 @@ class _Reporter:
         self._tell("retried")
 
     def _tell(self, name: str, *values: float | str) -> None:
-        self._channel.tell(feed_topics.MEASURED, (name, list(values)))
+        self._channel.tell(rpc_methods.MEASURED, (name, list(values)))
 
 
 async def _own(folder: Path) -> None:

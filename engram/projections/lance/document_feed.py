@@ -9,13 +9,13 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 from typing import Final
 
-from engram.clock import Clock
 from engram.projections.lance.document_rows import Describe, changed_after
 from engram.projections.lance.documents import DocumentTable
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import DocumentRow
+from engram.util.clock import Clock
 
 STANDS_MS: Final = 60 * 60 * 1000
 """A conversation is over by then: what an agent notes, and corrects with each message, is copied once and not with each change."""

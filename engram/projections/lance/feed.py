@@ -15,13 +15,13 @@ from typing import NamedTuple, Protocol
 import numpy as np
 import numpy.typing as npt
 
-from engram.clock import Clock
 from engram.projections.lance.document_feed import DocumentFeed
 from engram.projections.lance.document_rows import Describe
 from engram.projections.lance.rows import LanceErasure, Scope
 from engram.projections.lance.store import LanceError, LanceHit, LanceStore
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import Space
+from engram.util.clock import Clock
 
 ERASURES_MAX = 256
 """Erasures taken together: one sweep of the disk serves all of them. It also bounds those that wait here."""

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, Final
 
-from engram.allocator import trim_memory
 from engram.projections.lance.rows import beside_rows, of_rows
+from engram.util.allocator import trim_memory
 
 VERSIONS_GONE: Final = timedelta(milliseconds=1)
 """The smallest age for which LanceDB does not warn that other writers may use the table."""

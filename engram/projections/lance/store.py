@@ -25,13 +25,13 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from engram.allocator import trim_memory
 from engram.errors import ConfigError
 from engram.projections.lance import rows as lance_rows
-from engram.projections.lance.driver import driver
+from engram.projections.lance.lazy_import import driver
 from engram.projections.lance.removal import UNSWEPT, remove, sweep
 from engram.projections.lance.rows import TABLE, Frontier, Kept, LanceErasure, Place, Scope, between, sample
 from engram.projections.primary.rows import EmbeddedRow, Space
+from engram.util.allocator import trim_memory
 
 INDEXED = "session_id"
 INDEX_NAME = "session_id_idx"

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.projections.primary.queries import facts, messages_between, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
-from engram.projections.primary.speaking import USER_SPEAKS, user_speaks
+from engram.projections.primary.speaker import USER_SPEAKS, user_speaks
 
 _ASKED: Final = f"""
 SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND ordinal >= ? AND {USER_SPEAKS}

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 
+from engram.disk.bulk import change_rows
 from engram.disk.database import Connection
-from engram.disk.many_rows import change_rows
-from engram.projections.ledger.erasures import Erasure
-from engram.projections.ledger.state import SessionDeletion, Subject
-from engram.projections.ledger.users import grave_of
+from engram.projections.state_machine.erasures import Erasure
+from engram.projections.state_machine.state import SessionDeletion, Subject
+from engram.projections.state_machine.users import grave_of
 
 _TO_ERASE = "user_digest = ?1 AND log_index < ?2 AND (?3 = 0 OR at_ms < ?3)"
 

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.projections.ledger.state import PRESENT, first_slot, log_index_of
 from engram.projections.primary.queries import STATUS, snapshot
 from engram.projections.primary.rows import EmbeddedRow, EmbeddingStatus, PendingEmbedding, Space
+from engram.projections.state_machine.state import PRESENT, first_slot, log_index_of
 
 _ENTRY: Final = first_slot(1)
 """Slots of an entry."""

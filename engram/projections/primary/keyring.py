@@ -12,11 +12,11 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import astuple
 
+from engram.disk.bulk import look_up
 from engram.disk.database import Connection
-from engram.disk.many_rows import look_up
 from engram.events import TENANT_DEFAULT, TenantLimits
-from engram.projections.ledger.key import NO_LIMITS, Held, Key, Tenant
-from engram.projections.ledger.state import View
+from engram.projections.state_machine.key_state import NO_LIMITS, Key, Tenant, TenantUsage
+from engram.projections.state_machine.state import BatchState
 
 NOT_KNOWN: Final = -1
 """`keys_index` of a new file, before its first key: the log may have some. In a file that replaces one without keys
@@ -40,7 +40,7 @@ INSERT INTO holdings VALUES (?,?,?,?) ON CONFLICT (tenant) DO UPDATE SET
   sessions = sessions + excluded.sessions, messages = messages + excluded.messages, text_bytes = text_bytes + excluded.text_bytes
 """
 
-NOTHING: Final = Held()
+NOTHING: Final = TenantUsage()
 
 
 class Keyring(NamedTuple):
@@ -50,7 +50,7 @@ class Keyring(NamedTuple):
     tenants: dict[str, Tenant]
     keys_index: int
     """The last entry that changed any of it; 0: none has; NOT_KNOWN."""
-    held: dict[str, Held]
+    held: dict[str, TenantUsage]
     """What each tenant has, unless that is nothing."""
 
     @property
@@ -83,10 +83,10 @@ class Keyring(NamedTuple):
         names = sorted({TENANT_DEFAULT, *self.tenants})
         return frozenset(nlargest(count, names, key=lambda name: self.held.get(name, NOTHING).messages))
 
-    def hold(self, changes: Mapping[str, Held]) -> None:
+    def hold(self, changes: Mapping[str, TenantUsage]) -> None:
         """Add changes to what tenants have."""
         for tenant, change in changes.items():
-            held = Held(*map(add, self.held.pop(tenant, NOTHING), change))
+            held = TenantUsage(*map(add, self.held.pop(tenant, NOTHING), change))
             if held.sessions:
                 self.held[tenant] = held
 
@@ -99,17 +99,17 @@ def read(connection: Connection, *, good_at_ms: int | None = None) -> Keyring:
         rows = connection.execute(f"SELECT {_COLUMNS} FROM keys WHERE {_IS_GOOD}", (good_at_ms,))  # noqa: S608
     keys = [_key(row) for row in rows]
     tenants = map(_tenant, connection.execute(_TENANTS))
-    held = {row[0]: Held(*row[1:]) for row in connection.execute("SELECT * FROM holdings")}
+    held = {row[0]: TenantUsage(*row[1:]) for row in connection.execute("SELECT * FROM holdings")}
     (keys_index,) = connection.execute("SELECT keys_index FROM state").fetchone()
     return Keyring({key.key_id: key for key in keys}, {each.tenant: each for each in tenants}, keys_index, held)
 
 
-def find_held(connection: Connection, tenants: Iterable[str]) -> dict[str, Held]:
+def find_held(connection: Connection, tenants: Iterable[str]) -> dict[str, TenantUsage]:
     """Return what tenants have; those that have nothing are left out."""
-    return {row[0]: Held(*row[1:]) for row in look_up(connection, _HELD, [(tenant,) for tenant in tenants])}
+    return {row[0]: TenantUsage(*row[1:]) for row in look_up(connection, _HELD, [(tenant,) for tenant in tenants])}
 
 
-def hold(connection: Connection, changes: Mapping[str, Held]) -> None:
+def hold(connection: Connection, changes: Mapping[str, TenantUsage]) -> None:
     """Add changes to what tenants have; part of the caller's transaction."""
     connection.executemany(_HOLD, [(tenant, *change) for tenant, change in changes.items()])
     if smaller := [(tenant,) for tenant, change in changes.items() if change.sessions < 0]:
@@ -144,7 +144,7 @@ def find_tenants(connection: Connection, names: Collection[str]) -> dict[str, Te
     return {row[0]: _tenant(row) for row in rows if row is not None}
 
 
-def write(connection: Connection, view: View) -> None:
+def write(connection: Connection, view: BatchState) -> None:
     """Write what a batch did to keys and tenants; part of the caller's transaction."""
     if not (view.keys.changed or view.keys.changed_tenants):
         return

@@ -2,10 +2,10 @@
 
 from typing import Final, Literal, NamedTuple
 
+from engram.disk.bulk import look_up
 from engram.disk.database import Connection
-from engram.disk.many_rows import look_up
 from engram.events import Role
-from engram.projections.ledger.state import log_index_of
+from engram.projections.state_machine.state import log_index_of
 
 _FROM: Final = """
 WITH wanted (session_key, ordinal) AS (VALUES (?,?))

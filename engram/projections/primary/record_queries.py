@@ -1,16 +1,16 @@
-"""Questions to projections.db about records. It has the present version of each; earlier ones are in the log (`past/records.py`)."""
+"""Questions to projections.db about records. It has the present version of each; earlier ones are in the log (`as_of/records.py`)."""
 
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 import msgspec
 
+from engram.disk.bulk import look_up
 from engram.disk.database import Connection
-from engram.disk.many_rows import look_up
-from engram.projections.ledger.state import PRESENT, first_slot, log_index_of
 from engram.projections.primary.embeddings import whole_entries
 from engram.projections.primary.queries import EVERY, snapshot
 from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordPosition, RecordRow
+from engram.projections.state_machine.state import PRESENT, first_slot, log_index_of
 
 _ROW: Final = """
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from engram.events import Label, Role, Visibility
-from engram.projections.ledger.state import log_index_of
+from engram.projections.state_machine.state import log_index_of
 
 EmbeddingStatus = Literal["done", "pending", "abandoned"]
 

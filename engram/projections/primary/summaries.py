@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
+from engram.disk.bulk import change_rows, insert_rows
 from engram.disk.database import Connection
-from engram.disk.many_rows import change_rows, insert_rows
-from engram.projections.ledger.coverage import Coverage, SummaryState
-from engram.projections.ledger.rules import Needs
-from engram.projections.ledger.state import PRESENT, Life, first_slot, log_index_of
 from engram.projections.primary import queries
 from engram.projections.primary.queries import messages_between, snapshot
 from engram.projections.primary.rows import MessageRow, SessionRow, SummaryRow
 from engram.projections.primary.schema import TO_SUMMARIZE, UNSUMMARIZED_MIN
 from engram.projections.primary.tables import SUMMARIES
+from engram.projections.state_machine.rules import Needs
+from engram.projections.state_machine.state import PRESENT, SessionState, first_slot, log_index_of
+from engram.projections.state_machine.summary_coverage import Coverage, SummaryState
 
 _COVERS: Final = """
 SELECT slot, first_ordinal, last_ordinal, message_count FROM summaries
@@ -64,7 +64,7 @@ AND (given_up_ordinal = 0 OR next_ordinal - given_up_ordinal > :threshold)
 """
 
 
-def load(connection: Connection, life: Life, needs: Needs) -> None:
+def load(connection: Connection, life: SessionState, needs: Needs) -> None:
     """Load what summarizing and forgetting need to know of the summaries around the messages that they name."""
     named = life.messages.keys() & {*(needs.summarized_ids or ()), *(needs.deleted_ids or ())}
     if not named:
@@ -78,7 +78,7 @@ def load(connection: Connection, life: Life, needs: Needs) -> None:
         life.summaries.unnamed_ordinals = _unnamed_ordinals(connection, life, min(ordinals))
 
 
-def _unnamed_ordinals(connection: Connection, life: Life, first: int) -> list[int]:
+def _unnamed_ordinals(connection: Connection, life: SessionState, first: int) -> list[int]:
     """Return an ordinal for each gap after `first` in which there are messages that the batch does not name."""
     known = sorted(message.ordinal for message in life.messages.values() if message.ordinal >= first)
     gaps = ((one, other) for one, other in pairwise([*known, _BEHIND_ALL]) if other - one > 1)
@@ -86,7 +86,7 @@ def _unnamed_ordinals(connection: Connection, life: Life, first: int) -> list[in
     return [row[0] for row in found if row is not None]
 
 
-def write(connection: Connection, summarized: Sequence[tuple[Life, SummaryState]]) -> None:
+def write(connection: Connection, summarized: Sequence[tuple[SessionState, SummaryState]]) -> None:
     """Write summaries and setbacks, and what a session's row says of them."""
     change_rows(connection, _FORGET, [(each.slot,) for _, state in summarized for each in state.gone])
     rows = [

@@ -15,25 +15,25 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from engram.clock import Clock
 from engram.errors import StorageError
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.changes import Changes, Scrubbing
-from engram.projections.redis.filling import Filling, Written, clear, read
-from engram.projections.redis.rows import RedisState
-from engram.projections.redis.source import Known
-from engram.projections.redis.status import Outage, RedisOptions, RedisStatus
-from engram.projections.redis.store import (
+from engram.projections.redis.backfill import Backfill, Written, clear, read
+from engram.projections.redis.client import (
     RedisAwayError,
     RedisChangedError,
     RedisFailedError,
     RedisFullError,
     RedisStore,
 )
+from engram.projections.redis.layout import RedisState
+from engram.projections.redis.pending import Changes, Scrubbing
+from engram.projections.redis.queries import Known
+from engram.projections.redis.status import Outage, RedisOptions, RedisStatus
+from engram.util.clock import Clock
 
 if TYPE_CHECKING:
-    from engram.metrics import Metrics
+    from engram.observability.metrics import Metrics
 
 KNOWN_MAX = 20_000
 """Sessions whose content in Redis is remembered, some 5 MB: only new messages are sent for them."""
@@ -73,7 +73,7 @@ class RedisFeed:
         """The state that was written last, as far as is known."""
         self._attempted: RedisState | None = None
         """The state of a write whose outcome is unknown."""
-        self._filling: Filling | None = None
+        self._filling: Backfill | None = None
         self._drops = False
         """Whether the key space is emptied before everything is compared."""
         self._scrubbing = Scrubbing(store, clock)
@@ -203,7 +203,7 @@ class RedisFeed:
         self._changes.forget()
         self._removed.clear()
         self._written = state
-        self._filling = Filling(self._source, self._store, store=self._log_store, write=self._write_filling)
+        self._filling = Backfill(self._source, self._store, store=self._log_store, write=self._write_filling)
 
     def _doubt(self) -> None:
         """Forget the known state: everything must be compared."""
@@ -292,7 +292,7 @@ class RedisFeed:
         first = self._changes.first_index(without)
         return self._source.applied_index if first is None else first - 1
 
-    async def _fill(self, filling: Filling) -> None:
+    async def _fill(self, filling: Backfill) -> None:
         self._operation = "fill"
         if not filling.is_done:
             await filling.step()

@@ -7,10 +7,10 @@ from operator import attrgetter
 from typing import Final, NamedTuple, Protocol
 
 from engram.projections.primary.rows import FactRow, SessionRow
-from engram.recall.context.choosing import FACTS_SHARE
+from engram.recall.context.budget_fill import FACTS_SHARE
 from engram.recall.context.items import Item
-from engram.recall.context.listed import Listed
 from engram.recall.context.render import CORE_HEADING, timestamp
+from engram.recall.context.sections import ListSection
 from engram.recall.text.terms import query_terms
 from engram.session_ids import home_id, is_of_client
 
@@ -31,7 +31,7 @@ class FactReads(Protocol):
         """Return the pinned facts of each session by its key, in order of pinning."""
 
 
-class Elsewhere(NamedTuple):
+class CrossSessionFacts(NamedTuple):
     """Facts of several sessions."""
 
     facts: Sequence[FactRow] = ()
@@ -48,13 +48,13 @@ async def home_of(
     return () if home is None or not sees(home) else (home,)
 
 
-async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Sequence[FactRow]) -> Elsewhere:
+async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Sequence[FactRow]) -> CrossSessionFacts:
     """Return the facts of `sessions` whose text is not among the `known` facts."""
     session_ids = {
         row.session_key: row.session_id if is_of_client(row.session_id) else "" for row in sessions if row.fact_count
     }
     if not session_ids:
-        return Elsewhere()
+        return CrossSessionFacts()
     by_session = await reads.facts_of(session_ids)
     found = [(fact, session_ids[key]) for key, facts in by_session.items() for fact in facts]
     found.sort(key=lambda each: (each[0].log_index, each[0].fact_id), reverse=True)
@@ -66,7 +66,7 @@ async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Seq
             told.add(fact.text)
             newest.append(fact)
             places[fact.log_index] = session_id
-    return Elsewhere(newest[::-1], places)
+    return CrossSessionFacts(newest[::-1], places)
 
 
 def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
@@ -83,14 +83,14 @@ def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
 
 def core(
     facts: Sequence[FactRow], elsewhere: Sequence[FactRow] = (), question: str = "", max_tokens: int = 0
-) -> Listed:
+) -> ListSection:
     """Return the section of facts, given in order of pinning: the session's own get room before those from `elsewhere`.
 
     Those that fit the question come first, best first, where there may be too many for a budget of `max_tokens`.
     """
     every = [*elsewhere, *facts]
     has_many = sum(fact.tokens for fact in every) > max_tokens * FACTS_SHARE / 2
-    return Listed(
+    return ListSection(
         name="core",
         heading=CORE_HEADING,
         rows=sorted(every, key=attrgetter("log_index")) if elsewhere else facts,

@@ -5,12 +5,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from engram.recall.context.material import identity
-from engram.recall.context.passage import PassageFinder
+from engram.recall.context.inputs import identity
+from engram.recall.context.passage_extraction import PassageFinder
 from engram.recall.ranking.timeline import MessageKey
 from engram.recall.search_types import Hit
-from engram.recall.text.cues import asks
-from engram.recall.text.replies import is_small_talk, leans_on_turns, specificity
+from engram.recall.text.query_cues import asks
+from engram.recall.text.small_talk import is_small_talk, needs_previous_turns, specificity
 
 ACKNOWLEDGEMENT_MAX: Final = 7.0
 """An answer that is less specific than this and has no digit only acknowledges, unless something was asked: "Noted.", "Good to know!"."""
@@ -74,5 +74,5 @@ def _before_last_subject(hits: Sequence[Hit]) -> set[MessageKey]:
             if has_subject or is_small_talk(hit.message.text):
                 dropped.add(identity(hit.message))
             else:
-                has_subject = not leans_on_turns(hit.message.text)
+                has_subject = not needs_previous_turns(hit.message.text)
     return dropped

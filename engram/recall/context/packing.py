@@ -25,13 +25,11 @@ from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.asking import asking
-from engram.recall.context.choice import Choice
-from engram.recall.context.choosing import choose
-from engram.recall.context.costs import Costs
+from engram.recall.context.budget import Choice
+from engram.recall.context.budget_fill import choose
+from engram.recall.context.find_question import asking
+from engram.recall.context.inputs import ContextCandidates, identity, near_enough
 from engram.recall.context.items import Piece
-from engram.recall.context.listed import Listed, SectionName
-from engram.recall.context.material import Material, identity, near_enough
 from engram.recall.context.render import (
     GAP,
     UNDATED,
@@ -43,7 +41,9 @@ from engram.recall.context.render import (
     memories_section,
     turn_prefix,
 )
-from engram.recall.context.shortening import shorten
+from engram.recall.context.sections import ListSection, SectionName
+from engram.recall.context.token_costs import Costs
+from engram.recall.context.truncation import shorten
 from engram.recall.search_types import Hit
 
 Reason = Literal["budget", "threshold", "duplicate", "unpaired"]
@@ -68,7 +68,7 @@ class Packed(msgspec.Struct, frozen=True, kw_only=True):
     """Exact count of `text`, and of the structure of its messages."""
     background: str
     """The sections before the conversation."""
-    listed: Sequence[Listed]
+    listed: Sequence[ListSection]
     """With those of their pieces that are shown."""
     memories: list[Hit]
     """Oldest first, each followed by its continuations."""
@@ -93,7 +93,7 @@ class Packed(msgspec.Struct, frozen=True, kw_only=True):
         return days | {ordinal: f"{GAP} {days.get(ordinal, '')}".rstrip() for ordinal in self.gaps}
 
 
-def pack(material: Material, max_tokens: int, tokens: TokenCounter) -> Packed:
+def pack(material: ContextCandidates, max_tokens: int, tokens: TokenCounter) -> Packed:
     """Return the context of at most `max_tokens` tokens as `tokens` counts them."""
     costs = Costs(tokens)
     budget = max_tokens + ESTIMATE_ERROR_TOKENS if max_tokens > 0 else 0
@@ -114,7 +114,7 @@ class _Spoken(NamedTuple):
     gaps: Collection[int]
 
 
-def _written(material: Material, choice: Choice, costs: Costs) -> Packed:
+def _written(material: ContextCandidates, choice: Choice, costs: Costs) -> Packed:
     listed = [
         replace(each, rows=[row for row in each.rows if id(row) in shown]) if each.rows else each
         for each in material.listed
@@ -150,7 +150,9 @@ def _written(material: Material, choice: Choice, costs: Costs) -> Packed:
     )
 
 
-def _omitted(material: Material, choice: Choice, hits: Sequence[Omitted], heard: Collection[int]) -> list[Omitted]:
+def _omitted(
+    material: ContextCandidates, choice: Choice, hits: Sequence[Omitted], heard: Collection[int]
+) -> list[Omitted]:
     """Return what is not shown, section by section; `heard` has the ordinals of the messages that the conversation shows."""
     messages = [message for message in material.conversation if message.ordinal not in heard]
     return [
@@ -176,7 +178,7 @@ def _days(others: Sequence[MessageRow], spoken: Sequence[MessageRow], ahead_min:
     return days_told(spoken, ahead_min) if any(day_of(message, ahead_min) > began for message in others) else UNDATED
 
 
-def _spoken(material: Material, choice: Choice, costs: Costs) -> _Spoken:
+def _spoken(material: ContextCandidates, choice: Choice, costs: Costs) -> _Spoken:
     """Return the messages that were chosen, shortened where they have to be."""
     messages: list[MessageRow] = []
     left_out: dict[int, int] = {}
@@ -208,7 +210,7 @@ def _fitting(message: MessageRow, room: int, costs: Costs) -> MessageRow:
     return message._replace(text=short.text, tokens=message.tokens - short.left_out_tokens)
 
 
-def _memories(material: Material, choice: Choice) -> tuple[list[Hit], list[Omitted]]:
+def _memories(material: ContextCandidates, choice: Choice) -> tuple[list[Hit], list[Omitted]]:
     """Return the hits that are shown, in the order of the context, and the others with the reason, best first."""
     shown: dict[tuple[int, int], Hit] = {}
     omitted: list[Omitted] = []

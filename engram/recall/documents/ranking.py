@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from engram.recall.documents.index import DocumentIndex
-from engram.recall.index.spaces import Towards
-from engram.recall.ranking.evidence import idf, joined, row_bm25
-from engram.recall.ranking.exact import identifier_lift, look_up
-from engram.recall.ranking.frames import frame
+from engram.recall.index.embedding_spaces import Towards
+from engram.recall.ranking.bm25 import idf, joined, row_bm25
+from engram.recall.ranking.exact_match import identifier_lift, look_up
 from engram.recall.ranking.rank import best, dense, near_lift, understand
+from engram.recall.ranking.scope_rows import frame
 
 WORDS_SHARE: Final = 0.5
 """Of a score; the rest is the cosine."""

@@ -11,19 +11,19 @@ import msgspec
 
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import LocalEmbedder
-from engram.lru import LRU
-from engram.projections.past.reads import PastReads
+from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import EVERY
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.documents.budget import ReadBudget
-from engram.recall.documents.conditions import CHARACTERS_PER_STEP, DocumentCondition, holds
+from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, holds
 from engram.recall.documents.index import DocumentIndex
 from engram.recall.documents.ranking import Fit, ranked
-from engram.recall.index.owner import IndexThread
-from engram.recall.index.spaces import Towards
+from engram.recall.documents.read_budget import ReadBudget
+from engram.recall.index.embedding_spaces import Towards
+from engram.recall.index.index_thread import IndexThread
 from engram.recall.ranking.query_vectors import space_of
 from engram.session_ids import labels_of
+from engram.util.lru import LRU
 
 DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
@@ -58,7 +58,7 @@ _OTHER_FIELDS: Final = " " * 200
 _value = msgspec.json.Decoder(dict[str, Any])
 
 
-class DocumentsAsked(NamedTuple):
+class DocumentSearchRequest(NamedTuple):
     """What to find."""
 
     query: str | None
@@ -133,7 +133,7 @@ class DocumentSearcher:
             self.indexes.drop(session_key)
 
     async def search(
-        self, scope: Sequence[SessionRow], asked: DocumentsAsked, past: PastReads | None = None
+        self, scope: Sequence[SessionRow], asked: DocumentSearchRequest, past: PastReads | None = None
     ) -> DocumentsFound:
         """Return documents of the namespaces in `scope`; with `past`, as of its moment."""
         budget = asked.budget or ReadBudget()
@@ -156,7 +156,7 @@ class DocumentSearcher:
             self._embedder = await self._thread.run([], BuiltinEmbedder)
         return partial(ranked, text=query, now_ms=now_ms, vectors_of=partial(_vectors, self._embedder, query))
 
-    async def _ranked(self, scope: Sequence[SessionRow], asked: DocumentsAsked) -> HitBatches:
+    async def _ranked(self, scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, best first; more are ranked only when the first ones were not enough."""
         ranks = await self._ranker(asked.query or "", asked.now_ms)
         indexes = [await self._current(session) for session in scope]
@@ -188,7 +188,7 @@ class DocumentSearcher:
         return hits
 
     async def _past_hits(
-        self, past: PastReads, scope: Sequence[SessionRow], asked: DocumentsAsked, budget: ReadBudget
+        self, past: PastReads, scope: Sequence[SessionRow], asked: DocumentSearchRequest, budget: ReadBudget
     ) -> HitBatches:
         """Yield the documents of an earlier moment; for a query they are ranked by indexes that are made for it."""
         ranks = None if asked.query is None else await self._ranker(asked.query, asked.now_ms)
@@ -237,7 +237,7 @@ class DocumentSearcher:
         for start in range(0, len(rows), SLICE):
             await self._thread.run(session_keys, index.fold, rows[start : start + SLICE], embedder)
 
-    async def _latest(self, scope: Sequence[SessionRow], asked: DocumentsAsked) -> HitBatches:
+    async def _latest(self, scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, the last changed first."""
         sessions = {session.session_key: session for session in scope}
         before: int | None = None
@@ -249,7 +249,7 @@ class DocumentSearcher:
             before, limit = listed[-1].changed_slot, max(PAGE, 4 * limit)
 
 
-def _is_small(scope: Sequence[SessionRow], asked: DocumentsAsked) -> bool:
+def _is_small(scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> bool:
     is_short = len(asked.query or "") <= SMALL_QUERY_CHARACTERS
     return is_short and len(scope) <= SMALL_NAMESPACES and sum(each.record_count for each in scope) <= SMALL_DOCUMENTS
 
@@ -258,7 +258,7 @@ def _vectors(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) 
     return {space_of(embedder): embedder.embed_query(weights, query)} if weights else {}
 
 
-async def _page(batches: HitBatches, asked: DocumentsAsked, budget: ReadBudget) -> list[DocumentHit]:
+async def _page(batches: HitBatches, asked: DocumentSearchRequest, budget: ReadBudget) -> list[DocumentHit]:
     """Return the hits from `offset` on that may be found, `limit` at most, and read no further."""
     page: list[DocumentHit] = []
     to_skip = asked.offset
@@ -278,7 +278,9 @@ def count_in_answer(budget: ReadBudget, session_id: str, row: RecordRow) -> None
     budget.answer.add(session_id, row.key, row.value, _OTHER_FIELDS)
 
 
-async def _filter(hits: Sequence[DocumentHit], asked: DocumentsAsked, budget: ReadBudget) -> Sequence[DocumentHit]:
+async def _filter(
+    hits: Sequence[DocumentHit], asked: DocumentSearchRequest, budget: ReadBudget
+) -> Sequence[DocumentHit]:
     """Return the hits that may be found."""
     characters = sum(len(hit.row.value) for hit in hits)
     budget.spend_steps(len(hits) + characters // CHARACTERS_PER_STEP)

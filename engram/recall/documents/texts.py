@@ -6,7 +6,7 @@ from typing import Any, Final
 import msgspec
 
 from engram.projections.primary.rows import RecordRow
-from engram.recall.documents.paths import searched_texts
+from engram.recall.documents.json_paths import searched_texts
 
 VECTORS_MAX: Final = 32
 """Vectors of one document: each of its texts has one, and of more texts the last ones share one."""

@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from engram.projections.primary.rows import Space
-from engram.recall.index.readable import Index
+from engram.recall.index.protocol import Index
 from engram.recall.index.session import NUMBERS_BITS
 from engram.recall.index.vectors import Chunks, Floats
-from engram.recall.ranking.frames import Booleans, Numbers
+from engram.recall.ranking.scope_rows import Booleans, Numbers
 from engram.recall.ranking.timeline import Timeline
 
 LATEST_ROWS: Final = 1_024

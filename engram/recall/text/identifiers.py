@@ -11,7 +11,7 @@ from operator import itemgetter
 from typing import Final
 from zlib import crc32
 
-from engram.recall.text.parts import WHOLE
+from engram.recall.text.term_weights import WHOLE
 
 CONTAINED: Final = 1
 """The count in an index of an identifier that a row has only inside a longer one; else it is `WHOLE`, however often it occurs."""

@@ -18,9 +18,9 @@ from typing import NamedTuple
 from zlib import crc32
 
 from engram.inference import clitics
-from engram.recall.text import alphabets, slavic
+from engram.recall.text import alphabets, slavic_stemmers
+from engram.recall.text.confusables import plain_letters
 from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH, PARTICLES, SMALL_WORDS, language_of, stemmer_of
-from engram.recall.text.letters import plain_letters
 
 try:
     from Stemmer import Stemmer  # type: ignore[import-not-found]
@@ -159,7 +159,9 @@ def _stem(word: str, stemmer: str) -> str:
         stem: str = _stemmer(stemmer).stemWord(folded(word))
         return stem
     if stemmer == "russian" and not _UKRAINIAN_LETTERS.isdisjoint(word):  # Russian rules take these for consonants
-        return folded((slavic.ukrainian if _BELARUSIAN_LETTERS.isdisjoint(word) else slavic.belarusian)(word)[0])
+        return folded(
+            (slavic_stemmers.ukrainian if _BELARUSIAN_LETTERS.isdisjoint(word) else slavic_stemmers.belarusian)(word)[0]
+        )
     return folded(_stemmer(stemmer).stemWord(word))
 
 
@@ -176,9 +178,9 @@ def _recent_stems(language: str, word: str) -> list[str]:
 
 
 _STEMS: Mapping[str, Callable[[str], list[str]]] = {
-    "ukrainian": slavic.ukrainian,
-    "belarusian": slavic.belarusian,
-    "bulgarian": slavic.bulgarian,
+    "ukrainian": slavic_stemmers.ukrainian,
+    "belarusian": slavic_stemmers.belarusian,
+    "bulgarian": slavic_stemmers.bulgarian,
     "arabic": clitics.arabic,
     "persian": clitics.persian,
     "hebrew": clitics.hebrew,

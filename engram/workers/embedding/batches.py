@@ -8,15 +8,15 @@ from typing import NamedTuple
 
 import numpy as np
 
-from engram.clock import Clock
 from engram.commands import Vectors, embed_message
 from engram.events import Chunk, Event
 from engram.inference.chunking import TextSpan, group, split
 from engram.inference.embedder import PROBE, EmbedderError, Matrix, RemoteEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.limits import ENTRY_BYTES_MAX
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import PendingEmbedding
+from engram.util.clock import Clock
 
 BATCH_CHUNKS_MAX = 128
 BATCH_BYTES_MAX = 256 * 1024

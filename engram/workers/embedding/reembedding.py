@@ -5,12 +5,12 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple, Protocol
 
-from engram.clock import Clock
 from engram.inference.embedder import EmbedderError, LocalEmbedder, Matrix, RemoteEmbedder
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.primary.rows import PendingEmbedding, Space
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
+from engram.util.clock import Clock
 from engram.workers.embedding.batches import Batches, EmbeddingJob, MessageIdentity, entries, events, identity
 
 PAGE_MESSAGES = 1000

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
+from engram.api.handler_services import Dependency
 from engram.api.handlers.cluster import check_address
-from engram.api.parts import Dependency
 from engram.errors import (
     CatchUpError,
     ConflictError,
@@ -18,9 +18,9 @@ from engram.errors import (
     TransferError,
 )
 from engram.events import SessionCreated, encode
-from engram.log.elections import Election
-from engram.log.status import Folded
-from engram.projections.upkeep.digests import Digests
+from engram.log.election_history import Election
+from engram.log.status import StateDigest
+from engram.projections.maintenance.digests import Digests
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 
@@ -73,7 +73,11 @@ async def test_the_cluster_is_told_as_this_node_knows_it(cluster: FakeCluster, h
 async def test_who_led_and_whose_memory_is_alike_is_told(cluster: FakeCluster, http: ClientSession, node: Node) -> None:
     node.digests = Digests(5, {"messages": "ab12"})
     cluster.elections = [Election(1, 3, 1_700_000_000_000), Election(2, 1, 1_700_000_060_000)]
-    cluster.folded = {2: Folded(5, node.digests.together()), 3: Folded(5, "another"), 4: Folded(4, "of another index")}
+    cluster.folded = {
+        2: StateDigest(5, node.digests.together()),
+        3: StateDigest(5, "another"),
+        4: StateDigest(4, "of another index"),
+    }
 
     shown = await (await http.get("/cluster")).json()
 

@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 
 from engram.errors import NoLeaderError
 from engram.events import RECORDS_LEVEL
-from tests.api.access.keyed import Keyed
+from tests.api.auth.keyed import Keyed
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import NOW_MS, Node, StoppedClock
 

@@ -1,8 +1,8 @@
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.calls import Call
 from engram.api.handlers import facts
+from engram.api.request_context import RequestContext
 from engram.projections.primary.rows import FactRow
 
 URL = "/sessions/s1/core-memory"
@@ -105,7 +105,7 @@ async def test_a_fact_that_is_unpinned_while_it_is_pinned_again_is_pinned(
     look = facts.find_fact
     looks: list[int] = []
 
-    async def unpin_and_look(call: Call, session_id: str, log_index: int) -> FactRow | None:
+    async def unpin_and_look(call: RequestContext, session_id: str, log_index: int) -> FactRow | None:
         looks.append(log_index)
         if len(looks) == 1:  # between the ledger's verdict and the look at the fact that it names
             assert (await http.delete(f"{URL}/f1")).status == 204
@@ -119,7 +119,7 @@ async def test_a_fact_that_is_unpinned_while_it_is_pinned_again_is_pinned(
 
 
 async def test_a_fact_that_is_unpinned_at_once_was_pinned(http: ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def is_gone(call: Call, session_id: str, log_index: int) -> FactRow | None:
+    async def is_gone(call: RequestContext, session_id: str, log_index: int) -> FactRow | None:
         return None
 
     monkeypatch.setattr(facts, "find_fact", is_gone)

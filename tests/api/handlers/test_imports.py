@@ -12,7 +12,7 @@ import pytest
 
 from engram.api.app import build
 from engram.api.server import HttpServer
-from engram.cli import import_running
+from engram.cli import import_online
 from engram.cli.progress import ShownProgress
 from engram.errors import NoLeaderError, OverloadedError
 from engram.events import (
@@ -28,9 +28,9 @@ from engram.events import (
     VisibilityChanged,
     WorkAbandoned,
 )
-from engram.moving import export_parts
-from engram.moving import import_running as intake
-from engram.moving.export_format import FOREIGN, ExportHead, ExportWriter
+from engram.import_export import export_splitting
+from engram.import_export import import_online as intake
+from engram.import_export.export_format import FOREIGN, ExportHead, ExportWriter
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import NOW_MS, Node, running_node
 
@@ -459,16 +459,16 @@ async def test_the_leader_takes_imports(node: Node, cluster: FakeCluster, server
 async def test_the_command_corrects_times_over_all_parts_of_a_file(
     server: HttpServer, node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(export_parts, "PART_LINES", 1)
+    monkeypatch.setattr(export_splitting, "PART_LINES", 1)
     year_2100_ms = 4_102_444_800_000
     spoiled = [message("m1"), *(message(name, at_ms=year_2100_ms) for name in ("m2", "m3"))]
     path = tmp_path / "spoiled.jsonl"
     path.write_bytes(export_of(*([event] for event in spoiled)))
 
-    await import_running.import_into(
+    await import_online.import_into(
         server.url,
         [str(path)],
-        import_running.Manner(on_conflict="stop", deletions="apply", from_line=2),
+        import_online.ImportPolicy(on_conflict="stop", deletions="apply", from_line=2),
         ShownProgress(),
     )
 

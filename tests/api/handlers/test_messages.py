@@ -8,7 +8,7 @@ import pytest
 import yarl
 from aiohttp import ClientSession
 
-from engram.api.http.paths import decode_percent
+from engram.api.http.router import decode_percent
 from engram.events import MessageAppended, MessageEmbedded
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import NOW_MS, Node

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from engram.api.app import build
 from engram.api.server import HttpServer
 from engram.events import RECORDS_LEVEL, FactPinned, MessageAppended, UserForgotten, user_digest
-from engram.moving.export_format import ExportEntry, ExportHead, ExportWriter
+from engram.import_export.export_format import ExportEntry, ExportHead, ExportWriter
 from tests.api.fake_cluster import FakeCluster
 from tests.api.handlers.test_imports import HEADERS
 from tests.api.node import Node, running_node

@@ -19,7 +19,7 @@ from aiohttp.abc import AbstractStreamWriter
 from aiohttp.http import RawRequestMessage
 
 from engram.api.http.aiohttp_private import HttpProtocol, as_last
-from engram.node.fronts.server import ListeningSite
+from engram.node.frontends.server import ListeningSite
 from tests.api.wire import read_answer, request
 from tests.cluster.waiting import wait_until
 

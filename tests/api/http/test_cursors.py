@@ -6,7 +6,7 @@ from aiohttp import ClientSession
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.api.http.cursors import PAGE_BYTES_MAX, read_cursor, read_rows, say_page, write_cursor
+from engram.api.http.cursors import PAGE_BYTES_MAX, page_reply, read_cursor, read_rows, write_cursor
 from engram.errors import InvalidError
 
 positions = st.integers(-(2**63), 2**63 - 1)
@@ -72,7 +72,7 @@ async def test_a_page_ends_before_it_has_too_many_bytes(http: ClientSession, rou
 def test_an_item_that_is_larger_than_a_page_is_a_page() -> None:
     items = ["x" * PAGE_BYTES_MAX, "y"]
 
-    assert say_page(items, lambda count: items[:count]).body == msgspec.json.encode(items[:1])
+    assert page_reply(items, lambda count: items[:count]).body == msgspec.json.encode(items[:1])
 
 
 @given(st.integers(0, 300), st.integers(1, 200), st.integers(0, 300))

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 from aiohttp import ClientSession
 
+from engram.api.http.common_schemas import NOT_BLANK
 from engram.api.http.responses import PROBLEMS
-from engram.api.http.values import NOT_BLANK
 from engram.api.openapi.document import describe, problem_codes
 from engram.api.route import Route
 from engram.api.routes import ROUTES

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from engram.cli.stopped import acknowledged_index
+from engram.cli.offline import acknowledged_index
 from engram.events import Event, FactUnpinned, MessageDeleted
+from engram.import_export.backup_format import BackupReader
 from engram.log.consensus.types import ConfState, Entry, HardState
-from engram.log.disk.changes import Append
-from engram.log.disk.restoring import unfinished_files
+from engram.log.disk.restore import unfinished_files
 from engram.log.disk.sqlite import SqliteLog
-from engram.moving.backup_format import BackupReader
+from engram.log.disk.write_plan import Append
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, deletion, message

@@ -7,7 +7,7 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from engram.moving.backup_format import BackupReader
+from engram.import_export.backup_format import BackupReader
 from tests.cli.conftest import Run
 from tests.cli.data_folder import TEXT, DataFolder, conversation
 

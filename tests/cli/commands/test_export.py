@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engram.events import MessageAppended
-from engram.moving.export_format import ExportEntry, ExportReader
+from engram.import_export.export_format import ExportEntry, ExportReader
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion, message
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from engram.events import Event, FactPinned, FactUnpinned, MessageDeleted, SessionDeleted
-from engram.moving.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHead, ExportWriter
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, message
 from tests.drills.subjects import places

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.cli import foreign_files
+from engram.cli import archives
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.server_process import ServerProcess, find_free_port
@@ -211,7 +211,7 @@ def test_half_of_an_export_is_known_without_being_told(folder: DataFolder, run: 
 
 def test_archives_have_limits(folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     nested, squeezed = CONTENT, CONTENT
-    for _ in range(foreign_files.DEPTH_MAX + 1):
+    for _ in range(archives.DEPTH_MAX + 1):
         nested, squeezed = packed(a=nested), gzip.compress(squeezed)
     (tmp_path / "deep.zip").write_bytes(nested)
     (tmp_path / "deep.gz").write_bytes(squeezed)
@@ -219,7 +219,7 @@ def test_archives_have_limits(folder: DataFolder, run: Run, tmp_path: Path, monk
 
     for name in ("deep.zip", "deep.gz"):
         assert "in one another more than" in run("import", "--from", "chatgpt", name).err
-    monkeypatch.setattr(foreign_files, "UNPACKED_BYTES_MAX", 4_000_000)
+    monkeypatch.setattr(archives, "UNPACKED_BYTES_MAX", 4_000_000)
     assert "to unpack, which no export has" in run("import", "--from", "chatgpt", "large.zip").err
 
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from engram.events import Event, MessageAppended, SessionCreated
-from engram.moving.export_format import FOREIGN, ExportHead, ExportWriter
-from engram.moving.foreign import json_text
-from engram.moving.foreign.conversation import named
+from engram.import_export.export_format import FOREIGN, ExportHead, ExportWriter
+from engram.import_export.importers import json_stream
+from engram.import_export.importers.conversation import named
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.server_process import ServerProcess, find_free_port
@@ -140,7 +140,7 @@ def test_relations_belong_to_the_user_of_the_memories(folder: DataFolder, run: R
 def test_a_file_with_unclear_owners_is_refused(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, content: object, reason: str
 ) -> None:
-    monkeypatch.setattr(json_text, "LOOKAHEAD_CHARACTERS", 100)
+    monkeypatch.setattr(json_stream, "LOOKAHEAD_CHARACTERS", 100)
     Path("a.json").write_text(json.dumps(content))
 
     result = run("import", "a.json", "--user", "cy")

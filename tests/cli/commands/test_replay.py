@@ -13,7 +13,7 @@ import pytest
 from engram.commands import summarize_messages
 from engram.events import Event, FactPinned, FactUnpinned, MessageAppended, MessageDeleted, SessionDeleted, encode
 from engram.log.consensus.types import Entry
-from engram.projections.primary.read_models import READ_MODELS
+from engram.projections.primary.row_scan import READ_MODELS
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion, document, message

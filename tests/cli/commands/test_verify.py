@@ -5,7 +5,7 @@ import pytest
 
 from engram.inference.builtin import DIMENSION, MODEL
 from engram.log.disk.sqlite import SqliteLog
-from engram.projections.lance.driver import driver
+from engram.projections.lance.lazy_import import driver
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore

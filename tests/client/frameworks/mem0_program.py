@@ -77,7 +77,7 @@ def told(method: Any, *arguments: Any, **named: Any) -> Any:
 def main(folder: str) -> None:
     """Run the program with mem0's own class."""
     # Only here is it installed, and only this process has its settings.
-    from benchmarks.peers import Mem0  # noqa: PLC0415
+    from benchmarks.speed.peer_stores import Mem0  # noqa: PLC0415
     from engram.inference.builtin import BuiltinEmbedder  # noqa: PLC0415
 
     sys.stdout.write(json.dumps(program(Mem0(Path(folder), BuiltinEmbedder()).memory)))

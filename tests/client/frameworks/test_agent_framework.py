@@ -22,7 +22,7 @@ from agent_framework import (
 
 from engram_client import AsyncEngram, Engram, Session
 from engram_client.agent_framework import EngramHistoryProvider
-from engram_client.carried import carry
+from engram_client.framework_messages import carry
 from tests.client.frameworks.conversation import FACT, FOREIGN, LAST_PROMPT, LONG_TEXT, REPLY, TURNS
 from tests.server_process import ServerProcess
 

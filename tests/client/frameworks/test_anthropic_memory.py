@@ -18,7 +18,7 @@ from anthropic.tools.memory import BetaLocalFilesystemMemoryTool
 
 from engram_client import AsyncEngram, Engram
 from engram_client.anthropic import AsyncEngramMemoryTool, EngramMemoryTool
-from engram_client.files import Files, RefusedError
+from engram_client.memory_tool_files import Files, RefusedError
 from tests.client.frameworks.conversation import FACT, FOREIGN, REPLY, TURNS
 from tests.server_process import ServerProcess
 

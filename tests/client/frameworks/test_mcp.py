@@ -26,10 +26,10 @@ from mcp.types import INVALID_PARAMS
 from engram_client import Engram
 from engram_client.mcp.arguments import moment, now
 from engram_client.mcp.command import main
-from engram_client.mcp.home import Home
-from engram_client.mcp.listing import ANSWER_BYTES_MAX
-from engram_client.mcp.memory import LIST_HINT, NOTHING_YET, Memory
+from engram_client.mcp.formatting import ANSWER_BYTES_MAX
 from engram_client.mcp.server import build
+from engram_client.mcp.storage import Home
+from engram_client.mcp.tools import LIST_HINT, NOTHING_YET, Memory
 from tests.client.frameworks.conversation import FACT, FOREIGN, TURNS
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 

@@ -12,9 +12,9 @@ pytest.importorskip("mcp", reason="the MCP SDK is not installed: make setup")
 from mcp.client.client import Client
 from mcp.client.stdio import StdioServerParameters
 
-from engram_client.mcp.home import Home
-from engram_client.mcp.memory import Memory
 from engram_client.mcp.server import build
+from engram_client.mcp.storage import Home
+from engram_client.mcp.tools import Memory
 from tests.certificates import HOST, Pair, issue, new_authority
 from tests.client.frameworks.test_mcp import call, child, refused
 from tests.server_process import ServerProcess, find_free_port

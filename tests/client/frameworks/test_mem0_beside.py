@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from benchmarks import bench_peers
+from benchmarks.speed import bench_peers
 from engram_client import Engram
 from engram_client.mem0 import Memory
 from tests.client.frameworks.mem0_program import program

@@ -282,7 +282,7 @@ async def test_a_session_that_the_typescript_client_compacted_has_the_same_histo
 ) -> None:
     session = EngramSession(session_id, client)
     references = [{"id": "u", "js": {"type": "message", "content": {"$from": ["content"]}}}, {"id": "c"}]
-    silent = {"role": "assistant", "content": None, "data": {}}
+    silent: dict[str, Any] = {"role": "assistant", "content": None, "data": {}}
     await session.memory.add_all([
         {"id": "u", **EXCHANGE[0], "openai_agents_js": EXCHANGE[0]},
         {**EXCHANGE[1], "openai_agents_js": EXCHANGE[1]},

@@ -4,7 +4,7 @@ import pytest
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.files import folder_of
-from engram.inference.pretrained.sentences import MINILM, SentenceModel, sentence_model
+from engram.inference.pretrained.sentence_model import MINILM, SentenceModel, sentence_model
 
 
 def minilm() -> SentenceModel:

@@ -11,8 +11,8 @@ import pytest
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
+from engram.inference.pretrained.architectures import Shape
 from engram.inference.pretrained.bert import Bert, gelu
-from engram.inference.pretrained.family import Shape
 from engram.inference.pretrained.tensors import Tensors
 from tests.inference.pretrained.tiny import CONFIG, HEADS, LAYERS, WIDTH, Weights, weights, write_tensors
 

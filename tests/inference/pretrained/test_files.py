@@ -11,7 +11,7 @@ from huggingface_hub import constants
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.files import folder_of
-from engram.inference.pretrained.sentences import MINILM
+from engram.inference.pretrained.sentence_model import MINILM
 
 REVISION = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"
 

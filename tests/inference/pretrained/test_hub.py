@@ -6,7 +6,7 @@ import pytest
 from huggingface_hub import constants
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.sentences import SentenceModel
+from engram.inference.pretrained.sentence_model import SentenceModel
 from tests.inference.pretrained.hub import minilm, need
 
 pytestmark = pytest.mark.thorough

@@ -7,7 +7,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from engram.inference.pretrained.sentences import CHUNK_BYTES_MAX, MINILM_DIMENSION, MINILM_NAME, SentenceModel
+from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM_DIMENSION, MINILM_NAME, SentenceModel
 from tests.inference.pretrained.hub import minilm, need
 
 pytestmark = pytest.mark.thorough
@@ -93,7 +93,7 @@ def test_another_model_of_the_family_works_too() -> None:
 
 
 def test_a_node_without_it_does_not_import_the_hubs_client() -> None:
-    program = "import engram.node.serving, sys; print('huggingface_hub' in sys.modules)"
+    program = "import engram.node.server, sys; print('huggingface_hub' in sys.modules)"
 
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
 

@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 
 from engram.errors import ConfigError
 from engram.inference.pretrained.onnx import OnnxTensors
-from engram.inference.pretrained.sentences import SentenceModel
+from engram.inference.pretrained.sentence_model import SentenceModel
 from tests.inference.pretrained.tiny import weights, write_model
 
 KINDS = {"float32": 1, "uint8": 2, "int8": 3, "int64": 7}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.inference.remote.addresses import with_version
+from engram.inference.remote.base_url import with_version
 from engram.inference.remote.client import retry_after_s
 
 

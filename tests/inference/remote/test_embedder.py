@@ -12,8 +12,6 @@ import numpy as np
 import pytest
 from aiohttp import web
 
-from engram import clock as clocks
-from engram.clock import SystemClock
 from engram.inference.embedder import PROBE, EmbedderError
 from engram.inference.remote.embedder import (
     BACKOFF_S,
@@ -24,6 +22,8 @@ from engram.inference.remote.embedder import (
     read_answer,
 )
 from engram.inference.remote.prefixes import Prefixed, prefixed
+from engram.util import clock as clocks
+from engram.util.clock import SystemClock
 from tests.fake_openai import (
     FakeOpenAI,
     Fault,
@@ -142,7 +142,7 @@ async def test_each_text_gets_its_normalized_vector(embedder: OpenAIEmbedder) ->
 def test_once_prepared_no_request_waits_for_an_import() -> None:
     program = """
 import asyncio, random, sys
-from engram.clock import SystemClock
+from engram.util.clock import SystemClock
 from engram.inference.remote.embedder import OpenAIEmbedder
 clock, rng = SystemClock(), random.Random(1)
 embedder = OpenAIEmbedder(

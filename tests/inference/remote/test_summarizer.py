@@ -11,12 +11,12 @@ from engram.inference.remote.summarizer import (
     SUMMARY_BYTES_MAX,
     OpenAISummarizer,
 )
-from engram.inference.summarizer import MockSummarizer, Said, SummarizerError
+from engram.inference.summarizer import MockSummarizer, SummarizerError, TranscriptLine
 from tests.fake_openai import FakeOpenAI, Fault, drips, hangs, is_a_page, is_malformed, refuses, resets
 from tests.workers.memory import AT_MS, Clock
 
 SECRET = "my secret text"
-MESSAGES = [Said("user", "Ann", "I moved to Oslo.", AT_MS), Said("assistant", None, "Nice!", AT_MS)]
+MESSAGES = [TranscriptLine("user", "Ann", "I moved to Oslo.", AT_MS), TranscriptLine("assistant", None, "Nice!", AT_MS)]
 
 
 @pytest.fixture
@@ -59,7 +59,7 @@ async def test_a_long_message_is_read_to_a_point_and_the_model_told(
 ) -> None:
     server.says = "xxxxxxx"
 
-    await summarizer.summarize([Said("user", None, "x" * (MESSAGE_CHARACTERS_MAX + 7), AT_MS)])
+    await summarizer.summarize([TranscriptLine("user", None, "x" * (MESSAGE_CHARACTERS_MAX + 7), AT_MS)])
 
     assert server.prompts[0].endswith("xx [7 more characters]")
 
@@ -101,7 +101,7 @@ async def test_a_failure_is_told_in_our_own_words(
     server.chat_faults.append(fault)
 
     with pytest.raises(SummarizerError, match=words) as caught:
-        await summarizer.summarize([Said("user", None, SECRET, AT_MS)])
+        await summarizer.summarize([TranscriptLine("user", None, SECRET, AT_MS)])
 
     assert caught.value.permanent is permanent
     assert SECRET not in str(caught.value)
@@ -165,7 +165,7 @@ async def test_a_server_may_not_say_why_it_stopped(server: FakeOpenAI, summarize
 async def test_a_summary_of_a_part_of_the_prompt_is_none(
     server: FakeOpenAI, summarizer: OpenAISummarizer, text: str
 ) -> None:
-    messages = [Said("user", None, text * (3500 // len(text)), AT_MS)] * 15
+    messages = [TranscriptLine("user", None, text * (3500 // len(text)), AT_MS)] * 15
     server.says = text
     assert await summarizer.summarize(messages) == text.strip()
 
@@ -189,7 +189,7 @@ async def test_it_can_be_used_again_after_it_was_closed(server: FakeOpenAI) -> N
 
 
 async def test_the_mock_can_be_foretold() -> None:
-    messages = [Said("user", "Ann", "a" * 100, AT_MS), Said("assistant", None, "Nice!", AT_MS)]
+    messages = [TranscriptLine("user", "Ann", "a" * 100, AT_MS), TranscriptLine("assistant", None, "Nice!", AT_MS)]
 
     assert await MockSummarizer().summarize(messages) == f"Summary of 2 messages: user: {'a' * 80}; assistant: Nice!"
 

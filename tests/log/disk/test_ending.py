@@ -10,7 +10,7 @@ import pytest
 
 from engram.disk.database import wal_of
 from engram.errors import CorruptionError
-from engram.log.disk.mark import mark_of
+from engram.log.disk.flush_marker import mark_of
 from engram.log.disk.sqlite import SqliteLog
 from tests.log.logs import committed, entry, opened, retained, run, written
 

@@ -3,18 +3,18 @@
 import pytest
 
 from engram.log.wire.codec import Batch, Hello, Welcome
-from engram.log.wire.handshake import Doorkeeper, Identity, Refusal, RefusedError, check_batch
+from engram.log.wire.handshake import HandshakeValidator, Identity, Refusal, RefusedError, check_batch
 from tests.log.nodes import CLUSTER_ID, make_hello, vote
 
 
 def door(
     *, cluster_id: str = CLUSTER_ID, known_store: str = "", known_up_to: int = 0, last_index: int = 0
-) -> Doorkeeper:
+) -> HandshakeValidator:
     """Return the door of node 2, which knows `known_store` of every other node."""
     identity = Identity(
         cluster_id=cluster_id, node_id=2, boot_epoch=1, address="here:1", store_id="store-2", http_address="here:2"
     )
-    return Doorkeeper(identity, lambda _: known_store, lambda _: known_up_to, lambda: last_index)
+    return HandshakeValidator(identity, lambda _: known_store, lambda _: known_up_to, lambda: last_index)
 
 
 def welcome(

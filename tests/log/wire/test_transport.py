@@ -276,7 +276,7 @@ async def test_a_node_that_restarts_on_its_port_is_found_again() -> None:
 
 
 PING_S = 5
-"""After so long without a word gRPC asks whether a peer is still there: channels.py."""
+"""After so long without a word gRPC asks whether a peer is still there: grpc_io.py."""
 
 
 async def test_the_end_of_a_killed_process_is_noticed_before_anybody_asks() -> None:

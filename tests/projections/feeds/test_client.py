@@ -13,16 +13,16 @@ from typing import NamedTuple
 import numpy as np
 import pytest
 
-from engram.clock import SystemClock
 from engram.disk.database import Database
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.feeds.client import Feeds
-from engram.projections.feeds.feed_topics import FeedsPlan
+from engram.projections.feeds.rpc_methods import FeedsPlan
 from engram.projections.lance.rows import Scope
+from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.job import Job
 from engram.projections.primary.rows import Space
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.upkeep.digests import Digests
-from engram.projections.upkeep.job import Job
+from engram.util.clock import SystemClock
 from tests.cluster.waiting import POLL_S, pause
 from tests.projections.embedded import files_with
 from tests.projections.histories import History, MemoryLog, apply, created, deleted, embedded, entries_of, said, vector

@@ -23,12 +23,12 @@ from engram.events import (
     user_digest,
 )
 from engram.inference.builtin import BuiltinEmbedder
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.lance.document_feed import BATCH_ROWS, LOOK_S, DocumentFeed, rebuild
 from engram.projections.lance.feed import FeedOptions, LanceFeed
 from engram.projections.lance.rows import LanceErasure
-from engram.recall.documents.long_term import describe
+from engram.recall.documents.lance_fields import describe
 from engram.session_ids import namespace_id
 from tests.cluster.waiting import POLL_S, pause
 from tests.projections.document_scene import ANN, DAY_S, HOUR_S, MINUTE_S, Scene, keys_of

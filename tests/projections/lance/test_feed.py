@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engram.errors import ConfigError
-from engram.metrics import Metrics
+from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
 from engram.projections.lance.rows import Scope
 from engram.projections.lance.store import LanceStore

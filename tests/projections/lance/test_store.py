@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from engram.errors import ConfigError
-from engram.projections.lance.driver import driver
+from engram.projections.lance.lazy_import import driver
 from engram.projections.lance.rows import FORMAT, TABLE, LanceErasure, Scope, schema
 from engram.projections.lance.store import INDEX_ROWS_MIN, LanceError, LanceStore
 from engram.projections.primary.rows import EmbeddedRow, Space

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from engram.errors import CorruptionError
-from engram.projections.primary.file import put_in_place
+from engram.projections.primary.db_file import put_in_place
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import apply, entries_of, open_store, said
 from tests.projections.replacing_child import IN_THE_MIDDLE, MESSAGES, STEPS
@@ -112,7 +112,7 @@ async def stores_reopened(folder: Path) -> AsyncIterator[PrimaryStore]:
 
 
 async def test_a_reader_in_the_way_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("engram.projections.primary.file.BUSY_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("engram.projections.primary.db_file.BUSY_TIMEOUT_S", 0.05)
     async with stores(tmp_path) as (store, fresh):
         with closing(sqlite3.connect(tmp_path / "projections.db", isolation_level=None)) as reader:
             reader.executescript("BEGIN; SELECT count(*) FROM state")
@@ -145,7 +145,7 @@ async def test_who_is_cancelled_meanwhile_leaves_a_store_that_works(
         begun.set()
         await put_in_place(fresh, path)
 
-    monkeypatch.setattr("engram.projections.primary.file.put_in_place", put)
+    monkeypatch.setattr("engram.projections.primary.db_file.put_in_place", put)
     async with stores(tmp_path) as (store, fresh):
         replacing = asyncio.get_running_loop().create_task(store.replace(fresh, lambda: apply(fresh, ENTRIES)))
         await begun.wait()

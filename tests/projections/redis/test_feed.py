@@ -11,9 +11,9 @@ import pytest_asyncio
 from engram.events import Event
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.rows import KeySpace, RedisState
+from engram.projections.redis.client import RedisFailedError, RedisStore
+from engram.projections.redis.layout import KeySpace, RedisState
 from engram.projections.redis.status import RedisOptions
-from engram.projections.redis.store import RedisFailedError, RedisStore
 from tests.log.nodes import until
 from tests.projections.histories import created, deleted, embedded, ended, pinned, said, unpinned
 from tests.projections.redis_scene import QUICK, WINDOW, WITHIN_S, Scene, needs_redis, primary_in

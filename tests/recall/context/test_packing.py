@@ -6,7 +6,7 @@ import pytest
 
 from engram.inference.tokens import LineCounts, TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SummaryRow
-from engram.recall.context.material import Material, exchanges
+from engram.recall.context.inputs import ContextCandidates, exchanges
 from engram.recall.context.packing import Omitted, Packed, pack
 from engram.recall.search_types import Hit
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, hit, listed, message, pieces, summary
@@ -25,8 +25,8 @@ def material(
     summaries: Sequence[SummaryRow] = (),
     reserve: Sequence[Hit] = (),
     task: Sequence[MessageRow] = (),
-) -> Material:
-    return Material(
+) -> ContextCandidates:
+    return ContextCandidates(
         listed=listed(facts, summaries),
         recent=recent,
         hits=hits,
@@ -38,7 +38,7 @@ def material(
     )
 
 
-def packed(wanted: Material, max_tokens: int = 8000) -> Packed:
+def packed(wanted: ContextCandidates, max_tokens: int = 8000) -> Packed:
     return pack(wanted, max_tokens, TOKENS)
 
 

@@ -11,12 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import Event, RecordDeleted, RecordPut, SessionDeleted, record_name
-from engram.projections.past.reads import PastReads
+from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.documents import search
-from engram.recall.documents.conditions import Part
-from engram.recall.documents.search import DocumentsAsked, DocumentSearcher
-from engram.recall.index.owner import IndexThread
+from engram.recall.documents.filters import Part
+from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
+from engram.recall.index.index_thread import IndexThread
 from engram.session_ids import namespace_id
 from tests.projections.histories import Entry, MemoryLog, apply, entries_of, open_store, scratch_folder
 
@@ -48,7 +48,7 @@ async def found(
 ) -> list[str]:  # fmt: skip
     reads = past or store
     scope = await reads.sessions(tenant="default", limit=99)
-    asked = DocumentsAsked(query, now_ms, limit, offset, where)
+    asked = DocumentSearchRequest(query, now_ms, limit, offset, where)
     return [hit.row.key for hit in (await searcher.search(scope, asked, past)).hits]
 
 
@@ -65,7 +65,7 @@ async def test_a_document_is_found_by_its_whole_identifier(tmp_path: Path) -> No
         await apply(store, entries_of([put(f"note{'s' * at}", f"Release {each}") for at, each in enumerate(versions)]))
         scope = await store.sessions(tenant="default", limit=99)
 
-        results = [await searcher.search(scope, DocumentsAsked(f"Release {each}", 5, 9)) for each in versions]
+        results = [await searcher.search(scope, DocumentSearchRequest(f"Release {each}", 5, 9)) for each in versions]
 
     assert [result.hits[0].row.value for result in results] == [f'{{"text":"Release {each}"}}' for each in versions]
     assert all(0 <= (hit.score or 0) <= 1 for result in results for hit in result.hits)
@@ -90,7 +90,7 @@ async def test_a_changed_document_is_found_by_its_present_text_only(tmp_path: Pa
         await apply(store, log)
 
         best = await searcher.search(
-            await store.sessions(tenant="default", limit=9), DocumentsAsked("train to Porto", 5, 9)
+            await store.sessions(tenant="default", limit=9), DocumentSearchRequest("train to Porto", 5, 9)
         )
         assert {hit.row.key: hit.row.value for hit in best.hits}.keys() == {"b", "c"}
         assert not any("train" in hit.row.value for hit in best.hits)
@@ -115,7 +115,9 @@ async def test_a_score_says_how_well_a_document_fits_whatever_the_others_are(tmp
         await apply(store, entries_of([put("a", "green tea"), put("b", "green tea")]))
         scope = await store.sessions(tenant="default", limit=9)
 
-        same, other = [await searcher.search(scope, DocumentsAsked(query, 5, 9)) for query in ("green tea", "a train")]
+        same, other = [
+            await searcher.search(scope, DocumentSearchRequest(query, 5, 9)) for query in ("green tea", "a train")
+        ]
 
         assert [(hit.score or 0) > 0.9 for hit in same.hits] == [True, True]
         assert [(hit.score or 0) < 0.3 for hit in other.hits] == [True, True]
@@ -129,7 +131,7 @@ async def test_a_document_that_changes_during_a_search_is_found_as_it_is_now(tmp
         await found(store, searcher, "train")
         await apply(store, entries[3:])
 
-        answer = await searcher.search(scope, DocumentsAsked("train", 5, 1))
+        answer = await searcher.search(scope, DocumentSearchRequest("train", 5, 1))
 
         assert [hit.row.value for hit in answer.hits] == ['{"text":"a train to Faro"}']
 
@@ -139,9 +141,9 @@ async def test_an_index_is_kept_without_what_is_deleted_while_it_loads(tmp_path:
     async with searching(tmp_path) as (store, searcher):
         await apply(store, entries[:600])
         [notes] = await store.sessions(tenant="default", limit=9)
-        await searcher.search([], DocumentsAsked("tea", 5, 1))  # loads the embedder
+        await searcher.search([], DocumentSearchRequest("tea", 5, 1))  # loads the embedder
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(searcher.search([notes], DocumentsAsked("tea", 5, 1)))
+            tasks.create_task(searcher.search([notes], DocumentSearchRequest("tea", 5, 1)))
             for entry in entries[600:]:
                 await apply(store, [entry])
                 await searcher.forget([notes.session_key])
@@ -185,7 +187,7 @@ async def test_of_too_many_documents_the_namespaces_that_changed_last_are_search
     async with searching(tmp_path) as (store, searcher):
         await apply(store, entries_of([put(key, "tea", session_id=namespace_id([key])) for key in "abc"]))
         scope = await store.sessions(tenant="default", limit=9)
-        answer = await searcher.search(scope, DocumentsAsked("tea", 5, 9))
+        answer = await searcher.search(scope, DocumentSearchRequest("tea", 5, 9))
 
         assert sorted(hit.row.key for hit in answer.hits) == ["b", "c"]
         assert answer.namespaces_left_out == 1
@@ -209,7 +211,7 @@ def test_an_index_that_followed_every_change_answers_as_one_built_afresh(history
                     await apply(store, entries[start : start + batch])
                     await found(store, searcher, "tea")
                 scope = await store.sessions(tenant="default", limit=9)
-                asked = DocumentsAsked("tea in a train", 5, 9)
+                asked = DocumentSearchRequest("tea in a train", 5, 9)
                 followed = await searcher.search(scope, asked)
                 searcher.drop()
                 assert followed == await searcher.search(scope, asked)

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.index.freshness import Present, present
+from engram.recall.index.cache import Present, present
 from tests.projections.histories import History, apply, created, deleted, entries_of, open_store, said
 
 SAID: History = [created(), *(said(f"m{number}") for number in range(4))]

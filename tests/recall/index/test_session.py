@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow, RecallDelta, VectorRow
-from engram.recall.index.blob import BlobError
+from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import EPISODE_GAP_MS, EPISODE_ROWS_MAX, FIRST_PERSON, SPEAKERS_MAX, SessionIndex
 from engram.recall.ranking.rank import Ranked, rank, understand
-from engram.recall.text.parts import WHOLE
+from engram.recall.text.term_weights import WHOLE
 from engram.recall.text.terms import query_terms
 from tests.recall.conversation import MINUTE_MS, START_MS, index_of, said, vector
 

@@ -7,10 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.allocator import MMAP_BYTES_MIN
 from engram.projections.primary.rows import RecallDelta
+from engram.recall.index.embedding_spaces import by_space
 from engram.recall.index.session import SessionIndex
-from engram.recall.index.spaces import by_space
 from engram.recall.index.vectors import (
     BLOCK_BYTES,
     FLOAT_BYTES,
@@ -20,8 +19,9 @@ from engram.recall.index.vectors import (
     no_chunks,
     none_known,
 )
-from engram.recall.ranking.evidence import CELLS_MAX
+from engram.recall.ranking.bm25 import CELLS_MAX
 from engram.recall.ranking.rank import rank, understand
+from engram.util.allocator import MMAP_BYTES_MIN
 from tests.recall.conversation import index_of, said, similarities, vector
 
 EAST = np.array([1.0, 0.0], np.float32)

@@ -8,7 +8,7 @@ import pytest
 from engram.projections.primary.rows import Space
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.baseline import LATEST_ROWS, Baseline, baseline_of, baseline_rows
-from engram.recall.ranking.frames import frame
+from engram.recall.ranking.scope_rows import frame
 from engram.recall.ranking.timeline import Timeline
 from tests.recall.conversation import index_of, said, vector
 from tests.recall.rows import session

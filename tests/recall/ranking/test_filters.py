@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from engram.events import Label, Scalar
 from engram.projections.primary.rows import LabelRow, MessageRow, SessionRow
 from engram.recall.ranking.filters import All, Comparison, Condition, Labels, Not, Operator, Some, mask, may_hold
-from engram.recall.ranking.labels import LabelCache
-from engram.recall.search_types import SearchAsked
+from engram.recall.ranking.metadata_cache import LabelCache
+from engram.recall.search_types import SearchRequest
 from tests.recall.conversation import START_MS, MemoryReads, index_of, said
 from tests.recall.test_search import searcher_of
 
@@ -165,7 +165,7 @@ async def test_a_filter_reaches_to_the_last_row_of_the_scope() -> None:
     async with searcher_of(reads) as searcher:
         scope = [reads.row(1), reads.row(2)]
         where = Comparison("metadata.place", "eq", ["north"])
-        found = await searcher.search(scope, SearchAsked("violin", top_k=3, now_ms=None, where=where, explain=True))
+        found = await searcher.search(scope, SearchRequest("violin", top_k=3, now_ms=None, where=where, explain=True))
 
     assert [hit.message.text for hit in found.hits] == ["a lake"]
     assert found.explained is not None
@@ -179,11 +179,11 @@ async def test_a_filter_changes_neither_scores_nor_order() -> None:
 
     async with searcher_of(reads) as searcher:
         everything = await searcher.search(
-            [reads.row()], SearchAsked("violin tea", top_k=40, now_ms=None, repeats=True)
+            [reads.row()], SearchRequest("violin tea", top_k=40, now_ms=None, repeats=True)
         )
         where = Comparison("metadata.even", "eq", [True])
         some = await searcher.search(
-            [reads.row()], SearchAsked("violin tea", top_k=5, now_ms=None, where=where, repeats=True)
+            [reads.row()], SearchRequest("violin tea", top_k=5, now_ms=None, where=where, repeats=True)
         )
 
     assert some.hits == [hit for hit in everything.hits if hit.message.metadata["even"]][:5]

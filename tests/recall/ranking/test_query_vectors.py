@@ -11,12 +11,12 @@ from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import PROBE, Matrix
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
-from engram.inference.remote.fitting import Vector
+from engram.inference.remote.limit_probing import Vector
 from engram.projections.primary.rows import Space
 from engram.recall.ranking import query_vectors
 from engram.recall.ranking.query_vectors import QueryVectors, space_of
 from engram.recall.search import Searcher
-from engram.recall.search_types import SearchAsked
+from engram.recall.search_types import SearchRequest
 from tests.fake_openai import FakeOpenAI, Fault, hangs, refuses, resets
 from tests.inference.pretrained.hub import minilm
 from tests.recall.conversation import MemoryReads
@@ -201,11 +201,11 @@ async def test_a_searcher_finds_what_either_embedder_has_read_and_says_when_one_
     searcher = Searcher(reads, Compass(), cache_bytes_max=1_000_000, metrics=Stages())
     searcher.use([Wide(), Compass()])
 
-    both = await searcher.search([reads.row()], SearchAsked("eastwards", top_k=2, now_ms=None))
+    both = await searcher.search([reads.row()], SearchRequest("eastwards", top_k=2, now_ms=None))
     searcher.use([away, Compass()])
-    one = await searcher.search([reads.row()], SearchAsked("east side", top_k=1, now_ms=None))
+    one = await searcher.search([reads.row()], SearchRequest("east side", top_k=1, now_ms=None))
     searcher.use([Compass()], lacks=True)
-    lacking = await searcher.search([reads.row()], SearchAsked("east side", top_k=1, now_ms=None))
+    lacking = await searcher.search([reads.row()], SearchRequest("east side", top_k=1, now_ms=None))
     searcher.close()
 
     assert {hit.message.text for hit in both.hits} == {"beta", "alpha2"}
@@ -244,8 +244,8 @@ async def test_a_searcher_finds_by_minilm_and_the_builtin_one_at_once(minilm_emb
     searcher = Searcher(reads, builtin, cache_bytes_max=1_000_000, metrics=Stages())
     searcher.use([minilm_embedder, builtin])
 
-    doctor = await searcher.search([reads.row()], SearchAsked("a doctor prescribing pills", top_k=1, now_ms=None))
-    boat = await searcher.search([reads.row()], SearchAsked("boating", top_k=1, now_ms=None))
+    doctor = await searcher.search([reads.row()], SearchRequest("a doctor prescribing pills", top_k=1, now_ms=None))
+    boat = await searcher.search([reads.row()], SearchRequest("boating", top_k=1, now_ms=None))
     searcher.close()
 
     assert [hit.message.text for hit in doctor.hits] == [said[0]]

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.inference import builtin
-from engram.inference.pretrained.sentences import MINILM_NAME
+from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram.projections.primary.rows import MessageRow, RecallDelta
 from engram.recall.index.session import EPISODE_GAP_MS, SessionIndex
 from engram.recall.ranking import rank as recipe
-from engram.recall.ranking.evidence import QueryPostings, joined
+from engram.recall.ranking.bm25 import QueryPostings, joined
 from engram.recall.ranking.rank import (
     ABROAD,
     ABROAD_BY_LEXICON,
@@ -28,9 +28,9 @@ from engram.recall.ranking.rank import (
     understand,
     weights_for,
 )
-from engram.recall.text.cues import speaker
+from engram.recall.text.date_parsing import Span
+from engram.recall.text.query_cues import speaker
 from engram.recall.text.terms import date_terms, terms, words
-from engram.recall.text.times import Span
 from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, index_of, said, vector
 
 EAST = np.array([1.0, 0.0], np.float32)

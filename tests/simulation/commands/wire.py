@@ -1,4 +1,4 @@
-"""The connections between nodes, with the manners of gRPC: see engram/log/wire/channels.py, whose place this takes.
+"""The connections between nodes, with the manners of gRPC: see engram/log/wire/grpc_io.py, whose place this takes.
 
 Streams keep their order. Where the network is cut they stand still, and both ends hear of it when the keep-alive has run
 out; where a process ends, the other end hears of it at once.
@@ -154,7 +154,7 @@ def _cancel(task: asyncio.Task[None]) -> None:
 
 
 class Incoming:
-    """The server's end of a link, as `engram.log.wire.channels.Incoming` is one."""
+    """The server's end of a link, as `engram.log.wire.grpc_io.Incoming` is one."""
 
     named = None
 
@@ -173,7 +173,7 @@ class Incoming:
 
 
 class Server:
-    """What listens at an address, as `engram.log.wire.channels.Server` does."""
+    """What listens at an address, as `engram.log.wire.grpc_io.Server` does."""
 
     def __init__(
         self,
@@ -298,7 +298,7 @@ class Network:
 
     @asynccontextmanager
     async def dial(self, address: str, method: str, _node_id: int, _tls: None) -> AsyncIterator[Link]:
-        """Open a stream, as `engram.log.wire.channels.dial` does."""
+        """Open a stream, as `engram.log.wire.grpc_io.dial` does."""
         link = Link(self, HERE.get(), address, method)
         try:
             yield link
@@ -308,7 +308,7 @@ class Network:
     async def ask(
         self, address: str, method: str, request: bytes, timeout_s: float, _node_id: int, _tls: None
     ) -> bytes:
-        """Return the answer to a request, as `engram.log.wire.channels.ask` does."""
+        """Return the answer to a request, as `engram.log.wire.grpc_io.ask` does."""
         client = HERE.get()
         try:
             async with asyncio.timeout(timeout_s):

@@ -1,0 +1,168 @@
+"""Is the current value in a small context? BEAM's 18 questions about values that changed, with statements and without.
+
+    python -m benchmarks.recall.knowledge_quality            a minute; writes nothing
+    python -m benchmarks.recall.knowledge_quality --quick    one conversation
+
+Each conversation is written to a node, for four agents, and each question is asked at the beginning of a new conversation:
+
+* `messages alone` states nothing.
+* `every number` is a program that knows no question: for each number that the user says, it states the words around it. It replaces nothing.
+* `changes, once` states the model-labelled changes of `recall/knowledge_changes.py`, and all other numbers, which compete for the room.
+* `changes, twice` also states the numbers of the changes as `every number` does: so the old value stays current under another name.
+
+A context has a value if a line has it that comes from the message that says it: the message itself, or a statement made from it. The data lies
+in ../shared/data, or in --data.
+"""
+
+import argparse
+import re
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from rich.console import Console
+from rich.progress import track
+from rich.table import Table
+
+from benchmarks.recall.datasets import FILES, Conversation, Question, Said, load
+from benchmarks.recall.knowledge_changes import CHANGES, Change, Value
+from engram.api.schemas.knowledge import RELATION_CHARACTERS_MAX
+from engram_client import Engram
+from engram_client.wire import Context, NewMessage, NewStatement
+from tests.server_process import ServerProcess, find_free_port
+
+DATA = Path(__file__).parents[2] / ".." / "shared" / "data"
+
+BUDGETS_TOKENS = (150, 300, 1_000)
+AGENTS = ALONE, NUMBERS, ONCE, TWICE = "messages alone", "every number", "changes, once", "changes, twice"
+
+WORDS_BEFORE, WORDS_AFTER = 6, 3
+
+_code = re.compile(r"```.*?(?:```|\Z)", re.DOTALL)
+_clause_end = re.compile(r"[.,;:!?](?:\s|$)|\n")
+_line_start = re.compile(r"\n(?=- |  (?:user|assistant): )")
+
+
+class Mark(NamedTuple):
+    """What one context has."""
+
+    has_new: bool
+    has_old: bool
+    is_stated: bool
+    """The new value is among what is true now."""
+
+
+def numbers_in(message: Said) -> Iterator[tuple[str, str]]:
+    """Yield relation and object for each number outside of code: the words before it in its clause, and the number with those after it."""
+    for clause in _clause_end.split(_code.sub(" ", message.text)):
+        words, end = clause.split(), 0
+        for place, word in enumerate(words):
+            if word[0].isdecimal() and place >= max(end, 1):
+                end = place + 1 + WORDS_AFTER
+                before = " ".join(words[max(0, place - WORDS_BEFORE) : place])
+                yield before[-RELATION_CHARACTERS_MAX:], " ".join(words[place:end])
+
+
+def statements_of(
+    agent: str, conversation: Conversation, changes: Sequence[Change], user_id: str
+) -> list[NewStatement]:
+    """Return what an agent states. An id begins with that of the message."""
+    told: list[tuple[str, str, str, bool]] = []
+    if agent != ALONE:
+        heard = (message for message in conversation.messages if message.role == "user")
+        told += [(message.message_id, *found, False) for message in heard for found in numbers_in(message)]
+    values = [(change, value) for change in changes for value in (change.old, change.new)]
+    if agent == ONCE:
+        told = [each for each in told if not any(_says(each[0], " ".join(each[1:3]), value) for _, value in values)]
+    if agent in {ONCE, TWICE}:
+        told += [(value.message_id, change.relation, value.text, True) for change, value in values]
+    return [
+        NewStatement(
+            id=f"{message_id}-{number}", relation=relation, object=thing, replaces=replaces, session_id=user_id,
+            message_id=message_id,
+        )
+        for number, (message_id, relation, thing, replaces) in enumerate(told)
+    ]  # fmt: skip
+
+
+def sections_with(context: Context, value: Value) -> set[str]:
+    """Return the names of the sections that have a value, in a line that comes from its message."""
+    items = [(section.name, item) for section in context.sections for item in section.items]
+    lines = _line_start.split(context.context)[1:]
+    assert len(lines) == len(items), "each item is a line"
+    return {
+        name for (name, item), line in zip(items, lines, strict=True) if _says(item.id.partition("-")[0], line, value)
+    }
+
+
+def _says(message_id: str, text: str, value: Value) -> bool:
+    alone = rf"(?<![\w.,:-]){re.escape(value.text)}(?!\w|[.,:-]\d)"
+    return message_id == value.message_id and re.search(alone, text) is not None
+
+
+def _question(conversation: Conversation, change: Change) -> Question:
+    """Return the first question that BEAM answers with the message of the new value and another one."""
+    return next(each for each in conversation.questions if {change.new.message_id} < each.messages)
+
+
+def _marks(
+    engram: Engram, agent: str, user_id: str, conversation: Conversation, changes: Sequence[Change]
+) -> Iterator[tuple[int, Mark]]:
+    engram.session(user_id, user_id=user_id).add_all(
+        NewMessage(id=each.message_id, role=each.role, content=each.text, timestamp=each.when.isoformat())
+        for each in conversation.messages
+    )
+    engram.user(user_id).knowledge.state_all(statements_of(agent, conversation, changes, user_id))
+    for change in changes:
+        for budget in BUDGETS_TOKENS:
+            context = engram.context(_question(conversation, change).text, user_id=user_id, max_tokens=budget)
+            new = sections_with(context, change.new)
+            yield budget, Mark(bool(new), bool(sections_with(context, change.old)), "knowledge" in new)
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Measure and show a table, or say that the data is missing."""
+    parser = argparse.ArgumentParser(prog="knowledge_quality", description=(__doc__ or "").splitlines()[0])
+    parser.add_argument("--quick", action="store_true", help="one conversation")
+    parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
+    options = parser.parse_args(arguments)
+    notes = Console(stderr=True)
+    try:
+        conversations = load("BEAM", options.data)[: 1 if options.quick else None]
+    except FileNotFoundError:
+        notes.print(f"SKIPPED: no {FILES['BEAM']} in {options.data}", style="bold yellow")
+        return 0
+    marks: dict[tuple[int, str], list[Mark]] = {(budget, agent): [] for budget in BUDGETS_TOKENS for agent in AGENTS}
+    with (
+        tempfile.TemporaryDirectory() as name,
+        ServerProcess(Path(name), find_free_port(), {"SUMMARIZER": "off"}) as server,
+        Engram(server.url) as engram,
+    ):
+        for place, conversation in enumerate(track(conversations, "conversations", console=notes, transient=True)):
+            changes = [change for change in CHANGES if change.conversation == place]
+            for number, agent in enumerate(AGENTS):
+                for budget, mark in _marks(engram, agent, f"user-{place}-{number}", conversation, changes):
+                    marks[budget, agent].append(mark)
+    counts = [len(statements_of(NUMBERS, conversation, (), "")) for conversation in conversations]
+    Console().print(_table(marks, f"{min(counts)} to {max(counts)} statements of numbers a conversation"))
+    return 0
+
+
+def _table(marks: Mapping[tuple[int, str], Sequence[Mark]], caption: str) -> Table:
+    table = Table("tokens", "agent", "has the new value", "as a statement", "only the old one", caption=caption)
+    for (budget, agent), found in marks.items():
+        table.add_row(
+            str(budget),
+            agent,
+            f"{sum(mark.has_new for mark in found)} of {len(found)}",
+            str(sum(mark.is_stated for mark in found)),
+            str(sum(mark.has_old and not mark.has_new for mark in found)),
+            end_section=agent == TWICE,
+        )
+    return table
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

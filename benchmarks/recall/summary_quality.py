@@ -1,0 +1,136 @@
+"""How much of what questions ask about later is in a summary? Public conversations, in process.
+
+    python -m benchmarks.recall.summary_quality
+
+Each conversation is cut into portions as a node cuts them, and each portion is summarized by the extractive summarizer. Of
+every message that answers a question, the sentence that shares most with question and answer must be in the summary. Beside
+it stands what the first sentence of each message would have kept, taken in order for as long as the summary is. The data
+lies in ../shared/data, or in --data.
+"""
+
+import argparse
+import math
+import sys
+import time
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple, cast
+
+from benchmarks.quality.beam import Wanted, load_beam
+from benchmarks.quality.data import Haystack, Turn, WrongDataError, load_locomo
+from engram.events import Role
+from engram.inference.extractive import summarize, with_speakers
+from engram.inference.sentences import sentences_of
+from engram.inference.summarizer import TranscriptLine
+from engram.recall.text.terms import terms, words
+from engram.workers.extractive_summarizer import terms_of
+
+DATA = Path(__file__).parents[2] / ".." / "shared" / "data"
+PORTION = 31
+"""Messages in a portion: as many as a node summarizes by default when a conversation exceeds its limit by one."""
+
+BEGINNING_CHARACTERS = 200
+"""Only the beginning of a long sentence has to be in the summary, because the summarizer cuts such sentences."""
+
+
+class Kept(NamedTuple):
+    """How many of the relevant sentences were kept, in all summaries of a data set."""
+
+    sentences: int
+    by_summaries: int
+    by_first_sentences: int
+    summary_bytes: int
+    """Size of a summary, on average."""
+    summary_ms: float
+    """Processor time of a summary, on average."""
+
+
+def measure(haystacks: Sequence[Haystack]) -> Kept:
+    """Summarize all portions that have an answer to a question."""
+    sentences = by_summaries = by_first = portions = size = 0
+    seconds = 0.0
+    for haystack in haystacks:
+        telling = _telling(haystack)
+        for start in range(0, len(haystack.turns), PORTION):
+            portion = haystack.turns[start : start + PORTION]
+            wanted = [sentence for turn in portion for sentence in telling.get(turn.turn_id, ())]
+            if not wanted:
+                continue
+            started_s = time.process_time()
+            summary = summarize([_said(turn) for turn in portion], terms_of)
+            seconds += time.process_time() - started_s
+            first = _first_sentences(portion, len(summary.encode()))
+            portions += 1
+            size += len(summary.encode())
+            sentences += len(wanted)
+            by_summaries += sum(sentence[:BEGINNING_CHARACTERS] in summary for sentence in wanted)
+            by_first += sum(sentence[:BEGINNING_CHARACTERS] in first for sentence in wanted)
+    return Kept(sentences, by_summaries, by_first, size // max(1, portions), 1000 * seconds / max(1, portions))
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Print a line a data set; return 2 when the data is not there."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.recall.summary_quality")
+    parser.add_argument("--data", type=Path, default=DATA)
+    data = parser.parse_args(arguments).data
+    try:
+        sets = {
+            "LoCoMo": load_locomo(data / "locomo_dev.json.xz", None, frozenset({1, 2, 3, 4})),
+            "BEAM": load_beam(Wanted(data / "beam_100k_dev.json.xz", "auto", "", {}, 0))[0],
+        }
+    except WrongDataError as error:
+        print(error, file=sys.stderr)
+        return 2
+    for name, haystacks in sets.items():
+        kept = measure(haystacks)
+        print(
+            f"{name}: {kept.by_summaries / kept.sentences:.0%} of {kept.sentences} sentences in summaries of "
+            f"{kept.summary_bytes} bytes, {kept.summary_ms:.1f} ms each; first sentences: "
+            f"{kept.by_first_sentences / kept.sentences:.0%}"
+        )
+    return 0
+
+
+def _telling(haystack: Haystack) -> dict[str, set[str]]:
+    """Return, for each turn that answers questions, the sentence that shares most with each and its answer."""
+    counts = Counter(term for turn in haystack.turns for term in set(_terms(turn.text)))
+    spoken = with_speakers([_said(turn) for turn in haystack.turns])
+    texts = {turn.turn_id: said.text for turn, said in zip(haystack.turns, spoken, strict=True)}
+    found: dict[str, set[str]] = {}
+    for asked in haystack.questions:
+        answer, question = set(_terms(asked.answer)), set(_terms(asked.text))
+        for turn_id in () if asked.is_abstention else asked.turns:
+
+            def shared(sentence: str, answer: set[int] = answer, question: set[int] = question) -> float:
+                return sum(
+                    math.log(1 + len(texts) / counts[term]) * (2 * (term in answer) + (term in question))
+                    for term in set(_terms(sentence))
+                )
+
+            sentences = sentences_of(texts[turn_id])
+            if sentences:
+                found.setdefault(turn_id, set()).add(max(sentences, key=shared))
+    return found
+
+
+def _first_sentences(portion: Sequence[Turn], bytes_max: int) -> str:
+    chosen: list[str] = []
+    for said in with_speakers([_said(turn) for turn in portion]):
+        first = sentences_of(said.text)[:1]
+        if sum(len(sentence.encode()) for sentence in [*chosen, *first]) <= bytes_max:
+            chosen += first
+    return "\n".join(chosen)
+
+
+def _said(turn: Turn) -> TranscriptLine:
+    when_ms = 0 if turn.when is None else int(turn.when.timestamp() * 1000)
+    return TranscriptLine(cast("Role", turn.role), None, turn.text, when_ms)
+
+
+def _terms(text: str) -> list[int]:
+    return terms(words(text))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

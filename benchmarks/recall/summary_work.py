@@ -1,0 +1,125 @@
+"""Do summaries of work keep the task, the cause and the decision? Model-written conversations with tools, in process.
+
+    python -m benchmarks.recall.summary_work
+
+A conversation begins again after its end, and each run of `PORTION` messages is summarized, so a finding is at every position of one. The summarizer was
+tuned on the conversations marked "tuning" in summary_work.txt; those marked "check" were only measured.
+"""
+
+import re
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from benchmarks.recall.summary_quality import PORTION
+from engram.chat_formats.parse import parse_message
+from engram.inference.extractive import summarize
+from engram.projections.primary.rows import MessageRow
+from engram.workers.consolidation import transcript_lines
+from engram.workers.extractive_summarizer import terms_of
+
+CONVERSATIONS = Path(__file__).with_suffix(".txt")
+
+_marked = re.compile(r"\[\[(.+?)\]\]")
+_tool_line = re.compile(r"^tool: .*", re.MULTILINE)
+_repeated = re.compile(r" \*(\d+)\Z")
+
+
+class Work(NamedTuple):
+    """A conversation with tools."""
+
+    part: str
+    """Either "tuning" or "check"."""
+    title: str
+    messages: Sequence[MessageRow]
+    expected: Sequence[str]
+    """Passages that a summary of their message should have."""
+
+
+class Kept(NamedTuple):
+    """What the summaries of some conversations have."""
+
+    share: float
+    """Of the expected passages, each by the share of its portions."""
+    summary_bytes: int
+    tool_share: float
+    """Of the summaries' bytes: lines of tools."""
+
+
+def load() -> list[Work]:
+    """Return the conversations, as a node stores their messages."""
+    conversations = []
+    for block in CONVERSATIONS.read_text(encoding="utf-8").split("\n== ")[1:]:
+        title, *lines = _marked.sub(r"\1", block).strip().split("\n")
+        part, dialect = title.partition(":")[0].split()
+        taken = [parse_message(message) for line in lines for message in _messages(line.replace("\\n", "\n"), dialect)]
+        rows = [
+            MessageRow(1, ordinal, "", each.role, None, each.text, 1, None, 0, 0, {}, "done", original=each.original)
+            for ordinal, each in enumerate(taken)
+        ]
+        conversations.append(Work(part, title, rows, _marked.findall(block)))
+    return conversations
+
+
+def measure(conversations: Sequence[Work]) -> Kept:
+    """Summarize all portions of the conversations."""
+    shares, sizes, tool_bytes = [], [], 0
+    for work in conversations:
+        cycle = [*work.messages, *work.messages[: PORTION - 1]]
+        portions = [cycle[start : start + PORTION] for start in range(len(work.messages))]
+        summaries = [summarize(transcript_lines(portion), terms_of) for portion in portions]
+        sizes += [len(summary.encode()) for summary in summaries]
+        tool_bytes += sum(len(line.encode()) for line in _tool_line.findall("\n".join(summaries)))
+        for passage in work.expected:
+            kept = [
+                passage in summary
+                for portion, summary in zip(portions, summaries, strict=True)
+                if any(passage in message.text for message in portion)
+            ]
+            shares.append(sum(kept) / len(kept))
+    return Kept(sum(shares) / len(shares), sum(sizes) // len(sizes), tool_bytes / sum(sizes))
+
+
+def main() -> int:
+    """Print a line for each part."""
+    conversations = load()
+    for part in ("tuning", "check"):
+        own = [work for work in conversations if work.part == part]
+        kept = measure(own)
+        passages = sum(len(work.expected) for work in own)
+        print(
+            f"{part}: {kept.share:.0%} of {passages} passages in summaries of {kept.summary_bytes} bytes, "
+            f"{kept.tool_share:.0%} of them output of tools"
+        )
+    return 0
+
+
+def _messages(line: str, dialect: str) -> Iterator[Mapping[str, Any]]:
+    kind, _, text = line.partition(": ")
+    if not kind.startswith("step"):
+        yield {"role": kind, "content": text}
+        return
+    narration, _, output = text.partition(" | ")
+    if repeated := _repeated.search(output):
+        output = "\n".join(output[: repeated.start()].replace("{n}", str(n + 1)) for n in range(int(repeated[1])))
+    for number in map(str, range(1, int(kind.partition("*")[2] or 1) + 1)):
+        yield from _step(narration.replace("{n}", number), output.replace("{n}", number), dialect)
+
+
+def _step(narration: str, output: str, dialect: str) -> Iterator[Mapping[str, Any]]:
+    if dialect == "openai":
+        call = {"id": "c", "type": "function", "function": {"name": "run", "arguments": "{}"}}
+        yield {"role": "assistant", "content": narration or None, "tool_calls": [call]}
+        yield {"role": "tool", "tool_call_id": "c", "content": output}
+    elif dialect == "anthropic":
+        texts = [{"type": "text", "text": narration}] if narration else []
+        yield {"role": "assistant", "content": [*texts, {"type": "tool_use", "id": "c", "name": "run", "input": {}}]}
+        yield {"role": "user", "content": [{"type": "tool_result", "tool_use_id": "c", "content": output}]}
+    else:
+        yield {"role": "assistant", "content": narration}
+        yield {"role": "tool", "content": output}
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,214 @@
+"""Memories with the methods of mem0's clients for its platform."""
+
+import warnings
+from types import TracebackType
+from typing import Any, Protocol, Self
+
+from engram_client.asynchronous.mem0 import AsyncMemories
+from engram_client.document_batches import OFFSET_MAX
+from engram_client.errors import DeniedError, NotFoundError
+from engram_client.mem0_documents import (
+    APP,
+    OWNERS,
+    Item,
+    Payload,
+    metadata_of,
+    owner_id,
+    platform_item,
+    time_of,
+    user_of,
+)
+from engram_client.mem0_filters import last_moment
+
+PAGE_SIZE = 100
+
+DELETE_ARGUMENTS = (*OWNERS, APP, "filters", "metadata")
+
+INSTEAD = {
+    "chat": "a model of your own, with what `search` returns",
+    "create_memory_export": "`engram export`",
+    "get_memory_export": "`engram export`",
+    "get_summary": "`engram.context`",
+    "get_profile": "`engram.context`",
+    "generate_profile": "`engram.context`",
+    "get_profile_job": "`engram.context`",
+    "get_profile_settings": "`engram.context`",
+    "update_profile_settings": "`engram.context`",
+    "sample_profiles": "`engram.context`",
+    "project": "a tenant of the node",
+    "get_project": "a tenant of the node",
+    "update_project": "a tenant of the node",
+    "get_webhooks": "`engram.events`",
+    "create_webhook": "`engram.events`",
+    "update_webhook": "`engram.events`",
+    "delete_webhook": "`engram.events`",
+    "feedback": "`update` or `delete`",
+}
+"""What only the platform has, and what does that job here."""
+
+
+class Options(Protocol):
+    """Arguments in one of mem0's models."""
+
+    def model_dump(self, *, exclude_unset: bool) -> dict[str, Any]:
+        """Return them by name."""
+
+
+class AsyncPlatform:
+    """The same memories as `AsyncMemories` has, for programs that were written for the platform."""
+
+    def __init__(self, memories: AsyncMemories) -> None:
+        self.memories = memories
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
+    ) -> None:
+        await self.memories.aclose()
+
+    def __getattr__(self, name: str) -> Any:
+        if name in INSTEAD:
+            raise NotImplementedError(f"{name} is of mem0's platform; here it is {INSTEAD[name]}")
+        raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
+
+    async def add(self, messages: Any, options: Options | None = None, **given: Any) -> Item:
+        """Store messages word for word, each as a memory; those of the system are left out."""
+        asked = _asked(options, given)
+        named = {**(asked.get("filters") or {}), **asked}
+        owners: dict[str, Any] = {name: named.get(name) for name in OWNERS}
+        rest = {name: asked[name] for name in ("timestamp", "expiration_date", "infer") if asked.get(name) is not None}
+        about = {**metadata_of(asked.get("metadata")), **({APP: named[APP]} if named.get(APP) else {})}
+        return await self.memories.add(messages, metadata=about, **owners, **rest)
+
+    async def search(self, query: str, options: Options | None = None, **given: Any) -> Item:
+        """Return the memories that fit a question best, best first."""
+        response = await self.memories.search(query, **_narrowed(_asked(options, given)))
+        return {"results": [platform_item(item) for item in response["results"]]}
+
+    async def get_all(self, options: Options | None = None, **given: Any) -> Item:
+        """Return a page of the memories, those that changed last first, and how many there are."""
+        asked = _narrowed(_asked(options, given))
+        page, size = asked.pop("page", None) or 1, asked.pop("page_size", None) or PAGE_SIZE
+        found = (await self.memories.get_all(**{**asked, "top_k": OFFSET_MAX}))["results"]
+        end = page * size
+        return {
+            "count": len(found),
+            "next": str(page + 1) if end < len(found) else None,
+            "previous": str(page - 1) if page > 1 else None,
+            "results": [platform_item(item) for item in found[end - size : end]],
+        }
+
+    async def get(self, memory_id: str) -> Item | None:
+        """Return a memory; None if there is none."""
+        item = await self.memories.get(memory_id)
+        return None if item is None else platform_item(item)
+
+    async def update(
+        self, memory_id: str, options: Options | str | None = None, metadata: Payload | None = None, **given: Any
+    ) -> Item:
+        """Replace the text of a memory, its last day, or some of its metadata. mem0 1.x gives the text where 2.x gives options."""
+        asked = {"text": options, **given} if isinstance(options, str) else _asked(options, given)
+        rest = {name: asked[name] for name in ("text", "expiration_date", "data") if name in asked}
+        metadata = asked.get("metadata", metadata)
+        if asked.get("timestamp") is not None:
+            metadata = {**metadata_of(metadata), "created_at": time_of(asked["timestamp"])}
+        return await self.memories.update(memory_id, metadata=metadata, **rest)
+
+    async def delete(self, memory_id: str, delete_linked: bool = False) -> Item:  # noqa: ARG002, FBT001, FBT002 - mem0's programs give it
+        """Erase a memory with its history; no others are linked to it."""
+        return await self.memories.delete(memory_id)
+
+    async def delete_all(self, options: Options | None = None, **given: Any) -> Item:
+        """Erase all memories that have these owners, and fit `filters` and `metadata`.
+
+        Raises:
+            ValueError: There is no owner, or another argument: ignoring it would delete more than was meant.
+        """
+        arguments = {name: value for name, value in _asked(options, given).items() if value is not None}
+        if unknown := sorted(arguments.keys() - DELETE_ARGUMENTS):
+            raise ValueError(f"delete_all does not know {', '.join(unknown)}; it takes {', '.join(DELETE_ARGUMENTS)}")
+        parts: list[Payload] = [{name: {"eq": arguments[name]}} for name in (*OWNERS, APP) if name in arguments]
+        if arguments.get("filters", {}) != {}:
+            parts.append(arguments["filters"])
+        if arguments.get("metadata", {}) != {}:
+            parts.append({"metadata": arguments["metadata"]})
+        return await self.memories.delete_where({"AND": parts} if parts else {})
+
+    async def history(self, memory_id: str) -> list[Item]:
+        """Return the versions of a memory, oldest first."""
+        return await self.memories.history(memory_id)
+
+    async def users(self) -> Item:
+        """Return the users who have memories."""
+        names = [user_of(label) for *_, label in await self.memories.namespaces()]
+        results = [{"name": name, "type": "user"} for name in names if name is not None]
+        return {"count": len(results), "results": results}
+
+    async def delete_users(
+        self,
+        user_id: str | None = None,
+        agent_id: str | None = None,
+        app_id: str | None = None,
+        run_id: str | None = None,
+    ) -> Item:
+        """Erase all memories of a user, agent, app or run. A user of whom the node then has nothing is deleted, too."""
+        response = await self.delete_all(user_id=user_id, agent_id=agent_id, app_id=app_id, run_id=run_id)
+        if user_id is not None:
+            await self._forget_if_empty(owner_id("user_id", user_id))
+        return response
+
+    async def batch_update(self, memories: list[Payload]) -> Item:
+        """Update several memories, each given as `memory_id`, and `text` or `metadata`."""
+        for each in memories:
+            await self.memories.update(each["memory_id"], each.get("text"), each.get("metadata"))
+        return {"message": f"Successfully updated {len(memories)} memories"}
+
+    async def batch_delete(self, memories: list[Payload]) -> Item:
+        """Erase several memories, each given as `memory_id`.
+
+        Raises:
+            ValueError: An entry has other fields; then nothing is erased.
+        """
+        for each in memories:
+            if set(each) != {"memory_id"}:
+                raise ValueError(f"an entry of batch_delete is {each!r:.200}; it takes only {{'memory_id': ...}}")
+        for each in memories:
+            await self.memories.delete(each["memory_id"])
+        return {"message": f"Successfully deleted {len(memories)} memories"}
+
+    async def reset(self) -> Item:
+        """Erase all memories."""
+        users = (await self.users())["results"]
+        await self.memories.reset()
+        for user in users:
+            await self._forget_if_empty(user["name"])
+        return {"message": "Client reset successful. All users and memories deleted."}
+
+    async def _forget_if_empty(self, user_id: str) -> None:
+        """Delete a user, whose id the emptied namespace still has, unless that would erase what other programs wrote."""
+        user = self.memories.client.user(user_id)
+        try:
+            counts = (await user.view()).counts
+            if not (counts.sessions or counts.facts or counts.documents or await user.knowledge.history()):
+                await user.forget()
+        except NotFoundError:
+            return
+        except DeniedError as error:
+            warnings.warn(f"the memories are erased, but the id of the user stays: {error}", stacklevel=3)
+
+
+def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
+    return {**(options.model_dump(exclude_unset=True) if options else {}), **given}
+
+
+def _narrowed(asked: Payload) -> dict[str, Any]:
+    """Return arguments with those among the filters that the platform takes beside them, too."""
+    parts: list[Payload] = [{name: asked[name]} for name in (APP, "metadata", "categories") if asked.get(name)]
+    if asked.get("start_date"):
+        parts.append({"created_at": {"gte": asked["start_date"]}})
+    if asked.get("end_date"):
+        parts.append({"created_at": {"lte": last_moment(asked["end_date"])}})
+    rest = {name: asked[name] for name in asked.keys() - {APP, "metadata", "categories", "start_date", "end_date"}}
+    return {**rest, "filters": {"AND": [asked.get("filters") or {}, *parts]}} if parts else rest

@@ -1,0 +1,51 @@
+# Made from asynchronous/pagination.py by tools/client_twin.py: change it there.
+"""Paginated lists."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final, Generic, TypeVar
+
+from engram_client.call import Call, Page
+from engram_client.errors import NotFoundError
+from engram_client.synchronous.transport import Exchange
+
+T = TypeVar("T")
+
+ITEMS: Final = 200
+"""Items per page during an iteration: the most that a node returns."""
+
+
+class Pages(Generic[T]):
+    """A list of any length: `for item in pages` fetches as it goes, and leaves nothing out."""
+
+    def __init__(self, exchange: Exchange, call: Call[Page[T]], *, of_session: bool = False) -> None:
+        """`of_session`: if the session does not exist yet, the list is empty."""
+        self._exchange = exchange
+        self._call = call
+        self._of_session = of_session
+
+    def page(self, cursor: str | None = None, *, limit: int = 50) -> Page[T]:
+        """Return the first page, or the one at `cursor`, which is `next_cursor` of the page before.
+
+        `limit` is 1 to 200. A page may have fewer items although another one follows.
+        """
+        call = replace(self._call, query={**self._call.query, "limit": limit, "cursor": cursor})
+        try:
+            return self._exchange.ask(call)
+        except NotFoundError as error:
+            if self._of_session and error.code == "session_not_found":
+                return Page([], None)
+            raise
+
+    def all(self) -> list[T]:
+        """Return the whole list."""
+        return [item for item in self]
+
+    def __iter__(self) -> Iterator[T]:
+        page = self.page(limit=ITEMS)
+        while True:
+            for item in page.items:
+                yield item
+            if page.next_cursor is None:
+                return
+            page = self.page(page.next_cursor, limit=ITEMS)

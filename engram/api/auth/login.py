@@ -1,0 +1,95 @@
+"""The console's login: a token in an `HttpOnly` cookie. Nodes keep no sessions of logins, so every node accepts it.
+
+Browsers also send cookies with the requests of foreign pages (CSRF), so a cookie counts only in requests from this node's own pages.
+One with `Content-Type: application/json` is such a request: a foreign page needs a CORS preflight for it, which is refused.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from aiohttp import hdrs, web
+
+from engram.api.auth.origin_guard import FETCH_SITE, is_foreign
+from engram.api.http.errors import ForeignPageError, TooManyTriesError
+from engram.api.http.responses import JSON
+from engram.util.clock import Clock
+from engram.util.lru import LRU
+
+LIFE_S: Final = 43_200
+"""Half a day: who comes back the next morning logs in again."""
+
+COOKIE: Final = "engram-"
+"""Beginning of the cookie's name. The rest identifies the cluster: a browser sends the cookies of a host to all of its ports."""
+
+SECURE: Final = "__Host-"
+"""Prefix of the name over TLS: browsers accept such a cookie only from the host itself, not from another one of its domain."""
+
+CLIENT: Final = "Engram-Client"
+"""Header in which another process of the node says from which address a request came."""
+
+TRIES_MAX: Final = 10
+WINDOW_S: Final = 60.0
+ADDRESSES_MAX: Final = 10_000
+
+_READS: Final = frozenset({hdrs.METH_GET, hdrs.METH_HEAD})
+
+
+def tokens_in(headers: Mapping[str, str], method: str) -> Sequence[str]:
+    """Return the tokens in a request's cookies, also those for other clusters; none if a foreign page may have sent the request."""
+    said = headers.get(hdrs.COOKIE)
+    if said is None or is_foreign(headers):
+        return ()
+    is_json = headers.get(hdrs.CONTENT_TYPE, "").partition(";")[0].strip().lower() == JSON
+    if not is_json and (method not in _READS or headers.get(FETCH_SITE) != "same-origin"):
+        return ()
+    pairs = (part.strip().partition("=") for part in said.split(";"))
+    return [value for name, _, value in pairs if value and name.removeprefix(SECURE).startswith(COOKIE)]
+
+
+def cookie(request: web.BaseRequest, token: str, home: str) -> Mapping[str, str]:
+    """Return the `Set-Cookie` header that stores a token for the cluster `home`; an empty token deletes the cookie.
+
+    Raises:
+        ForeignPageError: A page of another origin asks for it.
+    """
+    if is_foreign(request.headers):
+        raise ForeignPageError("the request came from a page of another site; only the node's own console can log in")
+    is_secure = request.secure or request.headers.get(hdrs.ORIGIN, "").startswith("https://")  # a proxy may speak TLS
+    name, rest = (SECURE + COOKIE + home, "; Secure") if is_secure else (COOKIE + home, "")
+    life_s = LIFE_S if token else 0
+    return {hdrs.SET_COOKIE: f"{name}={token}; Path=/; Max-Age={life_s}; HttpOnly; SameSite=Strict{rest}"}
+
+
+def address_of(request: web.BaseRequest) -> str:
+    """Return the address that a request came from."""
+    return request.remote or str(request.headers.get(CLIENT, ""))
+
+
+class LoginThrottle:
+    """Counts wrong keys by the address that they came from."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._wrong: LRU[str, tuple[float, int]] = LRU(ADDRESSES_MAX)
+        """By address: the time of the first wrong key of the current window, and their count."""
+
+    def check(self, address: str) -> None:
+        """Check that an address may try a key.
+
+        Raises:
+            TooManyTriesError: It tried too many wrong ones.
+        """
+        if self._latest(address)[1] >= TRIES_MAX:
+            raise TooManyTriesError(
+                f"{TRIES_MAX} wrong keys came from this address within {WINDOW_S:g} s: wait as long before the next attempt"
+            )
+
+    def note(self, address: str) -> None:
+        """Count a wrong key."""
+        first_s, count = self._latest(address)
+        self._wrong.put(address, (first_s, count + 1))
+
+    def _latest(self, address: str) -> tuple[float, int]:
+        now_s = self._clock.monotonic_s()
+        first_s, count = self._wrong.get(address) or (now_s, 0)
+        return (first_s, count) if now_s - first_s < WINDOW_S else (now_s, 0)

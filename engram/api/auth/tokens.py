@@ -1,0 +1,162 @@
+"""Short-lived tokens with fewer rights, signed offline by the holder of a key.
+
+A token is a JWT (EdDSA) whose `kid` is the id of the key, signed with the key's own secret. Its claims can only restrict the access
+of the key, and it is invalid as soon as the key is.
+"""
+
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Annotated, Final, NamedTuple
+
+import jwt
+import msgspec
+from jwt.algorithms import OKPAlgorithm
+from jwt.types import SigOptions
+from msgspec import UNSET, Meta, UnsetType
+
+from engram.api.auth.credentials import Signer, verifier
+from engram.api.auth.rights import MEMORY, Access, granted
+from engram.errors import UnauthenticatedError
+from engram.events import Reach, Right
+from engram.util.lru import LRU
+
+ALGORITHM: Final = "EdDSA"
+ED25519: Final = "Ed25519"
+"""The same algorithm, by its name in RFC 9864."""
+
+LIFE_S_MAX: Final = 86_400
+SKEW_S: Final = 60
+"""Accepted clock skew of the signer."""
+
+KNOWN_MAX: Final = 4096
+"""Size of the cache of verified tokens: to verify a signature takes 200 us."""
+
+Text = Annotated[str, Meta(min_length=1)]
+
+
+class TokenClaims(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The claims of a token. Unknown ones are refused: one may be a misspelt limit."""
+
+    exp: float
+    """Seconds since 1970."""
+    iat: float | UnsetType = UNSET
+    nbf: float = 0
+    rights: Annotated[tuple[Right, ...], Meta(min_length=1)] | UnsetType = UNSET
+    """Left out: those of the key. `null` is refused: it may be a limit that somebody forgot to fill in."""
+    user_id: Text | UnsetType = UNSET
+    agent_id: Text | UnsetType = UNSET
+    session_prefix: Text | UnsetType = UNSET
+
+
+class Token(NamedTuple):
+    """A token with a valid signature."""
+
+    public_key: bytes
+    claims: TokenClaims
+
+
+def signatures(options: SigOptions | None = None) -> jwt.PyJWS:
+    """Return a signer and verifier of JWTs that knows Ed25519 by both names."""
+    known = jwt.PyJWS(options=options)
+    known.register_algorithm(ED25519, OKPAlgorithm())
+    return known
+
+
+_jws = signatures()
+_claims = msgspec.json.Decoder(TokenClaims)
+
+
+def sign(signer: Signer, claims: TokenClaims) -> str:
+    """Return a token."""
+    return _jws.encode(
+        msgspec.json.encode(claims), signer.private_key, algorithm=ALGORITHM, headers={"kid": signer.key_id}
+    )
+
+
+def signer_in(text: str) -> str | None:
+    """Return the `kid` of a token; None: it is no token."""
+    if text.count(".") != 2:  # noqa: PLR2004 - head, claims and signature
+        return None
+    try:
+        return str(_jws.get_unverified_header(text).get("kid", ""))
+    except (jwt.PyJWTError, RecursionError):
+        return None
+
+
+class Tokens:
+    """Verifies tokens, and caches the last ones by their hash."""
+
+    def __init__(self) -> None:
+        self._known: LRU[bytes, Token] = LRU(KNOWN_MAX)
+
+    def read(self, text: str, public_key: bytes, now_ms: int) -> TokenClaims:
+        """Return the claims of a token that was signed with the key of this public key.
+
+        Raises:
+            UnauthenticatedError: It is invalid, expired, not valid yet, or valid for too long.
+        """
+        digest = sha256(text.encode("utf-8", "surrogateescape")).digest()
+        known = self._known.get(digest)
+        if known is None or known.public_key != public_key:
+            known = Token(public_key, _read(text, public_key))
+        check_times(known.claims.nbf, known.claims.exp, now_ms)
+        if known.claims.exp > now_ms / 1000 + LIFE_S_MAX + SKEW_S:
+            raise UnauthenticatedError(f"the token is valid for longer than {LIFE_S_MAX // 3600} hours, the limit")
+        self._known.put(digest, known)
+        return known.claims
+
+
+def check_times(not_before_s: float, expires_s: float, now_ms: int) -> None:
+    """Raise UnauthenticatedError if a token has expired, or is not valid yet."""
+    if expires_s <= now_ms / 1000:
+        raise UnauthenticatedError("the token has expired")
+    if not_before_s > now_ms / 1000 + SKEW_S:
+        ahead_s = not_before_s - now_ms / 1000
+        raise UnauthenticatedError(
+            f"the token is not valid yet: it begins {ahead_s:.0f} s after this node's time, and {SKEW_S} s are allowed"
+        )
+
+
+def _read(text: str, public_key: bytes) -> TokenClaims:
+    try:
+        return _claims.decode(_jws.decode(text, verifier(public_key), algorithms=[ALGORITHM, ED25519]))
+    except msgspec.MsgspecError as error:
+        raise UnauthenticatedError(f"the claims of the token are invalid: {error}") from None
+    except (jwt.PyJWTError, RecursionError):
+        raise UnauthenticatedError("the token is not signed with the key that it names") from None
+
+
+def narrowed(access: Access, claims: TokenClaims) -> Access:
+    """Return the access of a key, restricted by the claims of a token that it signed.
+
+    Raises:
+        UnauthenticatedError: The token claims more than its key may do.
+    """
+    rights = access.rights if claims.rights is UNSET else granted(claims.rights)
+    more = sorted(rights - access.rights)
+    if more:
+        raise UnauthenticatedError(f"the token claims rights that its key does not have: {', '.join(more)}")
+    own = access.reach
+    reach = Reach(
+        user_id=_either("user_id", own.user_id, claims.user_id),
+        agent_id=_either("agent_id", own.agent_id, claims.agent_id),
+        session_prefix=_either("session_prefix", own.session_prefix, claims.session_prefix, str.startswith),
+    )
+    return access._replace(
+        rights=rights & MEMORY if reach.is_limited else rights, reach=reach, ends_at_ms=ending(access, claims.exp)
+    )
+
+
+def ending(access: Access, expires_s: float) -> int:
+    """Return when a token expires that was signed with a key of this access, in milliseconds since 1970: not after the key."""
+    return min(int(1000 * expires_s), access.ends_at_ms or int(1000 * expires_s))
+
+
+def _either(
+    name: str, own: str | None, claimed: str | UnsetType, is_within: Callable[[str, str], bool] = str.__eq__
+) -> str | None:
+    if claimed is UNSET:
+        return own
+    if own is not None and not is_within(claimed, own):
+        raise UnauthenticatedError(f"the token claims another {name} than its key is limited to")
+    return claimed

@@ -1,0 +1,93 @@
+"""The parts of a node that handlers can use besides memory. None of them gives access to memory."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple, Protocol
+
+from engram.api.audit import Audit
+from engram.api.auth.authenticator import Authenticator
+from engram.api.auth.origin_guard import OriginGuard
+from engram.api.fair_queue import FairQueue
+from engram.api.http.bodies import BODY_DEADLINE_S
+from engram.api.http.open_streams import OpenStreams
+from engram.ingest import Ingest
+from engram.log.cluster import Cluster
+from engram.observability.metrics import Metrics
+from engram.observability.tracing import Tracer
+from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.runner import MaintenanceRunner
+from engram.util.clock import Clock
+from engram.workers.consolidation import ConsolidationWorker
+from engram.workers.embedding.reembed_requests import ReembedRequests
+
+WAIT_S = 5.0
+"""How long a request waits for an index to be applied or an erasure to be done, before it answers with an error."""
+
+
+class Applied(Protocol):
+    """Waits for entries to be applied: the projector, or an earlier state of memory, which gets no new ones."""
+
+    @property
+    def due_index(self) -> int:
+        """The entry that a read should wait for briefly; 0: none."""
+
+    async def catch_up(self) -> None:
+        """Wait briefly for the entry at `due_index`."""
+
+    async def wait_applied(self, index: int, timeout_s: float) -> None:
+        """Return when reads here see the entry at `index`.
+
+        Raises:
+            NotReadyError: They did not within `timeout_s`.
+        """
+
+
+LEADER = "leader"
+"""The dependency that only other nodes can provide."""
+
+
+class Dependency(NamedTuple):
+    """Something that the node depends on."""
+
+    name: str
+    ready: bool
+    detail: str
+    required: bool = True
+    """True: the node is not ready without it; False: the node works with reduced function."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class HandlerServices:
+    """The parts of a node that answer for the node itself."""
+
+    applied: Applied
+    ingest: Ingest
+    clock: Clock
+    metrics: Metrics
+    new_id: Callable[[], str]
+    readiness: Callable[[], Awaitable[Sequence[Dependency]]]
+    version: str
+    cluster: Cluster | None = None
+    """None: the node runs standalone."""
+    digests: Callable[[], Digests | None] = lambda: None
+    """The latest digests of the read models; None before the first."""
+    upkeep: MaintenanceRunner | None = None
+    """None: nothing is verified or rebuilt here."""
+    reembeds: ReembedRequests | None = None
+    """None: nothing is embedded here."""
+    consolidates: ConsolidationWorker | None = None
+    """None: nothing is summarized here."""
+    read_only: str | None = None
+    """Why nothing can be written here; None: it can."""
+    audit: Audit | None = None
+    """None: reads are not audited."""
+    tracer: Tracer | None = None
+    """None: no traces are made."""
+    guard: OriginGuard = field(default_factory=OriginGuard)
+    entrance: Authenticator = field(default_factory=Authenticator)
+    turns: FairQueue = field(default_factory=FairQueue)
+    streams: OpenStreams = field(default_factory=OpenStreams)
+    floor_index: int = 0
+    """The commit index when the node started. Until it is applied, reads would lack acknowledged writes."""
+    wait_s: float = WAIT_S
+    body_deadline_s: float = BODY_DEADLINE_S

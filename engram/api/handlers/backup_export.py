@@ -1,0 +1,113 @@
+"""Copies of the log: a backup as it is, an export as events."""
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from typing import Annotated, Literal
+
+from msgspec import Meta, Struct
+
+from engram.api.handlers.imports import EXPORT_TYPE
+from engram.api.http.parameters import Identifier
+from engram.api.http.responses import Stream
+from engram.api.query_params import AfterIndex, OfSession
+from engram.api.request_context import QueryContext, RequestContext
+from engram.api.route import READ_PROBLEMS, Route
+from engram.errors import InvalidError, NoLeaderError, NotReadyError, UnauthenticatedError
+from engram.log.cluster import Cluster
+
+BACKUP_TYPE = "application/octet-stream"
+
+
+class CopyQuery(Struct, frozen=True, kw_only=True):
+    """Whether a copy may lack the newest writes."""
+
+    stale: Annotated[
+        bool, Meta(description="Copy the node as it is, without asking the leader: newer writes may be missing.")
+    ] = False
+
+
+class ExportQuery(CopyQuery, frozen=True, kw_only=True):
+    """Which events to export."""
+
+    after: AfterIndex = 0
+    session_id: OfSession | None = None
+    user_id: (
+        Annotated[Identifier, Meta(description="Only events of the sessions, facts and documents of this user.")] | None
+    ) = None
+    only: (
+        Annotated[
+            Literal["deletions"],
+            Meta(description="`deletions`: what was deleted, by ids and times, without any text."),
+        ]
+        | None
+    ) = None
+
+
+async def get_backup(call: QueryContext[CopyQuery]) -> Stream:
+    """Return an online backup of the log, consistent as of one log index."""
+    parts = call.backup()
+    await _see(call)
+    return Stream(_noted(_while_admitted(call, parts), call), BACKUP_TYPE)
+
+
+async def _noted(parts: AsyncGenerator[bytes], call: RequestContext) -> AsyncGenerator[bytes]:
+    """Yield `parts`, and note when the last one was taken."""
+    async with aclosing(parts):
+        async for part in parts:
+            yield part
+    call.node.metrics.last_backup_timestamp_seconds.set(call.node.clock.now_ms() / 1000)
+
+
+async def get_export(call: QueryContext[ExportQuery]) -> Stream:
+    """Export the events of the caller's tenant, of a user, or of one session, as JSON lines."""
+    query = call.query
+    if query.user_id is not None and (query.session_id is not None or query.only is not None):
+        raise InvalidError("user_id goes with neither session_id nor only: the deletion of a session names no user")
+    parts = call.memory.export(
+        after=query.after, session_id=query.session_id, user_id=query.user_id, only_deletions=query.only == "deletions"
+    )
+    await _see(call)
+    return Stream(_while_admitted(call, parts), EXPORT_TYPE)
+
+
+async def _while_admitted(call: RequestContext, parts: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+    """Yield the parts of a copy, which breaks off when the key ends."""
+    async with aclosing(parts):
+        async for part in parts:
+            if not call.node.entrance.is_good(call.access):
+                raise UnauthenticatedError("the key expired or was revoked during the copy")
+            yield part
+
+
+async def _see(call: QueryContext[CopyQuery]) -> None:
+    """Return once this node has seen all that was acknowledged anywhere before this request.
+
+    With `stale` it may lack some of that, so that the last node alive can be copied, too.
+    """
+    node = call.node
+    if node.cluster is not None and not call.query.stale:
+        index = await _read_index(node.cluster, call.applied_index)
+        await node.applied.wait_applied(index, node.wait_s)
+        call.read_index = call.applied_index
+
+
+async def _read_index(cluster: Cluster, applied_index: int) -> int:
+    try:
+        return await cluster.read_index()
+    except (NoLeaderError, NotReadyError) as error:
+        raise type(error)(
+            f"{error}, so a copy may lack what was acknowledged elsewhere: with `--stale`, or ?stale=true, this node is copied as "
+            f"it is, up to entry {applied_index} or beyond"
+        ) from None
+
+
+ROUTES: Sequence[Route] = (
+    Route(
+        "GET", "/backup", get_backup, needs="backup", tag="service", answer_type=BACKUP_TYPE,
+        problems=["overloaded", *READ_PROBLEMS],
+    ),
+    Route(
+        "GET", "/export", get_export, needs="tenant", tag="service", answer_type=EXPORT_TYPE,
+        problems=["overloaded", *READ_PROBLEMS],
+    ),
+)  # fmt: skip

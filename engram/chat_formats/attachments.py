@@ -1,0 +1,78 @@
+"""What a message has beside its text, as a request sends it: calls of tools, results, thoughts, pictures and files. Pure."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+_SPOKEN: Final = frozenset({"role", "name", "content"})
+
+_MEDIA: Final = frozenset(
+    {
+        "image",
+        "image_url",
+        "input_image",
+        "document",
+        "file",
+        "input_file",
+        "input_audio",
+        "video_url",
+        "container_upload",
+    }
+)
+"""Types of parts that are pictures, files or sounds, or name one."""
+
+_OF_TEXT: Final = frozenset({"text", "content"})
+"""Types of a document's source that are text."""
+
+
+class Attachments(NamedTuple):
+    """What costs something beside the text."""
+
+    json: str
+    """Empty where there is nothing."""
+    media: int
+    """How many pictures, files and sounds there are; none of them is in `json`."""
+
+
+def attachments_of(told: Sequence[Mapping[str, Any]], text: str) -> Attachments:
+    """Return what messages of a request have beside their `text`."""
+    fields: list[Mapping[str, Any]] = []
+    media = 0
+    for message in told:
+        said = {key: value for key, value in message.items() if key not in _SPOKEN and value not in (None, text)}
+        content = message.get("content")
+        parts = content if isinstance(content, list) else []
+        media += _media_in(parts)
+        rest = _textless(parts)
+        if said or rest:
+            fields.append({**said, "content": rest} if rest else said)
+    return Attachments(msgspec.json.encode(fields).decode() if fields else "", media)
+
+
+def _is_media(part: Mapping[str, Any]) -> bool:
+    source = part.get("source")
+    return part.get("type") in _MEDIA and not (isinstance(source, dict) and source.get("type") in _OF_TEXT)
+
+
+def _media_in(parts: Sequence[Mapping[str, Any]]) -> int:
+    inside = (part["content"] for part in parts if isinstance(part.get("content"), list))
+    return sum(map(_is_media, parts)) + sum(map(_media_in, inside))
+
+
+def _textless(parts: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
+    """Return parts without texts, pictures and files; a part that is nothing else is left out."""
+    lighter = [_part_textless(part) for part in parts if not _is_media(part)]
+    return [part for part in lighter if part.keys() - {"type"}]
+
+
+def _part_textless(part: Mapping[str, Any]) -> Mapping[str, Any]:
+    is_text = part.get("type") == "document"  # whose source is text: `_is_media` has the others
+    rest = {
+        key: value
+        for key, value in part.items()
+        if value is not None and key not in {"text", "content"} and not (is_text and key == "source")
+    }
+    content = part.get("content")
+    inside = _textless(content) if isinstance(content, list) else ()
+    return {**rest, "content": inside} if inside else rest

@@ -1,0 +1,85 @@
+"""What is kept of messages, as JSON: checked before it is recorded, and compared by the fold.
+
+The comparisons are part of the fold: they say the same in every version.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from engram.errors import InvalidError
+
+DEPTH_MAX: Final = 100
+"""Of arrays and objects inside one another. The fold reads them, and no node may find too deep what another took."""
+
+_ACTS: Final = (
+    "tool_calls", "tool_call_id", "function_call", "call_id", "arguments", "input", "output", "action", "operation",
+)  # fmt: skip
+"""Fields that say what a message does; in others the same message may differ when it is sent again."""
+
+_WORDS: Final = ("text", "input_text", "output_text", "refusal")
+"""Types of parts that are compared as the text of the message."""
+
+_MARK: Final = "cache_control"
+"""Clients of Anthropic's API move it from message to message while a conversation grows."""
+
+
+def check_json(field: str, text: str) -> object:
+    """Return the value of JSON that is to be kept.
+
+    Raises:
+        InvalidError: It is none, has several lines, or is nested too deeply.
+    """
+    try:
+        value = msgspec.json.decode(text)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+        raise InvalidError(f"{field} is not JSON: {error}") from None
+    if "\n" in text or "\r" in text:
+        raise InvalidError(f"{field} has several lines; it takes compact JSON")
+    if _is_deeper(value, DEPTH_MAX):
+        raise InvalidError(f"{field} has more than {DEPTH_MAX} arrays and objects inside one another")
+    return value
+
+
+def is_same_json(one: str, other: str | None) -> bool:
+    """Return whether two texts of JSON say the same: the order of an object's keys does not count."""
+    return other is not None and _ordered(msgspec.json.decode(one)) == _ordered(msgspec.json.decode(other))
+
+
+def has_same_calls_and_media(one: str, other: str | None) -> bool:
+    """Return whether what `one` calls, answers or shows is in `other`, too; both as `take` keeps messages."""
+    acts = _acts(one)
+    return not acts or _ordered(acts) == _ordered({} if other is None else _acts(other))
+
+
+def _acts(original: str) -> Mapping[str, Any]:
+    message = msgspec.json.decode(original)
+    if not isinstance(message, dict):  # imported so
+        message = {"content": [message]}
+    content = message.get("content")
+    parts = content if isinstance(content, list) else ()
+    acts = {key: message[key] for key in _ACTS if key in message}
+    acts["content"] = [part for part in parts if not isinstance(part, dict) or part.get("type", "text") not in _WORDS]
+    return {key: _plain(value) for key, value in acts.items() if value}
+
+
+def _plain(value: Any) -> Any:
+    """Return a value without marks and without fields that are null."""
+    if isinstance(value, dict):
+        return {key: _plain(each) for key, each in value.items() if each is not None and key != _MARK}
+    return [_plain(each) for each in value] if isinstance(value, list) else value
+
+
+def _ordered(value: object) -> bytes:
+    return msgspec.json.encode(value, order="sorted")
+
+
+def _is_deeper(value: object, depth: int) -> bool:
+    level = [value]
+    for _ in range(depth + 1):
+        outer = [each for each in level if isinstance(each, dict | list)]
+        if not outer:
+            return False
+        level = [inner for each in outer for inner in (each.values() if isinstance(each, dict) else each)]
+    return True

@@ -1,0 +1,170 @@
+"""Giving a message back: as it was sent, or in the shape that OpenAI's or Anthropic's API takes."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
+from typing import Any, Final, Literal, Protocol
+
+import msgspec
+
+from engram.chat_formats.anthropic_blocks import Block, blocks_of, is_anthropic, is_item
+from engram.chat_formats.parse import TEXT, has_text
+from engram.chat_formats.sanitize import sanitize_message
+from engram.events import Role
+
+Dialect = Literal["openai", "anthropic"]
+Message = dict[str, Any]
+
+REASONING: Final = ("reasoning_content", "reasoning", "reasoning_details")
+"""What a model thought, as servers that speak OpenAI's protocol name it: some refuse a call of a tool that comes back without."""
+
+_ASKED: Final = frozenset(
+    {"role", "content", "refusal", "audio", "function_call", "tool_calls", "tool_call_id", *REASONING}
+)
+"""Fields that a request to OpenAI's Chat Completions, or to a server that speaks it, takes back."""
+
+
+class Row(Protocol):
+    """The part of a stored message that is looked at."""
+
+    @property
+    def role(self) -> Role:
+        """Whose it is here."""
+
+    @property
+    def name(self) -> str | None:
+        """Who speaks, where the role does not say it."""
+
+    @property
+    def text(self) -> str:
+        """What it says; empty where nothing in it is text."""
+
+    @property
+    def original(self) -> str | None:
+        """What was sent, as `take` keeps it."""
+
+
+def restore(original: str, text: str) -> Any:
+    """Return a message as it was sent, less `id`, `name`, `timestamp`, `metadata` and `data`."""
+    message = msgspec.json.decode(original)
+    if not isinstance(message, dict):  # imported so
+        return message
+    content = message.get("content")
+    if content == TEXT:
+        message["content"] = text
+    elif isinstance(content, list):
+        message["content"] = [
+            {**part, "text": text} if isinstance(part, dict) and has_text(part, TEXT) else part for part in content
+        ]
+    return message
+
+
+def as_sent(row: Row) -> Message:
+    """Return a stored message as it was sent, as far as it is sound, with its `name`: that says which function was called."""
+    plain = {"role": row.role, "content": row.text}
+    sent = plain if row.original is None else sanitize_message(restore(row.original, row.text)) or plain
+    if row.name is not None:
+        sent["name"] = row.name
+    return sent
+
+
+def original_messages(row: Row, dialect: Dialect) -> Sequence[Message]:
+    """Return a stored message as a request to that API has it.
+
+    One that was sent in this dialect comes back as it was, calls, results and pictures included; one of another is
+    translated. For OpenAI (Chat Completions) the results of several tools are several messages. What a dialect has no
+    words for (signed thinking, calls of a server's own tools, sounds) is left out of a translation, so there may be none.
+
+    For Anthropic a result of a tool is a user's message, and has to stand right behind its call: whoever puts messages
+    together joins those of one role. A `system` message keeps its role in both.
+    """
+    sent = as_sent(row)
+    if dialect == "anthropic":
+        role = "user" if row.role == "tool" else row.role
+        content = sent["content"] if isinstance(sent.get("content"), str) else None
+        blocks = blocks_of(sent)
+        if content is not None and [block["type"] for block in blocks] == ["text"]:
+            return [{"role": role, "content": content}]
+        return [{"role": role, "content": blocks}] if blocks else []
+    if is_item(sent) or is_anthropic(sent):
+        return list(_for_openai(row.role, blocks_of(sent)))
+    return [_asked(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
+
+
+def _asked(sent: Message) -> Message:
+    """Return a message of an answer as the next request takes it."""
+    message = {key: value for key, value in sent.items() if key in _ASKED or key == "name"}
+    if message.get("tool_calls") == []:  # as some SDKs and servers say that there are none; the API refuses it
+        del message["tool_calls"]
+    if isinstance(message.get("audio"), dict):
+        message["audio"] = {"id": message["audio"].get("id")}
+    return message
+
+
+def _for_openai(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
+    """Yield results of tools first: they have to stand right behind their calls."""
+    blocks = list(_uncut(blocks))
+    for block in blocks:
+        if block["type"] == "tool_result":
+            texts = [part["text"] for part in _parts(_inner(block)) if part["type"] == "text"]
+            yield {"role": "tool", "tool_call_id": block.get("tool_use_id"), "content": "\n".join(texts)}
+    pictures = [part for block in blocks for part in _parts(_inner(block)) if part["type"] != "text"]
+    parts = [*_parts(blocks), *pictures]
+    calls = [_call(block) for block in blocks if block["type"] == "tool_use"]
+    if not parts and not calls:
+        return
+    is_text = all(part["type"] == "text" for part in parts)
+    content = "\n".join(part["text"] for part in parts) if is_text else parts
+    speaker = "user" if role == "tool" else role
+    yield {"role": speaker, "content": content or None, **({"tool_calls": calls} if calls else {})}
+
+
+def _uncut(blocks: Sequence[Block]) -> Iterator[Block]:
+    """Yield blocks; texts that follow one another are one where citations have cut it into them."""
+    for is_text, some in groupby(blocks, lambda block: block.get("type", "text") == "text"):
+        run = list(some)
+        if is_text and any(block.get("citations") for block in run):
+            yield {"type": "text", "text": "".join(block["text"] for block in run)}
+        else:
+            yield from run
+
+
+def _inner(block: Block) -> Sequence[Block]:
+    return _contained(block.get("content")) if block["type"] == "tool_result" else []
+
+
+def _contained(content: str | Sequence[Block] | None) -> Sequence[Block]:
+    return [{"type": "text", "text": content}] if isinstance(content, str) else content or []
+
+
+def _call(block: Block) -> Message:
+    arguments = msgspec.json.encode(block.get("input") or {}).decode()
+    return {
+        "id": block.get("id"),
+        "type": "function",
+        "function": {"name": block.get("name"), "arguments": arguments},
+    }
+
+
+def _parts(blocks: Sequence[Block]) -> Iterator[Message]:
+    for block in blocks:
+        source = block["source"] if isinstance(block.get("source"), dict) else {}
+        match block.get("type", "text"), source.get("type"):
+            case "text", _:
+                yield from [{"type": "text", "text": block["text"]}] if block["text"].strip() else []
+            case "search_result", _:
+                yield from _parts(_contained(block.get("content")))
+            case "document", "content":
+                yield from _parts(_contained(source.get("content")))
+            case "document", "text":
+                yield {"type": "text", "text": source.get("data")}
+            case "image", "base64" | "url":
+                yield {"type": "image_url", "image_url": {"url": _url(source)}}
+            case "document", "base64":
+                name = block.get("title") or "document.pdf"
+                yield {"type": "file", "file": {"filename": name, "file_data": _url(source)}}
+            case _:
+                pass
+
+
+def _url(source: Mapping[str, Any]) -> str:
+    return source["url"] if source["type"] == "url" else f"data:{source['media_type']};base64,{source['data']}"

@@ -1,0 +1,116 @@
+"""Types of command-line arguments: each function parses a text, or raises an error that says what is wrong with it."""
+
+import argparse
+from pathlib import Path
+from typing import get_args
+from urllib.parse import urlsplit
+
+from engram.errors import RequestError
+from engram.events import Right
+from engram.limits import check_namespace
+from engram.session_ids import namespace_id
+from engram.util.addresses import PORT_MAX, parse_address
+
+
+def rights(value: str) -> list[str]:
+    """Return the rights in `value`, which are separated by commas."""
+    named = value.split(",")
+    wrong = [right for right in named if right not in get_args(Right)]
+    if wrong:
+        raise argparse.ArgumentTypeError(
+            f"{wrong[0]!r} is no right: it takes any of {', '.join(get_args(Right))}, with commas"
+        )
+    return named
+
+
+def url(value: str) -> str:
+    """Return the address of a node, without a slash at its end."""
+    full = value if "://" in value else f"http://{value}"
+    try:
+        parts = urlsplit(full)
+        sound = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0
+    except ValueError:
+        sound = False
+    if not sound:
+        raise argparse.ArgumentTypeError(f"{value!r} is not the address of a node, as in http://127.0.0.1:3000")
+    return full.rstrip("/")
+
+
+def namespace(value: str) -> str:
+    """Return the id of the session that stands for a namespace of documents, whose labels are joined by dots."""
+    try:
+        return namespace_id(check_namespace(value.split(".")))
+    except RequestError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def address(value: str) -> str:
+    """Return host and port in their normal form."""
+    try:
+        return str(parse_address(value, port_min=1))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{value!r} is no address: {error}") from None
+
+
+def port(value: str) -> int:
+    """Return a port, 0 for any."""
+    if not value.isdecimal() or int(value) > PORT_MAX:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a port, 0 to {PORT_MAX}")
+    return int(value)
+
+
+def after(value: str) -> int:
+    """Return a log index, or 0, which is before the first entry."""
+    return 0 if value == "0" else index(value)
+
+
+def indexes(value: str) -> list[int]:
+    """Return the numbers in `value`, in order, each once."""
+    return sorted({index(each.strip()) for each in value.split(",")})
+
+
+def hours(value: str) -> int:
+    """Return the lifetime of a token, in hours."""
+    from engram.api.auth.tokens import LIFE_S_MAX  # noqa: PLC0415 - cryptography takes long to import
+
+    if not value.isdecimal() or not 1 <= int(value) <= LIFE_S_MAX // 3600:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number of hours from 1 to {LIFE_S_MAX // 3600}")
+    return int(value)
+
+
+def days(value: str) -> int:
+    """Return the lifetime of a certificate or key, in days."""
+    from engram.tls.nodes import AUTHORITY_DAYS  # noqa: PLC0415 - cryptography takes long to import
+
+    if not value.isdecimal() or not 1 <= int(value) <= AUTHORITY_DAYS:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number of days from 1 to {AUTHORITY_DAYS}")
+    return int(value)
+
+
+def limit(value: str) -> int | None:
+    """Return a limit; None: no limit."""
+    if value == "none":
+        return None
+    if not value.isdecimal():
+        raise argparse.ArgumentTypeError(f"{value!r} is neither a whole number nor 'none'")
+    return int(value)
+
+
+def index(value: str) -> int:
+    """Return a log index, or another count from 1 on."""
+    if not value.isdecimal() or int(value) < 1:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a whole number of 1 or more")
+    return int(value)
+
+
+def path(value: str) -> Path:
+    """Return the path of a file or folder for which no standard stream can stand in."""
+    if value == "-":
+        raise argparse.ArgumentTypeError("'-' (standard input or output) cannot be used here: name a path")
+    return Path(value).absolute() if Path(value) == Path("-") else Path(value)
+
+
+def folder(value: str) -> str:
+    """Return the name of a folder as it was given, for a setting."""
+    path(value)
+    return value

@@ -1,0 +1,193 @@
+"""Requests of commands to a running node, and their errors."""
+
+import asyncio
+import os
+import ssl
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing, asynccontextmanager
+from contextvars import ContextVar
+from typing import TypeVar
+
+import aiohttp
+import msgspec
+
+from engram.api.auth.authenticator import KEY_HEADER, TENANT_HEADER
+from engram.api.http.common_schemas import Problem
+from engram.errors import ConfigError, EngramError
+
+CONNECT_S = 5.0
+CA_FILE = "ENGRAM_CA_FILE"
+FAREWELL_S = 0.25
+"""Time for TLS connections to shut down, as aiohttp's manual recommends."""
+
+SILENCE_S = 60.0
+"""Timeout for the next bytes of an answer."""
+
+# OpenSSL's X509_V_ERR_* codes, from x509_vfy.h; the ssl module has no names for them.
+_OTHER_NAME = frozenset({62, 64})
+_OUT_OF_DATE = {9: "is not valid yet", 10: "has expired"}
+_UNKNOWN_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
+
+View = TypeVar("View")
+
+
+_headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # noqa: B039 - nobody changes it
+
+
+class RemoteError(EngramError):
+    """A node refused a request, or none answers at the address."""
+
+
+def identify(key: str | None, tenant: str | None) -> None:
+    """Send a key, and name a tenant, with every request of this command.
+
+    Not as `Authorization`: the client drops that header when it is redirected to the leader.
+    """
+    said = {KEY_HEADER: key, TENANT_HEADER: tenant}
+    _headers.set({name: value for name, value in said.items() if value})
+
+
+def own_key() -> str | None:
+    """Return the key of this command; None: it was given none."""
+    return _headers.get().get(KEY_HEADER)
+
+
+@asynccontextmanager
+async def open_client(
+    url: str, limits: aiohttp.ClientTimeout, *, is_kept: bool = True
+) -> AsyncIterator[aiohttp.ClientSession]:
+    """Open an HTTP client for the node at `url`, with the key of this command. `is_kept`: connections are reused.
+
+    Over TLS it trusts the authorities in ENGRAM_CA_FILE, else those of this machine.
+
+    Raises:
+        ConfigError: That file has no certificates.
+    """
+    has_tls = url.startswith("https:")
+    connector = aiohttp.TCPConnector(ssl=_trusted() if has_tls else True, force_close=not is_kept)
+    try:
+        async with aiohttp.ClientSession(timeout=limits, connector=connector, headers=_headers.get()) as client:
+            yield client
+    finally:
+        if has_tls:  # aiohttp does not wait for the TLS shutdown, and a loop that ends before it fails
+            await asyncio.sleep(FAREWELL_S)
+
+
+def _trusted() -> ssl.SSLContext | bool:
+    path = os.environ.get(CA_FILE)
+    if not path:
+        return True
+    try:
+        return ssl.create_default_context(cafile=path)
+    except OSError as error:  # ssl.SSLError is one
+        raise ConfigError(f"{CA_FILE} is {path!r}, which has no certificates: {error.strerror or error}") from None
+
+
+@asynccontextmanager
+async def stream_from(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
+    """GET a path of the node at `url`, and stream the answer.
+
+    Raises:
+        RemoteError: It does not answer, refuses, or breaks off.
+    """
+    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_S, sock_read=SILENCE_S)
+    try:
+        async with open_client(url, timeout) as client, client.get(url + path) as answer:
+            if not answer.ok:
+                raise refusal(url, answer.status, await answer.read())
+            async with aclosing(_parts(answer, url)) as parts:
+                yield parts
+    except (aiohttp.ClientError, OSError) as error:
+        raise silence(url + path, error) from None
+
+
+def silence(url: str, error: Exception) -> RemoteError:
+    """Return the error for a request to `url` without an answer, with the reason in plain words."""
+    return RemoteError(f"no node answers at {url}: {reason(error)}{connection_hint(error)}")
+
+
+def connection_hint(error: Exception) -> str:
+    """Return the advice for an address where nothing listens, as the end of a sentence."""
+    is_refused = isinstance(error, aiohttp.ClientConnectorError) and isinstance(error.os_error, ConnectionRefusedError)
+    return "; start the node, or name another with --url" if is_refused else ""
+
+
+def reason(error: Exception) -> str:
+    """Return why a connection failed."""
+    match error:
+        case TimeoutError():
+            return "it takes too long"
+        case aiohttp.ClientConnectorCertificateError():
+            return _certificate_problem(error.certificate_error, error.host)
+        case aiohttp.ClientConnectorSSLError():
+            return "it does not speak TLS; try http://"
+        case aiohttp.ClientConnectorError():
+            number, said = error.os_error.errno, error.os_error.strerror
+            return os.strerror(number) if number is not None and number > 0 else said or str(error)
+        case aiohttp.ServerDisconnectedError():
+            return "it closed the connection"
+        case _:
+            return str(error) or type(error).__name__
+
+
+def _certificate_problem(error: Exception, host: str) -> str:
+    code, message = getattr(error, "verify_code", None), getattr(error, "verify_message", None) or str(error)
+    if code in _OTHER_NAME:
+        return (
+            f"its certificate is for another name than {host!r}; use a name that is in it, or issue one for this name"
+        )
+    if code in _OUT_OF_DATE:
+        return f"its certificate, or that of its authority, {_OUT_OF_DATE[code]}; check this machine's clock, too"
+    if code not in _UNKNOWN_AUTHORITY:
+        return f"its certificate is not accepted: {message}"
+    if path := os.environ.get(CA_FILE):
+        return f"its certificate is not from an authority in {path}, which {CA_FILE} names ({message})"
+    return (
+        f"its certificate is not one that this machine trusts; {CA_FILE} can name the file of its authority ({message})"
+    )
+
+
+def refusal(url: str, status: int, data: bytes) -> RemoteError:
+    """Return the error for an answer that is no success."""
+    try:
+        problem = msgspec.json.decode(data, type=Problem)
+    except msgspec.MsgspecError:
+        return RemoteError(f"what answers at {url} with status {status} is no engram node")
+    if problem.code == "unauthenticated" and own_key() is None:  # the node's own text is about headers
+        return RemoteError(f"this node asks for a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
+    return RemoteError(f"{problem.detail} ({problem.code})")
+
+
+def decoded(url: str, data: bytes, kind: type[View]) -> View:
+    """Return the answer of the node at `url` as one of the API's types.
+
+    Raises:
+        RemoteError: It is no such answer: another program answers there.
+    """
+    try:
+        return msgspec.json.decode(data, type=kind)
+    except msgspec.MsgspecError:
+        raise RemoteError(f"what answers at {url} is no engram node") from None
+
+
+async def ask(
+    client: aiohttp.ClientSession, method: str, url: str, path: str, kind: type[View], body: object = None
+) -> View:
+    """Return what the node at `url` answers; see `decoded`.
+
+    Raises:
+        RemoteError: It refuses, or is no node.
+    """
+    async with client.request(method, url + path, json=body) as answer:
+        data = await answer.read()
+        if not answer.ok:
+            raise refusal(url, answer.status, data)
+    return decoded(url, data, kind)
+
+
+async def _parts(answer: aiohttp.ClientResponse, url: str) -> AsyncGenerator[bytes]:
+    try:
+        async for part in answer.content.iter_any():
+            yield part
+    except (aiohttp.ClientError, TimeoutError) as error:
+        raise RemoteError(f"the answer of {url} broke off: {reason(error)}") from None

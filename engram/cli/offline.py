@@ -1,0 +1,155 @@
+"""The data folder of a stopped node."""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from engram.cli.progress import ShownProgress
+from engram.errors import ConfigError
+from engram.log.consensus.types import ConfState, Entry
+from engram.log.disk.restore import discard_unfinished
+from engram.log.disk.sqlite import SqliteLog
+from engram.node.storage import open_log as open_log_of
+from engram.projections.entries import in_batches
+from engram.projections.eraser import Eraser
+from engram.projections.lance.table_name import is_inside
+from engram.projections.maintenance.replay import fold
+from engram.projections.primary.store import PrimaryStore
+from engram.settings.config import Config
+
+
+class StoppedLog:
+    """A log up to an index, with the same methods to read it as in a running node."""
+
+    def __init__(self, log: SqliteLog, up_to: int) -> None:
+        self._log = log
+        self.applied_index = up_to
+
+    @property
+    def rewrites(self) -> int:
+        """How often rows were rewritten."""
+        return self._log.rewrites
+
+    async def read(self, after: int, limit: int) -> Sequence[Entry]:
+        """Return up to `limit` entries above `after`."""
+        return await self._log.read(after, self.applied_index, limit) if after < self.applied_index else ()
+
+    def entries(self, after: int) -> AsyncIterator[Sequence[Entry]]:
+        """Yield the entries above `after`, and end."""
+        return in_batches(self.read, after)
+
+    async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
+        """Replace payloads, by log index."""
+        await self._log.rewrite(payloads)
+
+
+@asynccontextmanager
+async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLog]:
+    """Open an existing log. Unless `read_only`, it is checked first, and no node can start meanwhile.
+
+    Raises:
+        ConfigError: There is no log.
+        StorageError: A node has it open, or the disk failed.
+        CorruptionError: It is damaged; never when `read_only`.
+    """
+    if not await asyncio.to_thread(config.log_path.exists):
+        raise ConfigError(f"there is no log at {config.log_path}; ENGRAM_DATA_DIR and RAFT_DB_PATH say where it is")
+    log = await open_log_of(config, read_only=read_only)
+    try:
+        yield log
+    finally:
+        await log.close()
+
+
+def committed(log: SqliteLog) -> StoppedLog:
+    """Return a log up to the commit index: a running node decides on the entries after it."""
+    hard_state, _ = log.initial_state()
+    return StoppedLog(log, hard_state.commit)
+
+
+async def acknowledged_index(log: SqliteLog) -> int:
+    """Return the highest index that may have been acknowledged by this node alone, or that it knows to be committed.
+
+    The commit index is written one batch late. Where no other node votes, what is durable is committed.
+    """
+    state = log.state
+    is_alone = state.base_members == ConfState(voters=(state.node_id,))
+    if is_alone and not await log.membership_changes(state.last_index):
+        return state.last_index
+    return committed(log).applied_index
+
+
+@asynccontextmanager
+async def open_folded(config: Config, log: StoppedLog, progress: ShownProgress) -> AsyncIterator[PrimaryStore]:
+    """Open the read models, and apply the entries of `log` that they lack.
+
+    Raises:
+        CorruptionError, StorageError: An entry is damaged, or the disk failed.
+    """
+    await asyncio.to_thread(config.projections_path.parent.mkdir, parents=True, exist_ok=True)
+    store = await PrimaryStore.open(config.projections_path)
+    try:
+        if (waiting := log.applied_index - store.applied_index) > 0:
+            with progress.step("folding the log", waiting) as advance:
+                await fold(log.read, store, log.applied_index, advance)
+        yield store
+    finally:
+        await store.close()
+
+
+@asynccontextmanager
+async def open_clean_log(
+    config: Config, progress: ShownProgress
+) -> AsyncIterator[tuple[SqliteLog, StoppedLog, PrimaryStore]]:
+    """Open and check the log, bring the read models up to date, and finish pending erasures.
+
+    Raises:
+        ConfigError: There is none.
+        CorruptionError: It is damaged.
+        StorageError: A node runs, or the disk failed.
+    """
+    async with open_log(config, read_only=False) as log:
+        stopped = StoppedLog(log, await acknowledged_index(log))
+        async with open_folded(config, stopped, progress) as store:
+            eraser = Eraser(stopped, store, None)
+            while await eraser.clean_log():
+                pass
+            yield log, stopped, store
+
+
+def sqlite_files(path: Path) -> list[Path]:
+    """Return the names that a SQLite database at `path` may occupy."""
+    return [path.with_name(path.name + suffix) for suffix in ("", "-wal", "-shm")]
+
+
+def check_empty(config: Config, or_else: str = "") -> None:
+    """Check that the data folder is empty; `or_else` is more advice for the error.
+
+    Raises:
+        ConfigError: There is a log, or a read model.
+    """
+    taken = [path for path in (*sqlite_files(config.log_path), *sqlite_files(config.projections_path)) if path.exists()]
+    lance = Path(config.lance_uri)
+    # Tables outside the data folder may belong to other nodes, so they are ignored.
+    if is_inside(config.lance_uri, config.data_dir) and lance.exists() and (not lance.is_dir() or any(lance.iterdir())):
+        taken.append(lance)
+    if taken:
+        raise ConfigError(
+            f"there is data already: {', '.join(map(str, taken))}. A log is made where there is none; name "
+            f"another folder with --data-dir{or_else}"
+        )
+
+
+def prepare(config: Config) -> None:
+    """Make the folders, and remove the files of a killed attempt.
+
+    Raises:
+        ConfigError: A folder cannot be made.
+    """
+    for folder in (config.data_dir, config.log_path.parent):
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+        except OSError as error:
+            raise ConfigError(f"the folder {folder} cannot be made: {error.strerror}") from error
+    discard_unfinished(config.log_path)

@@ -1,0 +1,223 @@
+"""The export file: the events of a log as JSON, one line for each entry, for other programs and other versions.
+
+    {"format":"engram-export","version":1,"engram":"0.1.0","store_id":"...","after":0,"session_id":null, ...}
+    {"index":42,"events":[{"type":"MessageAppended","session_id":"s1","at_ms":1764000000000, ...}]}
+    {"end":true,"index":42,"entries":1,"events":1,"sha256":"..."}
+
+Events are complete: with their times, and bytes in Base64. The last line has the SHA-256 of all lines before it, which
+shows when a file was cut off. It is computed from the lines as they were written: a file that was saved again in another encoding,
+or with other line ends, is still valid.
+"""
+
+import hashlib
+from collections.abc import Iterator, Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from engram.errors import CorruptionError
+from engram.events import Event
+from engram.import_export.line_reader import Lines, describe_file_type
+
+FORMAT: Literal["engram-export"] = "engram-export"
+FOREIGN: Final = "foreign"
+"""The store id of an export that was converted from another program's files. The conversion changes with the versions of engram, so
+there a message with a known id counts as the same, whatever its text is."""
+
+VERSION = 1
+"""The version of the format: raised with every change that a reader must know."""
+
+
+class ExportHead(msgspec.Struct, frozen=True, kw_only=True):
+    """The first line: where the events come from, and which they are."""
+
+    format: Literal["engram-export"] = FORMAT
+    version: int = VERSION
+    engram: str
+    """The version that wrote it."""
+    created_at_ms: int
+    store_id: str
+    cluster_id: str
+    after: int
+    """Entries after this log index."""
+    session_id: str | None
+    """Those of one session; None: all."""
+    user_id: str | None = None
+    """Those of the sessions that a user had then; None: all."""
+
+
+class ExportEntry(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An entry of the log that has events."""
+
+    index: int
+    events: Sequence[Event]
+    formerly: str = ""
+    """In a foreign export: the session that earlier versions imported this into. What exists there is not imported again."""
+
+
+class ExportEnd(msgspec.Struct, frozen=True, kw_only=True):
+    """The last line."""
+
+    end: Literal[True] = True
+    index: int
+    """The log was exported up to here; later entries can be had with `after`."""
+    entries: int
+    events: int
+    sha256: str
+    """SHA-256 of all bytes before this line."""
+
+
+class _Line(msgspec.Struct, frozen=True, kw_only=True):
+    """Any line, to detect the last one: only that has `end`."""
+
+    end: bool = False
+
+
+_BEGINNING = b'{"format":"engram-export"'
+
+_encoder = msgspec.json.Encoder()
+_head_decoder = msgspec.json.Decoder(ExportHead)
+_entry_decoder = msgspec.json.Decoder(ExportEntry)
+_end_decoder = msgspec.json.Decoder(ExportEnd)
+_line_decoder = msgspec.json.Decoder(_Line)
+
+
+class ExportWriter:
+    """Makes the bytes of an export, line by line."""
+
+    def __init__(self) -> None:
+        self._sha256 = hashlib.sha256()
+        self._entries = 0
+        self._events = 0
+
+    def begin(self, head: ExportHead) -> bytes:
+        """Return the first line."""
+        return self._line(head)
+
+    def add(self, index: int, events: Sequence[Event], formerly: str = "") -> bytes:
+        """Return the line of an entry."""
+        self._entries += 1
+        self._events += len(events)
+        return self._line(ExportEntry(index=index, events=events, formerly=formerly))
+
+    def end(self, index: int) -> bytes:
+        """Return the last line of an export that goes up to `index`."""
+        digest = self._sha256.hexdigest()
+        return self._line(ExportEnd(index=index, entries=self._entries, events=self._events, sha256=digest))
+
+    def _line(self, content: ExportHead | ExportEntry | ExportEnd) -> bytes:
+        line = _encoder.encode(content) + b"\n"
+        self._sha256.update(line)
+        return line
+
+
+class ExportReader:
+    """Reads an export from a stream of bytes, and checks all of it; errors name the line."""
+
+    def __init__(self, *, first_line: int = 2) -> None:
+        """`first_line`: number of the line after the head; more than 2 where the lines are part of a longer export."""
+        self.head: ExportHead | None = None
+        self.end: ExportEnd | None = None
+        self._lines = Lines()
+        self._skipped = first_line - 2
+        self._sha256 = hashlib.sha256()
+        self._index = 0
+        self._entries = 0
+        self._events = 0
+
+    @property
+    def line(self) -> int:
+        """Number of the line that is read next; that of an entry which was just yielded is one less."""
+        return self._number + 1
+
+    @property
+    def _number(self) -> int:
+        """Number of the line that was read last."""
+        return self._lines.number + (self._skipped if self.head is not None else 0)
+
+    def feed(self, data: bytes) -> Iterator[ExportEntry]:
+        """Take the next bytes, and yield the entries that are complete by then.
+
+        Raises:
+            CorruptionError: They are not those of an export.
+        """
+        for line in self._lines.feed(data):
+            entry = self._take(line)
+            if entry is not None:
+                yield entry
+
+    def finish(self) -> ExportEnd:
+        """Return the last line, once every byte was fed.
+
+        Raises:
+            CorruptionError: It is missing.
+        """
+        for line in self._lines.finish():  # a last line without a line end
+            if self.head is not None and not line.endswith(b"}"):
+                raise self._damaged("ends too early: it was cut off")
+            self._take(line)
+        if self.head is None:
+            raise CorruptionError(f"this is no export of engram: {describe_file_type(b'')}")
+        if self.end is None:
+            raise CorruptionError(f"the export ends too early, after line {self._number}: it was cut off")
+        return self.end
+
+    def _take(self, line: bytes) -> ExportEntry | None:
+        if self.end is not None:
+            raise self._damaged("follows the end of the export")
+        try:
+            entry = self._decode(line)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+            if self.head is None and not line.startswith(_BEGINNING):
+                raise CorruptionError(f"this is no export of engram: {describe_file_type(line)}") from None
+            raise self._damaged(f"cannot be read: {_reason(line, error)}") from None
+        self._sha256.update(line)
+        self._sha256.update(b"\n")
+        return entry
+
+    def _decode(self, line: bytes) -> ExportEntry | None:
+        if self.head is None:
+            self.head = _head_decoder.decode(line)
+            if self.head.version != VERSION:
+                raise CorruptionError(
+                    f"the export is of version {self.head.version}; this engram reads version {VERSION}: a newer one wrote it"
+                )
+            self._index = self.head.after
+            return None
+        if _line_decoder.decode(line).end:
+            self.end = self._checked(_end_decoder.decode(line))
+            return None
+        entry = _entry_decoder.decode(line)
+        self._check(entry)
+        return entry
+
+    def _check(self, entry: ExportEntry) -> None:
+        if entry.index <= self._index:
+            raise self._damaged(f"has entry {entry.index}, after entry {self._index}")
+        if len({(event.tenant, event.session_id) for event in entry.events}) != 1:
+            raise self._damaged("has not one session: an entry holds events of exactly one")
+        if len({event.at_ms for event in entry.events}) != 1:
+            raise self._damaged("has not one time: the events of an entry were recorded together")
+        self._index = entry.index
+        self._entries += 1
+        self._events += len(entry.events)
+
+    def _checked(self, end: ExportEnd) -> ExportEnd:
+        if end.sha256 != self._sha256.hexdigest():
+            raise self._damaged("has another SHA-256 than the lines before it: one of them was changed")
+        if (end.entries, end.events) != (self._entries, self._events) or end.index < self._index:
+            raise self._damaged(
+                f"says {end.entries} entries and {end.events} events; there are {self._entries} and {self._events}"
+            )
+        return end
+
+    def _damaged(self, reason: str) -> CorruptionError:
+        return CorruptionError(f"line {self._number} of the export {reason}")
+
+
+def _reason(line: bytes, error: Exception) -> str:
+    try:
+        line.decode()
+    except UnicodeDecodeError as wrong:
+        return f"byte {wrong.start + 1} of it is not UTF-8, as the file was saved in an older encoding"
+    return str(error)

@@ -1,0 +1,87 @@
+"""An import into a new log: makes its rows from the events of an export.
+
+Every entry keeps its index. So references to indexes stay valid (vectors refer to the index of their message), and every read model
+gets the same digest. Where the source had an entry without events, there is one here too.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from engram.errors import CorruptionError, InvalidError
+from engram.events import encode
+from engram.import_export.export_format import ExportEnd, ExportHead, ExportReader
+from engram.import_export.import_plan import TimestampCorrector
+from engram.log.consensus.types import Entry, EntryKind
+
+TERM = 1
+"""The term of every row: the terms of the source have no meaning in this log."""
+
+GAP_ROWS_MAX = 1024
+"""Rows without events that are made at a time."""
+
+
+class Importer:
+    """Makes rows from one export, and from others that continue it."""
+
+    def __init__(self, now_ms: int) -> None:
+        """`now_ms` is the clock's time: no event can be of a later one."""
+        self._now_ms = now_ms
+        self._dating = TimestampCorrector()
+        self.events = 0
+        self._checked: ExportHead | None = None
+        """The head of the export that is read, or was read last."""
+        self._reader = ExportReader()
+        self._index = 0
+
+    def feed(self, data: bytes) -> Iterator[Sequence[Entry]]:
+        """Take the next bytes, and yield the rows that are complete by then, in order.
+
+        Raises:
+            CorruptionError: They are not those of an export.
+            InvalidError: The export does not continue the previous one.
+        """
+        for entry in self._reader.feed(data):
+            self._check_begins()
+            yield from self._gap(entry.index - 1)
+            self._index = entry.index
+            self.events += len(entry.events)
+            events = self._dating.corrected(entry.events, self._now_ms)
+            yield [Entry(term=TERM, index=entry.index, kind=EntryKind.NORMAL, data=encode(events))]
+
+    def finish(self) -> Iterator[Sequence[Entry]]:
+        """Finish one export, and yield its remaining rows. The next bytes belong to another export.
+
+        Raises:
+            CorruptionError: It ends too early.
+            InvalidError: As in `feed`.
+        """
+        end: ExportEnd = self._reader.finish()
+        self._check_begins()
+        yield from self._gap(end.index)
+        self._reader = ExportReader()
+
+    def _check_begins(self) -> None:
+        """Check, once for each export, that nothing is missing before it."""
+        head = self._reader.head
+        if head is None:
+            raise CorruptionError("the export has no first line")
+        if head is self._checked:
+            return
+        before = self._checked or head
+        if head.after > self._index:
+            raise InvalidError(
+                f"the export begins after log entry {head.after}, and there is nothing before it but entry "
+                f"{self._index}: name the exports before it first"
+            )
+        if (head.store_id, head.session_id, head.user_id) != (before.store_id, before.session_id, before.user_id):
+            raise InvalidError("the exports are not of the same store and the same sessions: they do not go together")
+        if head.after < self._index:
+            raise InvalidError(
+                f"the export begins after log entry {head.after}, but entry {self._index} was there before"
+            )
+        self._checked = head
+
+    def _gap(self, up_to: int) -> Iterator[Sequence[Entry]]:
+        while self._index < up_to:
+            last = min(up_to, self._index + GAP_ROWS_MAX)
+            yield [Entry(term=TERM, index=index) for index in range(self._index + 1, last + 1)]
+            self._index = last

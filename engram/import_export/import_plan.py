@@ -1,0 +1,300 @@
+"""Compare an entry of an export with the state of this node: which events are new, and which are left out.
+
+Pure. Ids and times are those of the source. So known events can be recognized, and what was made after a deletion is
+kept. Importing the same export again records nothing.
+
+Users in an import: those who were forgotten here do not come back, and those who were forgotten in the source are forgotten here. Pure.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from enum import StrEnum
+from typing import Final, Literal, NamedTuple
+from uuid import UUID
+
+import msgspec
+import numpy as np
+
+from engram.errors import InvalidError
+from engram.events import (
+    DELETIONS,
+    Event,
+    MessageAppended,
+    MessageDeleted,
+    MessageEmbedded,
+    MessagesSummarized,
+    RecordDeleted,
+    RecordPut,
+    SessionCreated,
+    SessionDeleted,
+    UserForgotten,
+    begins,
+    optional_digest,
+    user_digest,
+)
+from engram.limits import AHEAD_MS_MAX, check_session_id
+from engram.projections.primary.rows import Space
+from engram.projections.state_machine import summaries
+from engram.projections.state_machine.fold import RULES
+from engram.projections.state_machine.state import DONE, Outcome, SessionState, Subject
+from engram.projections.state_machine.users import grave_of, is_owned
+
+NORM_TOLERANCE: Final = 0.01
+"""Rounding to float16 changes the length of a unit vector by less."""
+
+
+Deletions = Literal["apply", "skip", "undo"]
+"""Deletions of the source are applied or skipped; undo: applied, and what was deleted here comes back."""
+
+NEVER: Final = -1
+
+
+class ImportStatus(StrEnum):
+    """What an import does with an event, and why."""
+
+    NEW = "new"
+    THERE = "there"
+    """It is known here, or its effect was undone since."""
+    FORGOTTEN = "forgotten"
+    """Its subject was deleted here since."""
+    FOREIGN = "foreign"
+    """Useless here: vectors of another model, a summary of missing messages, a worker's failure, a deletion of nothing."""
+    UNWANTED = "unwanted"
+    """A deletion, where deletions are to be left out."""
+
+
+_STATUSES: Final = {
+    Outcome.ACCEPTED: ImportStatus.NEW,
+    Outcome.DUPLICATE: ImportStatus.THERE,
+    Outcome.DELETED: ImportStatus.FORGOTTEN,
+    Outcome.UNKNOWN: ImportStatus.FOREIGN,
+}
+
+
+class EntryPlan(NamedTuple):
+    """The events of an entry that are to be recorded, and the status of each event."""
+
+    events: Sequence[Event]
+    statuses: Sequence[ImportStatus]
+
+
+class TargetState(NamedTuple):
+    """The state that the events of an entry are compared with."""
+
+    life: SessionState | None
+    """The session as it is now."""
+    graves: Mapping[Subject, int]
+    """Times of the last deletions here of the session, and of its facts that the entry names, if there were any."""
+    space: Space
+    by_id: bool = False
+    """Whether a message with a known id counts as the same, whatever its text is."""
+
+
+def plan_entry(scene: TargetState, events: Sequence[Event], deletions: Deletions) -> EntryPlan:
+    """Return the events of an entry that are new here, and the status of each."""
+    life = scene.life
+    kept: list[Event] = []
+    statuses: list[ImportStatus] = []
+    arriving: dict[str, MessageAppended] = {}
+    has_begun = False
+    for event in events:
+        status = _status(scene, event, deletions)
+        has_begun = has_begun or (life is None and status is ImportStatus.NEW and begins(event))
+        if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
+            status = ImportStatus.NEW  # it keeps the position of a deleted message
+        if isinstance(event, MessageEmbedded):
+            status, event = _vectors(life, event, arriving.get(event.message_id), scene.space)  # noqa: PLW2901 - as it is here
+        if isinstance(event, RecordPut | RecordDeleted | SessionDeleted):
+            event = _adapted(life, event)  # noqa: PLW2901 - as it is here
+        if isinstance(event, MessagesSummarized):
+            status, event = _summary(life, event, arriving.keys())  # noqa: PLW2901 - as it is here
+        if isinstance(event, MessageAppended) and status is not ImportStatus.FORGOTTEN:
+            arriving[event.message_id] = event
+        statuses.append(status)
+        if status is ImportStatus.NEW:
+            kept.append(event)
+    return EntryPlan(kept, statuses)
+
+
+def sort_known(scene: TargetState, events: Sequence[Event], deletions: Deletions) -> EntryPlan | None:
+    """Return a result without new events if the session of `scene` has all that the entry says; else None."""
+    statuses = [_status(scene, event, deletions) for event in events if not isinstance(event, SessionCreated)]
+    if not statuses or ImportStatus.NEW in statuses:
+        return None
+    return EntryPlan([], statuses)
+
+
+def needs_earlier(life: SessionState | None, events: Sequence[Event]) -> bool:
+    """Return whether an entry refers to the log index of a message that is not in the log yet."""
+    if life is None:
+        return False
+    return any(
+        (isinstance(event, MessageEmbedded) and event.message_id in life.new_messages)
+        or (isinstance(event, MessagesSummarized) and not life.new_messages.keys().isdisjoint(event.message_ids))
+        for event in events
+    )
+
+
+def _status(scene: TargetState, event: Event, deletions: Deletions) -> ImportStatus:
+    if deletions == "skip" and isinstance(event, DELETIONS):
+        return ImportStatus.UNWANTED
+    life, rules = scene.life, RULES[type(event)]
+    if scene.by_id and life is not None and isinstance(event, MessageAppended) and event.message_id in life.messages:
+        return ImportStatus.THERE
+    session_ms = thing_ms = scene.graves.get(Subject(event.tenant, event.session_id), NEVER)
+    if thing := rules.grave(event):
+        thing_ms = scene.graves.get(Subject(event.tenant, event.session_id, thing), NEVER)
+    outcome = rules.arrives(life, event, thing_ms)
+    if outcome is Outcome.ACCEPTED and deletions != "undo" and event.at_ms < max(session_ms, thing_ms):
+        return ImportStatus.FORGOTTEN
+    return _STATUSES[outcome]
+
+
+def _vectors(
+    life: SessionState | None, event: MessageEmbedded, arriving: MessageAppended | None, space: Space
+) -> tuple[ImportStatus, MessageEmbedded]:
+    """Return the status of vectors, and the vectors adapted to the message that is here."""
+    known = None if life is None else life.messages.get(event.message_id)
+    if known is not None and known.embedding == DONE and known.model == space.model:
+        return ImportStatus.THERE, event
+    text = known.text if known is not None else None if arriving is None else arriving.text
+    is_forgotten = life is not None and event.message_id in life.tombstones
+    if text is None or is_forgotten or (arriving is not None and arriving.text != text):
+        return ImportStatus.FOREIGN, event
+    if (event.model, event.dimension) != space or not _are_sound(event, text):
+        return ImportStatus.FOREIGN, event
+    source_index = 0 if known is None else known.log_index
+    return ImportStatus.NEW, msgspec.structs.replace(event, source_index=source_index)
+
+
+def _adapted(life: SessionState | None, event: RecordPut | RecordDeleted | SessionDeleted) -> Event:
+    """Return an event without references to the log or the tenant that it comes from."""
+    if isinstance(event, SessionDeleted):
+        digest = None if life is None else optional_digest(life.tenant, life.user_id)
+        return msgspec.structs.replace(event, user_digest=digest)
+    event = msgspec.structs.replace(event, expected_index=None)
+    if isinstance(event, RecordPut) and event.message_id is not None:
+        known = None if life is None else life.messages.get(event.message_id)
+        event = msgspec.structs.replace(event, source_index=0 if known is None else known.log_index)
+    return event
+
+
+def _summary(
+    life: SessionState | None, event: MessagesSummarized, arriving: AbstractSet[str]
+) -> tuple[ImportStatus, MessagesSummarized]:
+    """Return the status of a summary, and the summary adapted to the messages that are here."""
+    known = {} if life is None else life.messages
+    newest = known.get(event.message_ids[-1]) if event.message_ids else None
+    if life is None or newest is None:
+        return ImportStatus.NEW if arriving >= {*event.message_ids} else ImportStatus.FOREIGN, event
+    covered = summaries.coverage(life, event, newest.log_index)
+    if covered is None:
+        return ImportStatus.FOREIGN, event
+    if summaries.summarized_at(life, covered) is not None:
+        return ImportStatus.THERE, event
+    return ImportStatus.NEW, msgspec.structs.replace(event, source_index=newest.log_index)
+
+
+def _are_sound(event: MessageEmbedded, text: str) -> bool:
+    """Return whether these can be vectors of `text`: their chunks are within it, and the vectors have length 1 or 0."""
+    if not event.chunks or any(chunk.end > len(text) for chunk in event.chunks):
+        return False
+    rows = np.frombuffer(b"".join(chunk.vector for chunk in event.chunks), "<f2").astype(np.float32)
+    norms = np.linalg.norm(rows.reshape(len(event.chunks), event.dimension), axis=1)
+    return bool(np.all((norms == 0) | (np.abs(norms - 1) < NORM_TOLERANCE)))
+
+
+_TIME_BITS_BEHIND = 80
+_TIMED_VERSION = 7
+
+
+def check_event(event: Event, *, now_ms: int) -> None:
+    """Check an event that another engram recorded, by the limits of the commands here; `now_ms` is the clock's time.
+
+    Raises:
+        InvalidError, TooLargeError: A value in it is outside these limits.
+    """
+    if not isinstance(event, UserForgotten):
+        check_session_id(event.session_id)
+    if not 0 <= event.at_ms <= now_ms + AHEAD_MS_MAX:
+        raise InvalidError(f"at_ms is {event.at_ms}, but now it is {now_ms}: an event cannot be of a later time")
+    RULES[type(event)].check_limits(event)
+
+
+class TimestampCorrector:
+    """Corrects times in the future, entry by entry in the order of the log: the source's clock was ahead.
+
+    Ids made by engram (UUID version 7) contain a time. An entry without such an id gets the time of the entry before
+    it, plus 1 ms.
+    """
+
+    def __init__(self) -> None:
+        self._last_ms: int | None = None
+
+    def corrected(self, events: Sequence[Event], now_ms: int) -> Sequence[Event]:
+        """Return the events of the next entry; `now_ms` is the clock's time."""
+        at_ms = events[0].at_ms
+        if at_ms > now_ms:
+            next_ms = now_ms if self._last_ms is None else min(self._last_ms + 1, now_ms)
+            made_ms = max(map(_made_ms, events))
+            at_ms = made_ms if (self._last_ms or 0) < made_ms <= now_ms else next_ms
+            events = [msgspec.structs.replace(event, at_ms=at_ms) for event in events]
+        self._last_ms = at_ms
+        return events
+
+
+def _made_ms(event: Event) -> int:
+    """Return the time in the id of what an event is about; 0 if there is none."""
+    try:
+        made = UUID(RULES[type(event)].id_of(event))
+    except ValueError:
+        return 0
+    return made.int >> _TIME_BITS_BEHIND if made.version == _TIMED_VERSION else 0
+
+
+def owners_in(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, Subject]]:
+    """Return the events of an entry that create a session of a user, each with the subject of that user's grave."""
+    return [
+        (event, Subject(event.tenant, "", user_digest(event.tenant, event.user_id).hex()))
+        for event in events
+        if isinstance(event, SessionCreated) and event.user_id is not None
+    ]
+
+
+def forgotten_in(events: Sequence[Event], graves: Mapping[Subject, int]) -> Mapping[Subject, int]:
+    """Return the sessions that an entry creates for users who were forgotten here since, and when they were."""
+    return {
+        Subject(event.tenant, event.session_id): graves[user]
+        for event, user in owners_in(events)
+        if event.at_ms < graves.get(user, 0)
+    }
+
+
+def with_graves(arrived: EntryPlan, graves: Mapping[Subject, int]) -> EntryPlan:
+    """Return the result for an entry with a grave for each session in `graves`, which was never here.
+
+    So the other entries of these sessions, which name no user, are recognized in any later part of the import. The event forgets no
+    user: it only has the hash of the session's name, where a `SessionDeleted` would have the name.
+    """
+    deletions = [
+        UserForgotten(
+            session_id="",
+            tenant=session.tenant,
+            at_ms=at_ms,
+            user_hash=0,
+            user_digest=bytes(16),
+            graves=[grave_of(session)],
+        )
+        for session, at_ms in graves.items()
+    ]
+    return arrived._replace(events=[*deletions, *arrived.events])
+
+
+def sort_user(lives: Iterable[SessionState], event: UserForgotten, deletions: Deletions) -> EntryPlan:
+    """Return how an import treats a user who was forgotten in the source. Sessions that were created here since stay."""
+    if deletions == "skip":
+        return EntryPlan([], [ImportStatus.UNWANTED])
+    wanted = msgspec.structs.replace(event, made_before_ms=event.at_ms)
+    if not any(is_owned(life, wanted) for life in lives):
+        return EntryPlan([], [ImportStatus.FOREIGN])
+    return EntryPlan([wanted], [ImportStatus.NEW])

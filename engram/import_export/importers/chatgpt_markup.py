@@ -1,0 +1,85 @@
+r"""Removes ChatGPT's own markup from its answers: sources, names, formulas and pictures, between private-use characters.
+
+    \ue200cite\ue202turn0search3\ue201             a source: its title, where the message has one, else nothing
+    \ue200entity\ue202["people","Ann",0]\ue201      a name
+    \ue200url\ue202the timetable\ue202https://...\ue201
+
+Programs that save an export again may lose the private-use characters, and older answers have marks of other kinds.
+"""
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from engram.import_export.importers.conversation import fields, items, sound
+
+_OPEN: Final = "\ue200"
+_MARK: Final = re.compile("( ?)\ue200([a-z_]*)\ue202?([^\ue200\ue201]*)(?:\ue201|$|(?=\ue200))")
+_BETWEEN: Final = "\ue202"
+_LEFT: Final = re.compile("[\ue200-\ue206]")
+
+_LABELLED: Final = frozenset({"url", "link_title", "navlist"})
+"""Kinds of marks that begin with the text that was shown."""
+
+_PLAIN: Final = re.compile(
+    r" ?(?:file|mem)?cite(?:turn\d+[a-z]+\d+)+"
+    r"| ?【\d+(?::\d+)?†[^【】\n]{0,200}】"
+    r"| ?:contentReference\[oaicite:\d+\](?:\{index=\d+\})?"
+)
+"""Sources without private-use characters around them."""
+
+_PLAIN_ENTITY: Final = re.compile(r'entity(\["[a-z_]+","(?:[^"\\\n]|\\.)+",[^][\n]*\])')
+
+
+def unmarked(text: str, metadata: Mapping[str, Any]) -> str:
+    """Return an answer as its reader saw it; `metadata` is that of the message."""
+    if _OPEN in text:
+        shown = _shown(metadata)
+        text = _MARK.sub(lambda mark: _word(mark, shown), text)
+    text = _LEFT.sub("", text)
+    if "†" in text or "cite" in text:
+        text = _PLAIN.sub("", text)
+    return _PLAIN_ENTITY.sub(lambda entity: _name(entity[1]), text) if 'entity["' in text else text
+
+
+def _shown(metadata: Mapping[str, Any]) -> Mapping[str, str]:
+    """Return what was shown in place of marks, as far as the message says it."""
+    references = map(fields, items(metadata.get("content_references")))
+    return {sound(each.get("matched_text")): sound(each.get("alt")).strip() for each in references}
+
+
+def _word(mark: re.Match[str], shown: Mapping[str, str]) -> str:
+    before, kind, content = mark.groups()
+    parts = content.split(_BETWEEN)
+    if kind == "entity" or kind.endswith("_entity"):
+        word = _name(content)
+    elif kind in _LABELLED:
+        word = parts[0].strip()
+    elif kind == "genui":
+        word = _formula(_value(content))
+    else:
+        word = shown.get(mark[0].removeprefix(" "), "")
+    return before + word if word else ""
+
+
+def _name(content: str) -> str:
+    """Return the name in `["people","Ann",0]`."""
+    value = _value(content)
+    if isinstance(value, list):
+        names = [each for each in value if isinstance(each, str)]
+        return names[1] if len(names) > 1 else "".join(names)
+    return "" if value is not None else content
+
+
+def _formula(value: object) -> str:
+    """Return the text called `content` in what describes a formula."""
+    inner = map(fields, [value, *fields(value).values()])
+    return next(filter(None, (sound(each.get("content")) for each in inner)), "")
+
+
+def _value(content: str) -> object:
+    try:
+        return json.loads(content)
+    except (ValueError, RecursionError):
+        return None

@@ -1,0 +1,136 @@
+"""The common form of all formats: conversations, with who said what, and when. Missing fields get defaults."""
+
+import hashlib
+import re
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from pathlib import PurePath
+from typing import Any, Final
+
+import msgspec
+
+from engram.errors import InvalidError
+from engram.events import Label, Role
+from engram.limits import ID_CHARACTERS_MAX, check_id
+
+PICTURE: Final = "[image]"
+_PICTURES: Final = frozenset({".png", ".jpg", ".jpeg", ".gif", ".webp", ".heic"})
+
+_HEADING: Final = re.compile(r"#+ .*|\*\*[^*\n]+\*\*:?")
+
+
+class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
+    """A message of a conversation."""
+
+    message_id: str
+    role: Role
+    text: str
+    at_ms: int | None = None
+    """None: the time of the message before it."""
+    name: str | None = None
+    metadata: Mapping[str, Label] = {}
+    original: str | None = None
+    """The message of a chat API, in the form that `engram.chat_formats.parse` stores."""
+    former_id: str = ""
+    """Its id in earlier versions, if it was another."""
+
+
+class Fact(msgspec.Struct, frozen=True, kw_only=True):
+    """A statement that becomes a pinned fact."""
+
+    fact_id: str
+    text: str
+    at_ms: int | None = None
+
+
+class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
+    """What becomes a session, or a part of one."""
+
+    session_id: str
+    """The id in the source. An id that is made here must not contain anything that identifies a person: ids are never erased."""
+    is_of_user: bool = False
+    """Whether the session is for all data of one user: a hash of the user's id, and of `owner`, is added to the session's id."""
+    owner: str = ""
+    """Another owner besides the user, such as an agent."""
+    formerly: str = ""
+    """The session id in earlier versions, if it was another; without the user's id, like `session_id`."""
+    is_latest: bool = False
+    """Whether it describes the current state: of all conversations that an export has for the session, only the latest counts."""
+    at_ms: int | None = None
+    title: str = ""
+    user_id: str | None = None
+    user_uuid: str | None = None
+    """The other program's internal id of the user, for want of an id that its users gave."""
+    agent_id: str | None = None
+    previous: "ForeignConversation | None" = None
+    """The conversation as earlier versions read it, if they gave it other owners or another session."""
+    messages: Sequence[ForeignMessage] = ()
+    facts: Sequence[Fact] = ()
+    left_out: Mapping[str, int] = Counter()
+    """How many parts were left out, by reason."""
+    hint: str = ""
+    """Something to tell the user."""
+
+
+def is_id(text: str) -> bool:
+    """Return whether the API takes a text as an id or a name."""
+    try:
+        check_id("id", text)
+    except InvalidError:
+        return False
+    return True
+
+
+def named(value: object, *instead: object) -> str:
+    """Return `value` if it is a printable id; else a hash of it and `instead`.
+
+    The same arguments give the same id, so that an import can be repeated.
+    """
+    name = str(value) if isinstance(value, str | int) else ""
+    if 1 <= len(name) <= ID_CHARACTERS_MAX and name.isprintable():
+        return name
+    return hashlib.sha256(repr((name, *instead)).encode(errors="surrogatepass")).hexdigest()[:32]
+
+
+def facts_in(text: object) -> Sequence[Fact]:
+    """Return the paragraphs of a text as facts, each with the heading before it.
+
+    Ids are hashes of the texts: programs often rewrite their notes, and an unchanged paragraph stays the same fact.
+    """
+    facts: list[Fact] = []
+    heading = ""
+    for paragraph in filter(None, map(str.strip, re.split(r"\n\s*\n", sound(text)))):
+        if _HEADING.fullmatch(paragraph):
+            heading = f"{paragraph}\n"
+        else:
+            facts.append(Fact(fact_id=named("", heading, paragraph), text=heading + paragraph))
+            heading = ""
+    if heading:  # it heads nothing: a note in bold
+        facts.append(Fact(fact_id=named("", heading), text=heading.strip()))
+    return facts
+
+
+def is_picture(name: str) -> bool:
+    """Return whether a file with this name is a picture."""
+    return PurePath(name).suffix.lower() in _PICTURES
+
+
+def sound(text: object) -> str:
+    """Return a text that can be stored: unpaired surrogates, from programs that cut texts, are replaced; '' if it is no text."""
+    if not isinstance(text, str):
+        return ""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        return text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    return text
+
+
+def fields(value: object) -> Mapping[str, Any]:
+    """Return an object of JSON; an empty one if it is something else."""
+    return value if isinstance(value, dict) else {}
+
+
+def items(value: object) -> Sequence[Any]:
+    """Return a list of JSON; an empty one if it is something else."""
+    return value if isinstance(value, list) else ()

@@ -1,0 +1,182 @@
+"""Finds the user, agent and session that a record names, in any spelling, as the ids that the API would take."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from engram.errors import CorruptionError, InvalidError
+from engram.import_export.importers.conversation import ForeignConversation, fields, is_id, named
+from engram.limits import check_id
+
+ENVELOPE: Final = "\0envelope"
+"""Key of a record under which the reader of JSON puts the other members of the object around its list."""
+
+_NESTED: Final = ("data", "metadata", "additional_kwargs", "session", "thread", ENVELOPE)
+"""Members that may name the owner or session if the record itself does not."""
+
+_NESTED_DEPTH: Final = 3
+_SESSIONS: Final = ("session_id", "conversation_id", "thread_id", "chat_id")
+_OBJECT_IDS: Final = ("id", "user_id", "$oid", "$number_long", "username", "email")
+"""Members that identify a user or agent that is given as an object. Those with `$` are MongoDB's extended JSON."""
+
+_WORD_BREAK: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|[ -]")
+_FIELD_CHARACTERS_MAX: Final = 40
+_EXACT_FLOAT_MAX: Final = 2**53
+
+
+class Owners(NamedTuple):
+    """Whom a record belongs to."""
+
+    user_id: str | None = None
+    agent_id: str | None = None
+    user_uuid: str | None = None
+    """The other program's internal id of the user."""
+
+    @property
+    def user(self) -> str | None:
+        """The id by which users are told apart."""
+        return self.user_id or self.user_uuid
+
+
+def snake_case(record: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a record with `user_id` for `userId`, `UserID` or `user-id`, and so on. Of two spellings the first with a value counts."""
+    result: dict[str, Any] = {}
+    for key, value in record.items():
+        if result.get(name := field_name(key)) in (None, ""):
+            result[name] = value
+    return result
+
+
+def json_object(value: object) -> Mapping[str, Any]:
+    """Return an object of JSON, also one that is encoded in a string, as in dumps of databases; else an empty one."""
+    try:
+        return fields(json.loads(value) if isinstance(value, str) and value.lstrip().startswith("{") else value)
+    except (ValueError, RecursionError):
+        return {}
+
+
+def owners_of(*records: Mapping[str, Any]) -> Owners:
+    """Return the owners that a record names; further records are those around it, and fill in what it does not name.
+
+    Raises:
+        CorruptionError: An id is none that the API takes, or a record names two different users or agents.
+    """
+    levels = [level for record in records for level in _levels(record)]
+    return Owners(_owner(levels, "user"), _owner(levels, "agent"), _internal_user(levels))
+
+
+def session_of(*records: Mapping[str, Any]) -> str | None:
+    """Return the id of the session that a record names, or a hash of it if the API would not take it."""
+    for level in (snake_case(level) for record in records for level in _levels(record)):
+        for key in _SESSIONS:
+            if text := _id_text(level.get(key)):
+                return text if is_id(text) else named(text)
+    return None
+
+
+def reassigned(conversation: ForeignConversation, owners: Owners, session_id: str | None = None) -> ForeignConversation:
+    """Return a conversation with these owners, in the session `session_id` if that is given.
+
+    `conversation` is as earlier versions read it, which is remembered to find what they imported.
+    """
+    current = msgspec.structs.replace(conversation, **owners._asdict())
+    if session_id is not None:
+        current = msgspec.structs.replace(current, session_id=session_id, is_of_user=False)
+    if current == conversation:
+        return conversation
+    return msgspec.structs.replace(current, previous=conversation.previous or conversation)
+
+
+class Participants:
+    """The users of one conversation, to attribute messages that name nobody."""
+
+    def __init__(self) -> None:
+        self._users: dict[str, Owners] = {}
+        self._last: Owners | None = None
+
+    def add(self, owners: Owners) -> None:
+        """Note the owners that a message names."""
+        if owners.user is not None:
+            self._users.setdefault(owners.user, owners)
+
+    def attribute(self, owners: Owners, *, is_reply: bool, is_one_conversation: bool) -> Owners:
+        """Return the owners of the next message.
+
+        A reply belongs to the user of the message before it. Any message belongs to the only user of its conversation, as it
+        does in the API. The rest has no user: guessing could show one person's words to another.
+        """
+        source = owners
+        if owners.user is None and is_reply and self._last is not None:
+            source = self._last
+        elif owners.user is None and len(self._users) == 1 and (is_one_conversation or is_reply):
+            source = next(iter(self._users.values()))
+        self._last = source._replace(agent_id=owners.agent_id)
+        return self._last
+
+
+def field_name(key: str) -> str:
+    """Return the name of a field in snake case."""
+    return key if len(key) > _FIELD_CHARACTERS_MAX else _short_field_name(key)
+
+
+@lru_cache(maxsize=1024)
+def _short_field_name(key: str) -> str:
+    name = _WORD_BREAK.sub("_", key.strip()).lower()
+    return f"{name[:-2]}_id" if name in {"userid", "agentid", "sessionid", "threadid"} else name
+
+
+def _levels(record: Mapping[str, Any], depth: int = 0) -> Iterator[Mapping[str, Any]]:
+    yield record
+    if depth < _NESTED_DEPTH:
+        members = snake_case(record)
+        for key in _NESTED:
+            if nested := json_object(members.get(key)):
+                yield from _levels(nested, depth + 1)
+
+
+def _owner(levels: list[Mapping[str, Any]], kind: str) -> str | None:
+    for level in levels:
+        ids = {_checked(key, value) for key, value in level.items() if field_name(key) == f"{kind}_id"} - {""}
+        if len(ids) > 1:
+            raise CorruptionError(f"a record names more than one {kind}: {' and '.join(map(repr, sorted(ids)))}")
+        if ids:
+            return ids.pop()
+    # A plain `user` may be a display name or a flag, and `agent` a browser, so they count only where no id is given.
+    texts = (_id_text(snake_case(level).get(kind)) for level in levels)
+    return next((_checked(kind, text) for text in texts if text and (kind == "user" or is_id(text))), None)
+
+
+def _internal_user(levels: list[Mapping[str, Any]]) -> str | None:
+    for level in map(snake_case, levels):
+        objects = (fields(level.get(key)).get("uuid") for key in ("user", "account", "creator"))
+        for value in (level.get("user_uuid"), level.get("account_uuid"), *objects):
+            if text := _checked("user_uuid", value):
+                return text
+    return None
+
+
+def _checked(field: str, value: object) -> str:
+    """Return an owner's id; empty if there is none."""
+    text = _id_text(value)
+    if text is None:
+        raise CorruptionError(f"{field} is {repr(value)[:60]}; an id is a string or a whole number")
+    try:
+        return text and check_id(f"{field} {text[:60]!r}", text)
+    except InvalidError as error:
+        raise CorruptionError(str(error)) from None
+
+
+def _id_text(value: object) -> str | None:
+    """Return an id as a string: empty if there is none, None if the value cannot be one."""
+    if isinstance(value, dict):
+        members = snake_case(value)
+        value = next((members[key] for key in _OBJECT_IDS if members.get(key) is not None), value)
+    if isinstance(value, float) and value.is_integer() and abs(value) < _EXACT_FLOAT_MAX:
+        return str(int(value))  # pandas writes a column of integers with gaps like this
+    if value is None:
+        return ""
+    return str(value) if isinstance(value, str | int) and not isinstance(value, bool) else None

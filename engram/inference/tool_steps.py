@@ -1,0 +1,43 @@
+"""What each message is in work with tools: a step on the way, or the report of what came of the steps. Pure.
+
+Only roles and their order decide, so it works in any language and for each chat format.
+"""
+
+from collections.abc import Sequence
+from typing import Final, Literal
+
+from engram.inference.summarizer import TranscriptLine
+
+Kind = Literal["talk", "call", "result", "report"]
+"""Any other message; an assistant's that a tool answers; the tool's; an assistant's without a call, after results."""
+
+RESULTS_MIN: Final = 2
+"""Results since the user spoke that make an answer a report. What one look-up brings can be looked up again."""
+
+
+def kinds_of(messages: Sequence[TranscriptLine]) -> list[Kind]:
+    """Return the kind of each message."""
+    kinds: list[Kind] = []
+    # The first messages may end work that began in the part before.
+    results = RESULTS_MIN if any(message.role == "tool" for message in messages) else 0
+    for message, has_call in zip(messages, _calls(messages), strict=True):
+        if message.role == "tool":
+            results += 1
+            kinds.append("result")
+        elif message.role == "assistant":
+            kinds.append("call" if has_call else "report" if results >= RESULTS_MIN else "talk")
+        else:
+            results = 0 if message.role == "user" else results
+            kinds.append("talk")
+    return kinds
+
+
+def _calls(messages: Sequence[TranscriptLine]) -> list[bool]:
+    """Return for each message whether a result follows it. Some formats put the call between them, as a message without text."""
+    calls = []
+    result_follows = False
+    for message in reversed(messages):
+        calls.append(result_follows)
+        if message.text or message.role != "assistant":
+            result_follows = message.role == "tool"
+    return calls[::-1]

@@ -1,0 +1,200 @@
+"""Statements that people make about themselves and others, found without a model. Pure.
+
+Precision comes before number: a false statement is worse than none. Most messages are left after a look for some words; of the others only the
+clauses around these words are read. English alone: in other languages, clients state what is true.
+
+What people state in their messages, as statements. Pure.
+
+Nothing of it is stored: it follows from the messages, so a write costs nothing, and it is forgotten with its message.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from engram.knowledge.normalization import replaces_by_default
+from engram.knowledge.statements import SourcedStatement, Statement
+from engram.projections.primary.rows import MessageRow
+from engram.projections.state_machine.state import ENTRY_BITS
+
+CHARACTERS_MAX: Final = 16_384
+"""Of a message: what stands behind it is mostly pasted."""
+
+FOUND_MAX: Final = 32
+"""In one message."""
+
+_NAME: Final = r"[A-Z][\w'&-]*(?: [A-Z][\w'&-]*){0,3}"
+"""Words with capitals: an object ends at the first small word behind them."""
+
+_KIN: Final = (
+    "sister|brother|mother|mom|mum|father|dad|son|daughter|wife|husband|partner|girlfriend|boyfriend|fiancée?|aunt|uncle|cousin|niece|nephew|"
+    "grandmother|grandma|grandfather|grandpa|friend|boss|manager|colleague|roommate|neighbou?r|therapist|dog|cat"
+)
+_DIETS: Final = "vegan|vegetarian|pescatarian|lactose intolerant|gluten intolerant|diabetic"
+_MONTHS: Final = "January|February|March|April|May|June|July|August|September|October|November|December"
+
+_worth_reading: Final = re.compile(
+    rf"\b(?:live|lives|moved|work|works|knows|likes|married|allergic|name|named|birthday|studying|study|{_DIETS}|{_KIN})\b",
+    re.IGNORECASE,
+)
+_code: Final = re.compile(r"```.*?(?:```|\Z)|`[^`\n]*`|^(?:>| {4}|\t).*$", re.DOTALL | re.MULTILINE)
+_clause: Final = re.compile(r"[^.!?;\n]+(?:[.!?;](?!\s|$)[^.!?;\n]*)*[.!?;]?")
+_doubt: Final = re.compile(
+    r"\b(?:if|wish|would|could|should|might|(?-i:may)|maybe|perhaps|imagine|like|pretend|suppose|not|never|no longer|used to|when|once|hope|want|"
+    r"think|thinking|guess|say|says|said|let's)\b|n['\u2019]t\b|['\u2019]d\b|\?",
+    re.IGNORECASE,
+)
+
+
+class Found(NamedTuple):
+    """A statement in a message."""
+
+    subject: str
+    """Empty: who speaks."""
+    relation: str
+    object: str
+    quote: str
+
+
+class _Rule(NamedTuple):
+    """A pattern with the groups `object` and, if it is not about who speaks, `subject`; `kin` ends the relation."""
+
+    pattern: re.Pattern[str]
+    relation: str
+
+
+def _rule(pattern: str, relation: str) -> _Rule:
+    return _Rule(re.compile(pattern), relation)
+
+
+_I: Final = r"(?:^|[\s,(])(?:[Ii])"
+_RULES: Final = (
+    _rule(rf"{_I} (?:(?:currently |now )?live in|(?:just |recently )?moved to) (?P<object>{_NAME})", "lives_in"),
+    _rule(rf"{_I} (?:currently |now )?work (?:at|for) (?P<object>{_NAME})", "works_at"),
+    _rule(
+        rf"{_I} (?:currently |now )?work as an? (?P<object>[a-z]+(?: [a-z]+)?)(?= at\b| for\b| in\b|[,.!]|$)",
+        "works_as",
+    ),
+    _rule(rf"{_I}(?:'m| am) (?:severely )?allergic to (?P<object>[a-z]+)(?=[,.!]|$| and\b)", "allergic_to"),
+    _rule(rf"{_I}(?:'m| am) (?:an? )?(?P<object>{_DIETS})\b", "is"),
+    _rule(rf"{_I}(?:'m| am) married to (?P<object>{_NAME})", "married_to"),
+    _rule(rf"(?:^|\s)[Mm]y name is (?P<object>{_NAME})", "named"),
+    _rule(
+        rf"(?:^|\s)[Mm]y birthday is (?:on )?(?P<object>(?:{_MONTHS}) \d{{1,2}}|\d{{1,2}} (?:{_MONTHS}))\b", "birthday"
+    ),
+    _rule(rf"(?:^|\s)[Mm]y (?P<kin>{_KIN}),? (?P<object>[A-Z][\w'-]*(?: [A-Z][\w'-]*)?)(?![\w'])", "has_"),
+    _rule(rf"(?:^|\s)[Mm]y (?P<kin>{_KIN})(?:'s name is| is (?:called|named)) (?P<object>{_NAME})", "has_"),
+    _rule(rf"(?:^|[\s,])(?P<subject>{_NAME}) (?:works at|works for) (?P<object>{_NAME})", "works_at"),
+    _rule(rf"(?:^|[\s,])(?P<subject>{_NAME}) lives in (?P<object>{_NAME})", "lives_in"),
+    _rule(rf"(?:^|[\s,])(?P<subject>{_NAME}) is married to (?P<object>{_NAME})", "married_to"),
+    _rule(rf"(?:^|[\s,])(?P<subject>{_NAME}) (?P<kin>knows|likes) (?P<object>{_NAME})", ""),
+)
+_NO_NAMES: Final = frozenset(
+    [
+        "I",
+        "He",
+        "She",
+        "It",
+        "They",
+        "We",
+        "You",
+        "This",
+        "That",
+        "These",
+        "Those",
+        "Who",
+        "What",
+        "Everyone",
+        "Everybody",
+        "Someone",
+        "Somebody",
+        "Nobody",
+        "My",
+        "Your",
+        "His",
+        "Her",
+        "Our",
+        "Their",
+        "The",
+        "A",
+        "An",
+        "And",
+        "But",
+        "So",
+        "Or",
+        "Also",
+        "Then",
+        "Now",
+        "Here",
+        "There",
+        "Yes",
+        "No",
+        "Monday",
+        "Tuesday",
+        "Wednesday",
+        "Thursday",
+        "Friday",
+        "Saturday",
+        "Sunday",
+    ]
+)
+"""Words with a capital at the beginning of a sentence that name nobody."""
+
+
+def statements_in(text: str) -> list[Found]:
+    """Return what a message of a person states."""
+    if _worth_reading.search(text, 0, CHARACTERS_MAX) is None:
+        return []
+    plain = _code.sub(lambda code: " " * len(code[0]), text[:CHARACTERS_MAX])
+    found = {
+        (each.subject, each.relation, each.object): each
+        for clause in _clause.finditer(plain)
+        if _worth_reading.search(clause[0])
+        for each in _stated(clause[0].strip())
+    }
+    return list(found.values())[:FOUND_MAX]
+
+
+def _stated(clause: str) -> Iterator[Found]:
+    doubt = _doubt.search(clause)
+    for rule in _RULES:
+        match = rule.pattern.search(clause)
+        if match is None or (doubt is not None and (doubt.start() < match.end() or clause.endswith("?"))):
+            continue
+        groups = match.groupdict()
+        subject = groups.get("subject") or ""
+        if any(name.partition(" ")[0].partition("'")[0] in _NO_NAMES for name in (subject, groups["object"])):
+            continue
+        thing = groups["object"].removesuffix("'s")
+        yield Found(subject, rule.relation + (groups.get("kin") or "").lower(), thing, match[0].strip(" ,("))
+
+
+_PLACES: Final = 2**15
+"""Messages of one entry are told apart by so many places."""
+
+
+def found_in(message: MessageRow) -> list[SourcedStatement]:
+    """Return what a message of a person states; who speaks is the user, unless the message has a name."""
+    if message.role != "user":
+        return []
+    first = (message.log_index << ENTRY_BITS) + message.ordinal % _PLACES * FOUND_MAX
+    return [
+        SourcedStatement(
+            Statement(
+                subject=found.subject or message.name or "",
+                relation=found.relation,
+                object=found.object,
+                replaces=replaces_by_default(found.relation),
+                valid_from_ms=message.when_ms,
+            ),
+            "",
+            first + place,
+            message.log_index,
+            message.when_ms,
+            "",
+            message.message_id,
+            "rules",
+            found.quote,
+        )
+        for place, found in enumerate(statements_in(message.text))
+    ]

@@ -1,0 +1,104 @@
+"""The members of the cluster, and the address book that is replicated with the membership.
+
+Each entry that changes the membership carries the members it adds or moves, as the context of its change, and each
+snapshot the whole book. So a node that was added later is known to all, and a redirect finds it.
+"""
+
+from collections.abc import Mapping
+
+import msgspec
+
+from engram.errors import CorruptionError
+from engram.log.consensus.types import ChangeKind, ConfChange, ConfState
+
+
+class Member(msgspec.Struct, frozen=True, kw_only=True):
+    """One member, as the cluster knows it."""
+
+    address: str
+    """host:port where other nodes reach its log."""
+    http_address: str = ""
+    """host:port where clients reach it; empty: not known."""
+    store_id: str = ""
+    """Id of its disk. A node with another disk has lost its votes and acknowledgements, and is refused."""
+    is_due: bool = False
+    """It had a vote until its disk was lost, and gets one again once it has the log."""
+
+
+AddressBook = Mapping[int, Member]
+"""Members by node id."""
+
+NO_BOOK: AddressBook = {}
+
+_encoder = msgspec.msgpack.Encoder()
+_decoder = msgspec.msgpack.Decoder(dict[int, Member])
+
+
+def encode_book(book: AddressBook) -> bytes:
+    """Return `book` as bytes, empty for an empty one; the same for equal books."""
+    return _encoder.encode(dict(sorted(book.items()))) if book else b""
+
+
+def decode_book(data: bytes) -> dict[int, Member]:
+    """Return the book that `encode_book` was given.
+
+    Raises:
+        CorruptionError: `data` is not an encoded book.
+    """
+    if not data:
+        return {}
+    try:
+        return _decoder.decode(data)
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        raise CorruptionError(f"undecodable address book of {len(data)} bytes: {error}") from error
+
+
+class Roster:
+    """The membership and its address book, moved on by each change in log order."""
+
+    def __init__(self, members: ConfState, book: AddressBook = NO_BOOK) -> None:
+        self.members = members
+        self.book: dict[int, Member] = {}
+        self.returning: dict[int, Member] = {}
+        """Members that were removed only to be added again with another disk. If this leader cannot add them, the next one does."""
+        self.replace(members, book)
+
+    @property
+    def ids(self) -> frozenset[int]:
+        """All members, voters and learners, of both halves of a joint configuration."""
+        members = self.members
+        return frozenset({*members.voters, *members.learners, *members.voters_outgoing, *members.learners_next})
+
+    @property
+    def voters(self) -> frozenset[int]:
+        """The voters, of both halves of a joint configuration."""
+        return frozenset({*self.members.voters, *self.members.voters_outgoing})
+
+    @property
+    def snapshot_book(self) -> AddressBook:
+        """The address book as a snapshot carries it: including the members that are to be added again."""
+        return {**self.book, **self.returning}
+
+    def apply(self, change: ConfChange, members: ConfState) -> None:
+        """Apply `change`, which leads to `members`: add the addresses that it carries, and forget members that left.
+
+        Raises:
+            CorruptionError: The addresses cannot be decoded.
+        """
+        before, self.members = self.ids, members
+        said = decode_book(change.context)
+        self.book.update(said)
+        for one in change.changes:
+            self.returning.pop(one.node_id, None)
+            has_left = one.node_id in before - self.ids  # else an earlier change removed it: it stays out
+            if one.kind is ChangeKind.REMOVE and has_left and one.node_id in said:
+                self.returning[one.node_id] = said[one.node_id]
+        for node_id in self.book.keys() - self.ids:
+            del self.book[node_id]
+
+    def replace(self, members: ConfState, book: AddressBook) -> None:
+        """Take both from a snapshot; those in `book` that are not members go to `returning`."""
+        self.members = members
+        ids = self.ids
+        self.book = {node_id: member for node_id, member in book.items() if node_id in ids}
+        self.returning = {node_id: member for node_id, member in book.items() if node_id not in ids}

@@ -1,0 +1,112 @@
+"""Disaster recovery: makes a new cluster of the last node of one whose other nodes are lost, with all of its log.
+
+The new cluster has an id of its own: should a lost node come back, the two refuse each other.
+"""
+
+import asyncio
+import uuid
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from engram.errors import ConfigError
+from engram.log.address_book import AddressBook, Member, Roster, decode_book
+from engram.log.consensus.types import ChangeKind, decode_conf_change
+from engram.log.disk.sqlite import SqliteLog
+from engram.log.wire.codec import Introduction
+from engram.log.wire.peer import StreamError
+from engram.log.wire.transport import introduce
+from engram.tls.nodes import NodeTls
+
+ANSWER_S = 3.0
+"""How long a node has to answer that it is alive."""
+
+
+class Recovered(NamedTuple):
+    """The result of a recovery."""
+
+    cluster_id: str
+    last_index: int
+    committed_index: int
+    """Last index known to be committed in the old cluster; later entries may never have been acknowledged, and are kept."""
+    others: AddressBook
+    """The former members, as far as this node knows."""
+
+
+async def recover(log: SqliteLog, own: Member, peers: Mapping[int, str], tls: NodeTls | None = None) -> Recovered:
+    """Make a cluster of one node: that of `log`, at the address `own`.
+
+    The others are tried at the addresses in the log, and at `peers`, with `tls` where they have it.
+
+    Raises:
+        ConfigError: It is in no cluster, or has no entries, or one of the others answers. Nothing was changed.
+    """
+    state = log.state
+    others = await _others(log)
+    check_recoverable(state.node_id, state.cluster_id, state.last_index)
+    alive = await _alive(state.cluster_id, others, peers, tls)
+    check_lost(state.node_id, state.last_index, alive, 1 + len(others))
+    cluster_id = uuid.uuid4().hex
+    await log.recover(cluster_id, own)
+    return Recovered(cluster_id, state.last_index, state.commit, others)
+
+
+def check_recoverable(node_id: int, cluster_id: str, last_index: int) -> None:
+    """Return if a node belongs to a cluster, and has entries.
+
+    Raises:
+        ConfigError: It does not, or has none.
+    """
+    if not cluster_id:
+        raise ConfigError(f"node {node_id} belongs to no cluster, so it needs none of the others: start it")
+    if not last_index:
+        raise ConfigError(f"node {node_id} has no entries yet: recover a node that has")
+
+
+def check_lost(node_id: int, last_index: int, alive: Collection[Introduction], size: int) -> None:
+    """Return if none of the others of a cluster of `size` is `alive`.
+
+    Raises:
+        ConfigError: One is. The message says what that means.
+    """
+    if not alive:
+        return
+    named = ", ".join(f"node {one.node_id} at {one.address} with the log up to entry {one.last_index}" for one in alive)
+    if 2 * (1 + len(alive)) > size:
+        raise ConfigError(
+            f"the cluster is not lost: {named} answers, and with node {node_id} that is a majority. Start it"
+        )
+    raise ConfigError(
+        f"{named} answers; node {node_id} has the log up to entry {last_index}. Recover the node whose log is longest, once the "
+        "others are stopped; then empty their data folders, and add them"
+    )
+
+
+async def _others(log: SqliteLog) -> AddressBook:
+    """Return who belongs to the cluster besides this node, as far as its log goes."""
+    book = Roster(log.state.base_members, log.state.base_book).book
+    for entry in await log.membership_changes(log.state.last_index):
+        change = decode_conf_change(entry)
+        book.update(decode_book(change.context))
+        for one in change.changes:
+            if one.kind is ChangeKind.REMOVE:
+                book.pop(one.node_id, None)
+    book.pop(log.state.node_id, None)
+    return book
+
+
+async def _alive(
+    cluster_id: str, others: AddressBook, peers: Mapping[int, str], tls: NodeTls | None
+) -> Sequence[Introduction]:
+    """Return those of `others` that answer, and belong to the cluster."""
+    places = {(node_id, member.address) for node_id, member in others.items()}
+    places |= {(node_id, peers[node_id]) for node_id in others.keys() & peers.keys()}
+
+    async def answer(node_id: int, address: str) -> Introduction | None:
+        try:
+            return await introduce(node_id, address, ANSWER_S, tls)
+        except StreamError:
+            return None
+
+    answers = await asyncio.gather(*(answer(*place) for place in sorted(places)))
+    alive = {one.node_id: one for one in answers if one is not None and one.cluster_id == cluster_id}
+    return [alive[node_id] for node_id in sorted(alive.keys() & others.keys())]

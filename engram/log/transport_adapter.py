@@ -1,0 +1,333 @@
+"""Connects a replica to the transport: addresses of members, incoming messages, lost connections.
+
+A node knows the addresses of the others from the address book that travels with the membership. What they say themselves in a
+hello is newer: a node may have moved while this one was away.
+"""
+
+import asyncio
+import random
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from engram.errors import ConfigError
+from engram.log.address_book import Member
+from engram.log.consensus.types import Entry, Message
+from engram.log.disk.sqlite import SqliteLog
+from engram.log.duplicate_node import check_only_one, copied, is_running
+from engram.log.replica import Replica
+from engram.log.status import NOTHING_FOLDED, StateDigest
+from engram.log.wire.codec import Hello, Introduction, Welcome
+from engram.log.wire.handshake import Identity, Refusal
+from engram.log.wire.transport import Transport
+from engram.tls.nodes import NodeTls
+from engram.util.clock import Clock
+
+FAREWELL_S = 1.0
+"""How long a removed node is still sent what is queued for it, the entry that removes it included."""
+
+CLAIM_S = 30.0
+"""A claim expires after this long without an attempt to connect; a refused member retries every 0.2 s."""
+
+
+class Claim(NamedTuple):
+    """A cluster that expects this node with another disk: that disk was lost, or a backup restored in its place.
+
+    The cluster's data then takes precedence over this node's.
+    """
+
+    cluster_id: str
+    member_id: int
+    """The member that dialled last."""
+    http_address: str
+    """Where clients reach that member; empty: not known."""
+
+
+class LastClaim:
+    """Remembers the last claim, for as long as it holds."""
+
+    def __init__(self) -> None:
+        self._last: Claim | None = None
+        self._at_s = 0.0
+
+    def note(self, hello: Hello, refusal: Refusal, now_s: float) -> None:
+        """Note that the sender of `hello` was refused."""
+        if refusal is Refusal.WRONG_STORE and hello.cluster_id and hello.to_store_id:
+            self._last, self._at_s = Claim(hello.cluster_id, hello.sender, hello.http_address), now_s
+
+    def current(self, now_s: float) -> Claim | None:
+        """Return the claim that holds now; None if there is none."""
+        return self._last if now_s - self._at_s < CLAIM_S else None
+
+
+class _NewerDisk(NamedTuple):
+    """The disk id that a member stated, and its applied index at that time."""
+
+    store_id: str
+    log_index: int
+
+
+class TransportAdapter:
+    """Sends what a replica has for other nodes, and hands it what its transport receives.
+
+    A method that raises stops the transport, whose `run` raises the same. The transport awaits the `snapshot_` methods for one
+    transfer at a time, and to their end even when the sender is gone.
+
+    Args:
+        replica: Sends and receives the messages.
+        log: Its log, which snapshots are read from and written to.
+        address: host:port where other nodes reach this one.
+        http_address: host:port where clients do.
+        listen: host:port that the transport binds.
+        peers: host:port to try for nodes that are not at their last known address, by node id.
+        clock: The time that other nodes compare with theirs.
+        level: The highest payload level that this node can read.
+        read_index: Returns the log index that its readers see; None: the applied index.
+        rng: For the jitter of the transport's backoff.
+        tls: The certificate that this node shows the others; None: they talk without TLS.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        log: SqliteLog,
+        *,
+        address: str,
+        http_address: str,
+        listen: str,
+        peers: Mapping[int, str],
+        clock: Clock,
+        rng: random.Random,
+        tls: NodeTls | None = None,
+        level: int = 0,
+        read_index: Callable[[], int] | None = None,
+    ) -> None:
+        state = log.state
+        self.own = Member(address=address, http_address=http_address, store_id=state.store_id)
+        """This node's addresses and disk id."""
+        self._replica = replica
+        self._log = log
+        self._peers = peers
+        self._clock = clock
+        self.level = level
+        self._read_index = read_index
+        self.folded: Callable[[], StateDigest] = lambda: NOTHING_FOLDED
+        """Returns the digest of the state that this node built from the log; set once that state exists."""
+        self._announced: dict[int, Member] = {}
+        self._newer_disks: dict[int, _NewerDisk] = {}
+        self._leaving: dict[int, asyncio.TimerHandle] = {}
+        self._claims = LastClaim()
+        self.has_news = asyncio.Event()
+        """Set when a stream to another node was opened."""
+        self._stranger_index = 0
+        """Applied index of another node whose log does not have this one as a member; 0: there is none."""
+        identity = Identity(
+            cluster_id=state.cluster_id,
+            node_id=state.node_id,
+            boot_epoch=state.boot_epoch,
+            address=address,
+            store_id=state.store_id,
+            http_address=http_address,
+        )
+        self.transport = Transport(identity, listen=listen, exchange=self, rng=rng, tls=tls)
+        replica.connect(self)
+
+    async def wait_ready(self) -> None:
+        """Return when other nodes reach this one.
+
+        Raises:
+            ConfigError: It runs on a copy of the disk of a node that runs.
+        """
+        await self.transport.wait_ready()
+        await check_only_one(self._log, self.own, self.transport)
+
+    @property
+    def announced(self) -> Mapping[int, Member]:
+        """What other nodes have stated about themselves since this one started."""
+        return self._announced
+
+    @property
+    def claim(self) -> Claim | None:
+        """The cluster that expects this node with another disk; None while this node is in a cluster."""
+        return None if self._log.state.cluster_id else self._claims.current(asyncio.get_running_loop().time())
+
+    @property
+    def is_stranger(self) -> bool:
+        """Whether another node, which has applied more of the log, does not know this one as a member."""
+        return self._stranger_index > self._replica.applied_index
+
+    def member(self, node_id: int) -> Member | None:
+        """Return where a node is: what it stated itself, else the address book's entry."""
+        if node_id == self._replica.node_id:
+            return self.own
+        return self._announced.get(node_id) or self._replica.roster.book.get(node_id)
+
+    # What the replica calls.
+
+    def send(self, messages: Sequence[Message]) -> None:
+        """Queue messages for other nodes; never waits."""
+        self.transport.send(messages)
+
+    def members_changed(self) -> None:
+        """Connect to new members; disconnect removed ones after a delay."""
+        roster = self._replica.roster
+        for node_id in sorted(roster.ids - {self._replica.node_id}):
+            if (timer := self._leaving.pop(node_id, None)) is not None:
+                timer.cancel()
+            self._forget_other_disk(node_id)
+            if (member := self.member(node_id)) is not None:
+                self.transport.add_peer(node_id, member.address, self._peers.get(node_id, ""))
+        if roster.ids:  # else the node that connected is about to add this one
+            for node_id in self.transport.status().keys() - roster.ids - self._leaving.keys():
+                self._leaving[node_id] = asyncio.get_running_loop().call_later(FAREWELL_S, self._forget, node_id)
+
+    def _forget_other_disk(self, node_id: int) -> None:
+        """Forget what a node stated with its former disk: it was removed, and added again with a new one."""
+        said, store_id = self._announced.get(node_id), self.store_of(node_id)
+        if said is not None and store_id and said.store_id != store_id:
+            del self._announced[node_id]
+            self.transport.remove_peer(node_id)
+
+    def _forget(self, node_id: int) -> None:
+        self._leaving.pop(node_id, None)
+        if node_id not in self._replica.roster.ids:
+            self._announced.pop(node_id, None)
+            self.transport.remove_peer(node_id)
+
+    # What the transport calls.
+
+    async def received(self, messages: Sequence[Message]) -> None:
+        """Hand messages of one node to the replica, in the order they were sent. Cancelled if the stream breaks meanwhile."""
+        self._replica.receive(messages)
+
+    def broken(self, node_id: int) -> None:
+        """Note that the stream to a node ended, and messages may be lost: if it led, it may be dead."""
+        self._replica.report_unreachable(node_id)
+        self._replica.connection_lost(node_id)
+
+    def unreachable(self, node_id: int) -> None:
+        """Note that messages to a node were dropped."""
+        self._replica.report_unreachable(node_id)
+
+    async def copied(self, hello: Hello) -> str:
+        """Return why the sender of `hello`, which was checked, is only a copy of a node that runs; empty: it is none."""
+        known = self.member(hello.sender)
+        if known is None or known.store_id != hello.store_id or known.address == hello.address:
+            return ""
+        peer = self.transport.status().get(hello.sender)
+        is_there = peer is not None and peer.is_connected and peer.address == known.address
+        if is_there or await is_running(self.transport, hello.sender, known, hello.address):
+            return copied(hello.sender, known.address, hello.address)
+        return ""
+
+    async def greeted(self, hello: Hello) -> bool:
+        """Return whether the sender of `hello`, which was checked, may send; join its cluster if this node is in none.
+
+        Never called concurrently. The cluster is durable when this returns True.
+        """
+        if not self._log.state.cluster_id:
+            try:
+                await self._log.adopt_cluster(hello.cluster_id)
+            except ConfigError:  # it joined another one meanwhile
+                return False
+        self._announced[hello.sender] = Member(
+            address=hello.address, http_address=hello.http_address, store_id=hello.store_id
+        )
+        if self.store_of(hello.sender) not in {"", hello.store_id}:  # checked: it has applied more than this node
+            self._newer_disks[hello.sender] = _NewerDisk(hello.store_id, hello.applied_index)
+            self.transport.remove_peer(hello.sender)  # what is queued is for the other disk
+        # Also one that is no member here: it may be one by an entry that this node lacks, and need its vote.
+        self.transport.add_peer(hello.sender, hello.address)
+        return True
+
+    def welcomed(self, node_id: int, welcome: Welcome) -> None:
+        """Note what a node that accepted a stream states about itself and about this one."""
+        self.has_news.set()
+        self._stranger_index = max(self._stranger_index, welcome.stranger_index)
+        member = self.member(node_id)
+        if member is not None:
+            self._announced[node_id] = Member(
+                address=self.transport.address_of(node_id) or member.address,
+                http_address=welcome.http_address or member.http_address,
+                store_id=welcome.store_id or member.store_id,
+            )
+
+    def store_of(self, node_id: int) -> str:
+        """Return the store id that a node must have; empty if any will do."""
+        newer = self._newer_disk(node_id)
+        if newer is not None:
+            return newer.store_id
+        known = self._replica.roster.book.get(node_id)
+        return known.store_id if known is not None else ""
+
+    def known_up_to(self, node_id: int) -> int:
+        """Return the log index that the answer of `store_of` is based on."""
+        newer = self._newer_disk(node_id)
+        return self._replica.applied_index if newer is None else newer.log_index
+
+    def member_index(self) -> int:
+        """Return the applied index if this node, with its disk, is a member as of that index; else 0."""
+        known = self._replica.roster.book.get(self._replica.node_id)
+        is_member = known is not None and known.store_id == self.own.store_id
+        return self._replica.applied_index if is_member else 0
+
+    def settled_index(self) -> int:
+        """Return the index of the configuration on this node's disk; 0 while that is a joint one."""
+        state = self._log.state
+        return 0 if state.base_members.voters_outgoing else state.base_index
+
+    def last_index(self) -> int:
+        """Return the index of the last entry of this node's log; 0: it is empty.
+
+        An empty log counts as 1 if this node votes for itself alone: it is about to append its first entry.
+        """
+        return self._log.last_index() or int(bool(self._replica.roster.ids))
+
+    def introduction(self, identity: Identity) -> Introduction:
+        """Return the answer to a request for an introduction."""
+        claim = self.claim
+        return identity.introduction(
+            settled_index=self.settled_index(),
+            last_index=self.last_index(),
+            claimed_by="" if claim is None else claim.cluster_id,
+            clock_ms=self._clock.now_ms(),
+            level=self.level,
+            read_index=self._replica.applied_index if self._read_index is None else self._read_index(),
+            folded=self.folded(),
+        )
+
+    def welcome(self, identity: Identity, hello: Hello) -> Welcome:
+        """Return the answer to `hello`, whose sender may send."""
+        roster = self._replica.roster
+        is_stranger = bool(roster.ids) and hello.sender not in roster.ids
+        return identity.welcome(stranger_index=self._replica.applied_index if is_stranger else 0)
+
+    def hello_refused(self, hello: Hello, refusal: Refusal) -> None:
+        """Note that the sender of `hello` was refused."""
+        self._claims.note(hello, refusal, asyncio.get_running_loop().time())
+
+    def _newer_disk(self, node_id: int) -> "_NewerDisk | None":
+        """Return the disk that a node was added with by an entry which is not applied here yet."""
+        newer = self._newer_disks.get(node_id)
+        return newer if newer is not None and newer.log_index > self._replica.applied_index else None
+
+    async def snapshot_offered(self, message: Message) -> int:  # noqa: ARG002 - committed rows are the same from every sender
+        """Return the index up to which this node has committed rows, staged ones included."""
+        await self._replica.wait_installed()
+        return self._log.staged_index
+
+    async def snapshot_rows(self, entries: Sequence[Entry]) -> None:
+        """Stage rows durably. They follow the index that `snapshot_offered` returned, and the rows before them, without a gap."""
+        await self._log.stage(entries)
+
+    async def snapshot_arrived(self, message: Message) -> None:
+        """Install the snapshot, whose rows are all staged; return when it is the log."""
+        self._replica.receive([message])
+        await self._replica.wait_installed()
+
+    async def snapshot_read(self, after: int, up_to: int) -> Sequence[Entry]:
+        """Return the next rows in (after, up_to] for another node, at least one. May be cancelled."""
+        return await self._log.read(after, up_to)
+
+    def snapshot_sent(self, node_id: int, *, ok: bool) -> None:
+        """Report to the replica whether a node has installed its snapshot."""
+        self._replica.report_snapshot(node_id, ok=ok)

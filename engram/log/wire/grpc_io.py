@@ -1,0 +1,340 @@
+"""gRPC, client and server side. Callers see only bytes and one kind of error."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
+from typing import TypeAlias
+
+import grpc
+import grpc.aio
+
+from engram.errors import AddressError
+from engram.log.wire.handshake import Refusal, RefusedError, check_certificate
+from engram.log.wire.peer import MESSAGE_BYTES_MAX, StreamError, UnansweredError
+from engram.log.wire.tls_mux import HERE, TlsMultiplexer
+from engram.tls.nodes import NodePem, NodeTls, name_of, nodes_named
+
+FRAME_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
+
+STREAMS_MAX = 256
+"""Concurrent incoming streams, including those of dead nodes and of strangers."""
+
+KNOCK_S = 1.0
+
+SETTLE_S = 0.05
+"""Delay before gRPC frees an old certificate: connections may still read it for some microseconds."""
+
+REFUSAL_KEY = "engram-refusal"
+
+_SERVICE = "engram.log.RaftTransport"
+
+_BOTH_ENDS = (
+    ("grpc.max_receive_message_length", FRAME_BYTES_MAX),
+    ("grpc.max_send_message_length", FRAME_BYTES_MAX),
+    # Raft's heartbeats notice a dead node sooner; these pings end its stream, and keep firewalls from dropping idle connections.
+    ("grpc.keepalive_time_ms", 5_000),
+    ("grpc.keepalive_timeout_ms", 2_000),
+    ("grpc.keepalive_permit_without_calls", 1),
+    ("grpc.http2.max_pings_without_data", 0),
+)
+
+_SERVER = (
+    *_BOTH_ENDS,
+    ("grpc.http2.min_ping_interval_without_data_ms", 1_000),  # the default, 5 minutes, would end our own streams
+    ("grpc.so_reuseport", 0),  # two nodes on one port are a mistake that must fail
+)
+
+_CLIENT = (
+    *_BOTH_ENDS,
+    ("grpc.enable_retries", 0),
+    ("grpc.enable_http_proxy", 0),  # http_proxy in the environment is not about peers
+    ("grpc.use_local_subchannel_pool", 1),  # else a new channel inherits the back-off of the old one
+    ("grpc.min_reconnect_backoff_ms", 1_000),  # despite its name, how long one attempt to connect may take
+)
+
+_BEFORE_THE_CAUSE = "Failed to connect to remote host: "
+"""gRPC says this, and twice the address, before it says why."""
+
+_FAILURES = (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError)
+
+_Context: TypeAlias = "grpc.aio.ServicerContext[bytes, bytes]"
+
+
+@asynccontextmanager
+async def dial(address: str, method: str, node_id: int = 0, tls: NodeTls | None = None) -> AsyncIterator["Outgoing"]:
+    """Open a stream to `address`; a new connection each time, so that gRPC's own backoff never applies.
+
+    With `tls`, the node that answers must be node `node_id`.
+    """
+    async with _connection(address, node_id, tls) as channel:
+        yield Outgoing(channel.stream_stream(f"/{_SERVICE}/{method}")())
+
+
+async def ask(
+    address: str, method: str, request: bytes, timeout_s: float, node_id: int = 0, tls: NodeTls | None = None
+) -> bytes:
+    """Return the one answer to `request`, over a connection of its own, as `dial` opens it.
+
+    Raises:
+        StreamError: There was none within `timeout_s`.
+    """
+    async with _connection(address, node_id, tls) as channel:
+        call: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(f"/{_SERVICE}/{method}")
+        try:
+            return await call(request, timeout=timeout_s)
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+
+
+@asynccontextmanager
+async def _connection(address: str, node_id: int, tls: NodeTls | None) -> AsyncIterator[grpc.aio.Channel]:
+    if tls is not None:
+        if tls.takes_plain:
+            await _knock(address)
+        pem = tls.certificate.value
+        credentials = grpc.ssl_channel_credentials(pem.roots, pem.key, pem.certificate)
+        options = (*_CLIENT, ("grpc.ssl_target_name_override", name_of(node_id)))
+        async with grpc.aio.secure_channel(address, credentials, options=options) as channel:
+            if not tls.takes_plain or await _opens(channel):
+                yield channel
+                return
+    async with grpc.aio.insecure_channel(address, options=_CLIENT) as channel:
+        yield channel
+
+
+async def _knock(address: str) -> None:
+    """Return if `address` accepts connections: a node that starts to listen just after TLS was tried would be taken for one without it.
+
+    Raises:
+        StreamError: It does not.
+    """
+    host, _, port = address.rpartition(":")
+    try:
+        async with asyncio.timeout(KNOCK_S):
+            _, writer = await asyncio.open_connection(host.removeprefix("[").removesuffix("]"), int(port))
+    except OSError as error:  # TimeoutError is one
+        raise StreamError(f"UNAVAILABLE: {error.strerror or 'no answer'}") from None
+    writer.close()
+
+
+async def _opens(channel: grpc.aio.Channel) -> bool:
+    """Return whether the other end takes the connection."""
+    state = channel.get_state(try_to_connect=True)
+    while state in {grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING}:
+        await channel.wait_for_state_change(state)
+        state = channel.get_state(try_to_connect=True)
+    return state is grpc.ChannelConnectivity.READY
+
+
+class Incoming:
+    """The server's end of a stream. Every method raises StreamError once it is broken."""
+
+    def __init__(self, context: _Context) -> None:
+        self._context = context
+        self.named = _named(context)
+        """The nodes that the caller's certificate is for; None: it came without TLS."""
+
+    async def read(self) -> bytes | None:
+        """Return the next frame; None at the end of the stream."""
+        try:
+            frame: object = await self._context.read()
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+        return frame if isinstance(frame, bytes) else None
+
+    async def write(self, frame: bytes) -> None:
+        """Answer with `frame`."""
+        try:
+            await self._context.write(frame)
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+
+    async def refuse(self, refusal: Refusal, detail: str) -> None:
+        """End the stream with the reason; raises what gRPC needs to abort it."""
+        await _refuse(self._context, refusal, detail)
+
+
+Serve: TypeAlias = Callable[[Incoming], Awaitable[None]]
+Answer: TypeAlias = Callable[[bytes], Awaitable[bytes | None]]
+"""None: it does not take such a request now."""
+
+
+class GrpcServer:
+    """A gRPC server at one address.
+
+    Args:
+        streams: Handlers of streams, by method name.
+        answers: Handlers of unary requests, by method name. With TLS, only nodes get an answer.
+        tls: The certificate to show; None: without TLS.
+    """
+
+    def __init__(self, streams: Mapping[str, Serve], answers: Mapping[str, Answer], tls: NodeTls | None = None) -> None:
+        self._tls = tls
+        self._sorter: TlsMultiplexer | None = None
+        self._server = grpc.aio.server(options=_SERVER, maximum_concurrent_rpcs=STREAMS_MAX)
+        handlers: dict[str, grpc.RpcMethodHandler[bytes, bytes]] = {}
+        for method, serve in streams.items():
+            handlers[method] = _stream_handler(serve)
+        for method, answer in answers.items():
+            handlers[method] = _answer_handler(answer)
+        self._server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(_SERVICE, handlers)])
+
+    async def start(self, address: str) -> int:
+        """Listen at `address`, and return the port.
+
+        Raises:
+            AddressError: That is not possible.
+        """
+        if self._tls is None or not self._tls.takes_plain:
+            port = self._bind(address, self._tls)
+            await self._server.start()
+            return port
+        own = f"{HERE}:0"
+        self._sorter = TlsMultiplexer(plain_port=self._bind(own, None), tls_port=self._bind(own, self._tls))
+        await self._server.start()
+        return await self._sorter.start(address)
+
+    async def stop(self) -> None:
+        """Cancel every stream, and listen no more."""
+        await self._server.stop(None)
+        if self._sorter is not None:
+            await self._sorter.stop()
+
+    def _bind(self, address: str, tls: NodeTls | None) -> int:
+        try:
+            if tls is None:
+                return self._server.add_insecure_port(address)
+            return self._server.add_secure_port(address, _credentials(tls))
+        except RuntimeError as error:
+            raise AddressError(f"cannot listen at {address}: {error}") from error
+
+
+def _credentials(tls: NodeTls) -> grpc.ServerCredentials:
+    shown = tls.certificate.value
+
+    def renewed() -> grpc.ServerCertificateConfiguration | None:
+        """Return the certificate for new connections; None: unchanged. gRPC asks for each connection, in threads of its own.
+
+        gRPC frees the old certificate at once, and a connection that still reads it crashes the process. The delay lets those
+        connections finish reading; others wait for this answer.
+        """
+        nonlocal shown
+        pem = tls.certificate.value
+        if pem is shown:
+            return None
+        shown = pem
+        time.sleep(SETTLE_S)
+        return _configuration(pem)
+
+    return grpc.dynamic_ssl_server_credentials(
+        _configuration(shown),
+        renewed,  # type: ignore[arg-type]  # its docs allow None, its stubs do not
+        require_client_authentication=True,
+    )
+
+
+def _configuration(pem: NodePem) -> grpc.ServerCertificateConfiguration:
+    return grpc.ssl_server_certificate_configuration([(pem.key, pem.certificate)], pem.roots)
+
+
+def _named(context: _Context) -> frozenset[int] | None:
+    said = context.auth_context()
+    if b"ssl" not in said.get("transport_security_type", ()):
+        return None
+    return nodes_named(name.decode("ascii", "replace") for name in said.get("x509_subject_alternative_name", ()))
+
+
+async def _refuse(context: _Context, refusal: Refusal, detail: str) -> None:
+    await context.abort(grpc.StatusCode.FAILED_PRECONDITION, detail, trailing_metadata=((REFUSAL_KEY, refusal),))
+
+
+def _stream_handler(serve: Serve) -> "grpc.RpcMethodHandler[bytes, bytes]":
+    async def handle(_: AsyncIterator[bytes], context: _Context) -> None:
+        await serve(Incoming(context))
+
+    return grpc.stream_stream_rpc_method_handler(handle)
+
+
+def _answer_handler(answer: Answer) -> "grpc.RpcMethodHandler[bytes, bytes]":
+    async def handle(request: bytes, context: _Context) -> bytes:
+        try:
+            check_certificate(_named(context))
+        except RefusedError as error:
+            await _refuse(context, error.refusal, str(error))
+        answered = await answer(request)
+        if answered is None:
+            await context.abort(grpc.StatusCode.UNIMPLEMENTED, "not yet")
+        return answered
+
+    return grpc.unary_unary_rpc_method_handler(handle)
+
+
+class Outgoing:
+    """The client's end of a stream, from before it is open. Every method raises StreamError once it is broken."""
+
+    def __init__(self, call: "grpc.aio.StreamStreamCall[bytes, bytes]") -> None:
+        self._call = call
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it ended, for whatever reason."""
+        return self._call.done()
+
+    def on_end(self, callback: Callable[[], None]) -> None:
+        """Call `callback` as soon as it ends, even while no read or write is under way."""
+        self._call.add_done_callback(lambda _: callback())
+
+    async def read(self) -> bytes:
+        """Return the next frame of the other end."""
+        try:
+            frame: object = await self._call.read()
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+        if not isinstance(frame, bytes):
+            raise StreamError("the other end closed the stream")
+        return frame
+
+    async def write(self, frame: bytes) -> None:
+        """Send `frame`; waits while the other end does not keep up."""
+        try:
+            await self._call.write(frame)
+        except asyncio.InvalidStateError:  # it ended before this was written; why is known
+            await self.check()
+            raise StreamError("the other end closed the stream") from None
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+
+    async def finish(self) -> None:
+        """Half-close: nothing follows."""
+        try:
+            await self._call.done_writing()
+        except _FAILURES as error:
+            raise _as_stream_error(error) from None
+
+    async def check(self) -> None:
+        """Raise the reason if the stream, which is over, ended with an error."""
+        code = await self._call.code()
+        if code is not grpc.StatusCode.OK:
+            raise _stream_error(code, await self._call.details(), await self._call.trailing_metadata())
+
+
+def _as_stream_error(error: Exception) -> StreamError:
+    """Return the one error for gRPC's many ways to fail."""
+    match error:
+        case grpc.aio.AioRpcError():
+            return _stream_error(error.code(), error.details(), error.trailing_metadata())
+        case asyncio.InvalidStateError():
+            return StreamError("the other end is gone")
+        case _:
+            return StreamError(repr(error))
+
+
+def _stream_error(code: grpc.StatusCode, details: str | None, metadata: grpc.aio.Metadata | None) -> StreamError:
+    reason = metadata.get(REFUSAL_KEY) if metadata is not None else None
+    refusal = Refusal(reason) if isinstance(reason, str) and reason in set(Refusal) else None
+    if refusal is not None:
+        return StreamError(str(details), refusal)
+    if code is grpc.StatusCode.UNIMPLEMENTED:
+        return UnansweredError(f"{code.name}: {details}")
+    return StreamError(f"{code.name}: {str(details).rpartition(_BEFORE_THE_CAUSE)[2]}")

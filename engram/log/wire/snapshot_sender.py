@@ -1,0 +1,239 @@
+"""Snapshot transfers: the log's rows for a node that lacks too many of them, and then the snapshot message.
+
+They have a connection of their own, so that they delay no heartbeats. They are sent part by part, and neither end has more than a
+few parts in memory. All rows are committed; so staged rows stay valid whichever node sent them, and a transfer that broke is
+resumed after them.
+
+A part is staged only if the digest of all rows up to its end fits. The log never deletes rows: a sender without the row after the
+receiver's last one has lost it, and reports that.
+"""
+
+import asyncio
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from engram.log.consensus.types import Entry, Message, entry_bytes
+from engram.log.wire import codec
+from engram.log.wire.codec import MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart
+from engram.log.wire.handshake import RefusedError
+from engram.log.wire.peer import PeerOptions, StreamError
+
+if TYPE_CHECKING:
+    from engram.log.wire.grpc_io import Outgoing
+    from engram.log.wire.transport import Transport
+
+PART_BYTES_MAX = 512 * 1024
+"""Rows are sent in parts of this size; one row may be larger."""
+
+PART_ROWS_MAX = 512
+"""However small they are: encoding takes some milliseconds, in which no heartbeat is sent."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SnapshotProgress:
+    """Progress of the current transfer to a node, or else of the last."""
+
+    node_id: int
+    is_running: bool
+    sent_rows: int
+    sent_bytes: int
+    index: int
+    """Rows up to this one are sent, or were there before; 0 until that is known."""
+    up_to: int
+    last_error: str
+    """Why it failed; empty while it runs, and if it did not."""
+
+
+class Sender:
+    """Sends snapshots to one node at a time; the others wait."""
+
+    def __init__(self, transport: "Transport", options: PeerOptions) -> None:
+        self._transport = transport
+        self._options = options
+        self._task: asyncio.Task[None] | None = None
+        self._waiting: dict[int, Message] = {}
+        self._wake = asyncio.Event()
+        self._current: Message | None = None
+        self._transfer: asyncio.Task[str] | None = None
+        self._reports: dict[int, asyncio.TimerHandle] = {}
+        self._progress: dict[int, SnapshotProgress] = {}
+        self._next_part_s = 0.0
+
+    def start(self, group: asyncio.TaskGroup) -> None:
+        """Send queued snapshots, in tasks of `group`."""
+        self._task = group.create_task(self._run(group))
+
+    def cancel(self) -> None:
+        """End now, and report nothing more."""
+        for report in self._reports.values():
+            report.cancel()
+        if self._task is not None:
+            self._task.cancel()
+        self._interrupt()
+
+    def forget(self, node_id: int) -> None:
+        """Cancel the transfers to `node_id`, without a report."""
+        self._withdraw(node_id)
+        self._progress.pop(node_id, None)
+        if self._current is not None and self._current.to == node_id:
+            self._interrupt()
+
+    def send(self, message: Message) -> None:
+        """Send the rows that `message` needs, then `message`; an earlier transfer to the same node is cancelled."""
+        if self._current is not None and self._current.to == message.to:
+            if self._current == message:
+                return
+            self._interrupt()
+        self._withdraw(message.to)
+        self._waiting[message.to] = message
+        self._wake.set()
+
+    def progress(self) -> Mapping[int, SnapshotProgress]:
+        """Return the progress of the transfers, by receiver."""
+        return dict(self._progress)
+
+    def _withdraw(self, node_id: int) -> None:
+        self._waiting.pop(node_id, None)
+        report = self._reports.pop(node_id, None)
+        if report is not None:
+            report.cancel()
+
+    def _interrupt(self) -> None:
+        self._current = None
+        if self._transfer is not None:
+            self._transfer.cancel()
+
+    async def _run(self, group: asyncio.TaskGroup) -> None:
+        while True:
+            while not self._waiting:
+                self._wake.clear()
+                await self._wake.wait()
+            message = self._current = self._waiting.pop(next(iter(self._waiting)))
+            transfer = self._transfer = group.create_task(self._attempt(message))
+            await asyncio.wait([transfer])
+            if self._current is message:  # else it was interrupted
+                self._end(message.to, transfer.result())
+            self._current = self._transfer = None
+
+    def _end(self, node_id: int, error: str) -> None:
+        self._advance(node_id, is_running=False, last_error=error)
+        pause_s = self._options.snapshot_pause_s if error else 0
+        self._reports[node_id] = asyncio.get_running_loop().call_later(pause_s, self._report, node_id, not error)
+
+    def _report(self, node_id: int, ok: bool) -> None:  # noqa: FBT001  only the timer calls it
+        del self._reports[node_id]
+        self._transport.report_snapshot(node_id, ok=ok)
+
+    async def _attempt(self, message: Message) -> str:
+        """Send the rows and the message; return the error, empty on success."""
+        assert message.snapshot is not None
+        self._progress[message.to] = SnapshotProgress(
+            node_id=message.to,
+            is_running=True,
+            sent_rows=0,
+            sent_bytes=0,
+            index=0,
+            up_to=message.snapshot.meta.index,
+            last_error="",
+        )
+        try:
+            await self._deliver(message)
+        except (StreamError, RefusedError, MalformedMessageError) as error:
+            return str(error)
+        except TimeoutError:
+            return "no progress in time"
+        return ""
+
+    async def _deliver(self, message: Message) -> None:
+        address = self._transport.address_of(message.to)
+        if address is None:
+            raise StreamError(f"node {message.to} is not a peer")
+        async with self._transport.dial_snapshot(message.to, address) as stream:
+            after = await self._offer(stream, message)
+            self._advance(message.to, index=after)
+            digest = await self._send_rows(stream, message, after)
+            await self._write(stream, SnapshotPart(rows=b"", sha256=digest, is_last=True))
+            await stream.finish()
+            if not (await self._answer(stream, self._options.snapshot_progress_s)).is_installed:
+                raise MalformedMessageError("something else than that it is installed was answered")
+
+    async def _offer(self, stream: "Outgoing", message: Message) -> int:
+        greeting = SnapshotFrame(hello=self._transport.hello(message.to), offer=message)
+        async with asyncio.timeout(self._options.greeting_s):
+            await stream.write(codec.encode_frame(greeting))
+        welcome = (await self._answer(stream, self._options.greeting_s)).welcome
+        if welcome is None:
+            raise MalformedMessageError("no welcome was answered")
+        self._transport.check_welcome(message.to, welcome)
+        after = (await self._answer(stream, self._options.snapshot_progress_s)).after
+        if after is None:
+            raise MalformedMessageError("where to go on from was not answered")
+        return after
+
+    async def _send_rows(self, stream: "Outgoing", message: Message, after: int) -> bytes:
+        """Send the rows after `after`, and return their digest."""
+        assert message.snapshot is not None
+        up_to = message.snapshot.meta.index
+        digest = hashlib.sha256()
+        while after < up_to:
+            entries = await self._transport.read_rows(after, up_to)
+            _check_complete(entries, after)
+            for part in _parts(entries):
+                rows = codec.encode_rows(part)
+                digest.update(rows)
+                await self._pace(len(rows))
+                await self._write(stream, SnapshotPart(rows=rows, sha256=digest.digest(), is_last=False))
+                after = part[-1].index
+                self._count(message.to, part, len(rows))
+        return digest.digest()
+
+    async def _pace(self, size: int) -> None:
+        now_s = asyncio.get_running_loop().time()
+        due_s = max(now_s, self._next_part_s)
+        self._next_part_s = due_s + size / self._options.snapshot_bytes_per_s
+        await asyncio.sleep(due_s - now_s)
+
+    async def _write(self, stream: "Outgoing", part: SnapshotPart) -> None:
+        async with asyncio.timeout(self._options.snapshot_progress_s):
+            await stream.write(codec.encode_frame(SnapshotFrame(part=part)))
+
+    async def _answer(self, stream: "Outgoing", timeout_s: float) -> SnapshotAnswer:
+        async with asyncio.timeout(timeout_s):
+            return codec.decode_answer(await stream.read())
+
+    def _count(self, node_id: int, part: Sequence[Entry], size: int) -> None:
+        known = self._progress.get(node_id)
+        if known is not None:
+            self._advance(
+                node_id,
+                index=part[-1].index,
+                sent_rows=known.sent_rows + len(part),
+                sent_bytes=known.sent_bytes + size,
+            )
+
+    def _advance(self, node_id: int, **changes: Any) -> None:
+        known = self._progress.get(node_id)
+        if known is not None:  # else it was forgotten
+            self._progress[node_id] = replace(known, **changes)
+
+
+def _check_complete(entries: Sequence[Entry], after: int) -> None:
+    for index, entry in enumerate(entries, after + 1):
+        if entry.index != index:
+            raise StreamError(f"row {index} is not in the log of this node any more")
+    if not entries:
+        raise StreamError(f"row {after + 1} is not in the log of this node any more")
+
+
+def _parts(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
+    part: list[Entry] = []
+    size = 0
+    for entry in entries:
+        if len(part) == PART_ROWS_MAX or (part and size + entry_bytes(entry) > PART_BYTES_MAX):
+            yield part
+            part, size = [], 0
+        part.append(entry)
+        size += entry_bytes(entry)
+    yield part

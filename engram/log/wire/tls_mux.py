@@ -1,0 +1,90 @@
+"""One port for connections with and without TLS, while a cluster migrates to TLS: their first byte tells them apart."""
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from engram.errors import AddressError
+
+HANDSHAKE: Final = b"\x16"
+"""What every TLS connection begins with; one without begins with the `PRI` of HTTP/2."""
+
+FIRST_BYTE_S: Final = 10.0
+PART_BYTES: Final = 64 * 1024
+
+HERE: Final = "127.0.0.1"
+ALL: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
+
+
+class TlsMultiplexer:
+    """A proxy that forwards each connection to one of two local ports."""
+
+    def __init__(self, *, plain_port: int, tls_port: int) -> None:
+        self._plain_port = plain_port
+        self._tls_port = tls_port
+        self._server: asyncio.Server | None = None
+        self._connections: set[asyncio.Task[None]] = set()
+
+    async def start(self, address: str) -> int:
+        """Listen at `address`, and return the port.
+
+        Raises:
+            AddressError: That is not possible.
+        """
+        host, _, port = address.rpartition(":")
+        bare = host.removeprefix("[").removesuffix("]")
+        try:
+            self._server = await asyncio.start_server(self._take, None if bare in ALL else bare, int(port))
+        except OSError as error:
+            raise AddressError(f"cannot listen at {address}: {error.strerror}") from error
+        return int(self._server.sockets[0].getsockname()[1])
+
+    async def stop(self) -> None:
+        """Listen no more, and end all connections."""
+        if self._server is not None:
+            for listening in self._server.sockets:
+                asyncio.get_running_loop().remove_reader(listening.fileno())
+            await asyncio.sleep(0)  # a connection that was just accepted would be lost with its server, and stay open
+            self._server.close()
+            self._server = None
+        for connection in self._connections:
+            connection.cancel()
+        if self._connections:
+            await asyncio.wait(self._connections)
+
+    async def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.current_task()
+        assert task is not None, "a server makes one for each connection"
+        self._connections.add(task)
+        try:
+            with suppress(OSError, asyncio.CancelledError):  # one end is gone, or this node stops
+                if self._server is not None:
+                    await self._pass_on(reader, writer)
+        finally:
+            self._connections.discard(task)
+            writer.close()
+
+    async def _pass_on(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async with asyncio.timeout(FIRST_BYTE_S):  # TimeoutError is an OSError
+            first = await reader.read(1)
+        if not first:
+            return
+        port = self._tls_port if first == HANDSHAKE else self._plain_port
+        inner_reader, inner_writer = await asyncio.open_connection(HERE, port)
+        try:
+            inner_writer.write(first)
+            async with asyncio.TaskGroup() as group:
+                ways = [group.create_task(_pump(reader, inner_writer)), group.create_task(_pump(inner_reader, writer))]
+                await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+                for way in ways:
+                    way.cancel()
+        finally:
+            inner_writer.close()
+
+
+async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Carry what one end sends to the other, until one of them is gone."""
+    with suppress(OSError):
+        while part := await reader.read(PART_BYTES):
+            writer.write(part)
+            await writer.drain()

@@ -1,0 +1,41 @@
+"""Measures the lag of the event loop: how late it runs a timer.
+
+The event loop's handler for exceptions that no task catches.
+"""
+
+import asyncio
+import logging
+from typing import Any, Final
+
+from engram.observability.metrics import Metrics
+from engram.util.clock import Clock
+
+LAG_PERIOD_S = 0.25
+"""How often the loop's lag is measured: often enough to see a stall of a second, too rare to cost anything."""
+
+
+async def watch_loop_lag(metrics: Metrics, clock: Clock) -> None:
+    """Measure until cancelled how late this loop runs a timer: a blocking call delays all requests by as much."""
+    while True:
+        due_s = clock.monotonic_s() + LAG_PERIOD_S
+        await asyncio.sleep(LAG_PERIOD_S)
+        metrics.event_loop_lag_seconds.observe(max(0.0, clock.monotonic_s() - due_s))
+
+
+CLOSED: Final = "the handler is closed"
+"""uvloop's error message for a connection that it has closed; `is_closing` does not show that."""
+
+_log = logging.getLogger(__name__)
+
+
+def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log an error as the loop's default handler does, except for a failed TLS shutdown.
+
+    When the other side closes first, uvloop still sends its TLS close message, and reports a fatal error of the protocol with a
+    traceback. No data is lost, and it happens at many ends of a connection to Redis.
+    """
+    error = context.get("exception")
+    if isinstance(error, RuntimeError) and CLOSED in str(error) and "SSL" in context.get("message", ""):
+        _log.debug("a connection ended before its farewell", extra={"reason": str(error)})
+    else:
+        loop.default_exception_handler(context)

@@ -1,0 +1,185 @@
+"""Reverse proxy from a front to the core's own HTTP server; requests and answers are streamed.
+
+The request line and headers are passed on as the client sent them. Each request has a connection of its own, which ends when the
+client's does, so the core notices slow and disconnected clients as if they were its own.
+"""
+
+import asyncio
+import socket
+from asyncio import StreamReader, StreamWriter
+from collections.abc import AsyncIterator
+from typing import Final, NamedTuple
+
+from aiohttp import hdrs, web
+from multidict import CIMultiDict
+
+from engram.api.auth.login import CLIENT
+from engram.api.http.bodies import meet_expectation
+from engram.api.http.open_streams import ENDLESS, LOOK_S
+from engram.errors import OverloadedError, first_of
+from engram.node.frontends.fd_passing import send
+
+HEAD_BYTES_MAX: Final = 1024 * 1024
+"""Limit for the head of an answer; the core never writes nearly as much."""
+
+PIECE_BYTES: Final = 256 * 1024
+
+CONTINUE: Final = 100
+EMPTY: Final = frozenset({204, 304})
+
+_CLIENT: Final = CLIENT.lower().encode()
+_NOT_PASSED: Final = frozenset({b"connection", b"keep-alive", b"upgrade", _CLIENT})
+"""Headers about the client's own connection, and the one that only a front may set."""
+
+
+class _Head(NamedTuple):
+    status: int
+    reason: str
+    headers: CIMultiDict[str]
+
+
+class ReverseProxy:
+    """The proxy to the core: `end` is the socket over which the core takes connections."""
+
+    def __init__(self, end: socket.socket) -> None:
+        self._end = end
+
+    async def __call__(self, request: web.BaseRequest, *, closes: bool = False) -> web.StreamResponse:
+        """Answer `request` with what the core answers; `closes` ends the connection after it.
+
+        Raises:
+            OverloadedError: The core takes no more connections now.
+            ConnectionError: The client is gone, or the answer broke off.
+        """
+        reader, writer = await self._connect(is_secure=request.secure)
+        watch = _Watch(request, writer)
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                response = await _pass_on(request, reader, writer, tasks, closes=closes)
+        except BaseExceptionGroup as errors:
+            raise first_of(errors) from None
+        finally:
+            watch.end()
+            writer.transport.abort()
+        if response is None:
+            raise ConnectionError("the client is gone, or the answer broke off")
+        return response
+
+    async def _connect(self, *, is_secure: bool) -> tuple[StreamReader, StreamWriter]:
+        ours, theirs = socket.socketpair()
+        with theirs:
+            try:
+                send(self._end, theirs.fileno(), is_secure=is_secure)
+            except OSError as error:
+                ours.close()
+                raise OverloadedError("too many requests wait for the node's first process") from error
+        return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)
+
+
+class _Watch:
+    """Ends the connection to the core when the client is gone, as soon as a stream in the core would notice."""
+
+    def __init__(self, request: web.BaseRequest, writer: StreamWriter) -> None:
+        self._request = request
+        self._writer = writer
+        self._loop = asyncio.get_running_loop()
+        self._next = self._loop.call_later(LOOK_S, self._look)
+
+    def end(self) -> None:
+        """Stop looking."""
+        self._next.cancel()
+
+    def _look(self) -> None:
+        transport = self._request.transport
+        if transport is None or transport.is_closing():
+            self._writer.transport.abort()
+        else:
+            self._next = self._loop.call_later(LOOK_S, self._look)
+
+
+async def _pass_on(
+    request: web.BaseRequest, reader: StreamReader, writer: StreamWriter, tasks: asyncio.TaskGroup, *, closes: bool
+) -> web.StreamResponse | None:
+    """Return the answer when all of it is passed on; None: the client is gone, or the answer broke off.
+
+    It raises no error for that: an exception that leaves a task group stays in memory until the next garbage collection.
+    """
+    uploading = None
+    try:
+        writer.write(_head_of(request))
+        if hdrs.EXPECT not in request.headers:
+            uploading = tasks.create_task(_upload(request, writer))
+        head = await _read_head(reader)
+        while head.status == CONTINUE:
+            await meet_expectation(request)
+            uploading = tasks.create_task(_upload(request, writer))
+            head = await _read_head(reader)
+        return await _answer(request, head, reader, closes=closes)
+    except (ConnectionError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        return None
+    finally:
+        if uploading is not None:
+            uploading.cancel()  # the core has answered without the rest
+
+
+def _head_of(request: web.BaseRequest) -> bytes:
+    """Return the head as the client sent it, without headers about its own connection, and with the client's address."""
+    target = request.raw_path.encode("utf-8", "surrogateescape")
+    lines = [b"%s %s HTTP/1.1" % (request.method.encode(), target)]
+    lines += [b"%s: %s" % (name, value) for name, value in request.raw_headers if name.lower() not in _NOT_PASSED]
+    return b"\r\n".join([*lines, b"%s: %s" % (_CLIENT, (request.remote or "").encode()), b"", b""])
+
+
+async def _upload(request: web.BaseRequest, writer: StreamWriter) -> None:
+    content, is_chunked = request.content, hdrs.TRANSFER_ENCODING in request.headers
+    try:
+        while part := await content.readany():
+            writer.write(b"%x\r\n%s\r\n" % (len(part), part) if is_chunked else part)
+            await writer.drain()
+        if is_chunked:
+            writer.write(b"0\r\n\r\n")
+    except web.RequestPayloadError:  # the body ends too early: the core answers with the error
+        writer.write_eof()
+    except ConnectionError:
+        pass  # the core has answered, and reads no more
+
+
+async def _read_head(reader: StreamReader) -> _Head:
+    lines = (await reader.readuntil(b"\r\n\r\n")).decode("utf-8", "surrogateescape").split("\r\n")
+    _, status, *reason = lines[0].split(" ", 2)
+    fields = (line.partition(":") for line in lines[1:] if line)
+    return _Head(int(status), "".join(reason), CIMultiDict((name, value.strip()) for name, _, value in fields))
+
+
+async def _answer(request: web.BaseRequest, head: _Head, reader: StreamReader, *, closes: bool) -> web.StreamResponse:
+    headers = head.headers
+    is_chunked = headers.pop(hdrs.TRANSFER_ENCODING, None) is not None
+    closes = headers.pop(hdrs.CONNECTION, "").lower() == "close" or closes
+    response = web.StreamResponse(status=head.status, reason=head.reason, headers=headers)
+    if closes:
+        response.force_close()
+    if headers.get(hdrs.CONTENT_TYPE, "").startswith("text/event-stream"):
+        request[ENDLESS] = True
+    await response.prepare(request)
+    if request.method != hdrs.METH_HEAD and head.status not in EMPTY:
+        parts = _chunks(reader) if is_chunked else _pieces(reader, int(headers.get(hdrs.CONTENT_LENGTH, "0")))
+        async for part in parts:
+            await response.write(part)
+    await response.write_eof()
+    return response
+
+
+async def _pieces(reader: StreamReader, length: int) -> AsyncIterator[bytes]:
+    while length:
+        part = await reader.read(min(length, PIECE_BYTES))
+        if not part:
+            raise ConnectionError("the answer broke off")
+        length -= len(part)
+        yield part
+
+
+async def _chunks(reader: StreamReader) -> AsyncIterator[bytes]:
+    while length := int(await reader.readuntil(b"\r\n"), 16):
+        async for part in _pieces(reader, length):
+            yield part
+        await reader.readexactly(2)

@@ -1,0 +1,108 @@
+"""All messages between the core and its fronts, except requests that are passed on.
+
+Fronts answer the topics up to STOP, the core those after it. The core also answers NEAREST, as its feeds do.
+"""
+
+from collections.abc import Sequence
+from types import NoneType
+from typing import Final, NamedTuple
+
+import msgspec
+
+from engram.api.recall_history import Recall
+from engram.observability.tracing import Collector
+from engram.processes.rpc_method import RpcMethod
+from engram.projections.primary.rows import RecallBlob, Space
+from engram.recall.ranking.query_vectors import Pools
+from engram.recorder import Receipt
+
+
+class Embedding(NamedTuple):
+    """The embedders that are in use."""
+
+    is_inline: bool
+    """Whether messages get their vectors as they are written, by the built-in embedder. Else a worker of the core makes them."""
+    has_builtin: bool
+    """Whether the built-in embedder made vectors. A front has no other embedder, and asks the core for VECTORS of those."""
+    has_others: bool
+    lacks: bool
+    """Whether some vectors are of a model that has no embedder here; every answer reports that."""
+    nearest: Space
+    """The space of the vectors in the long-term store."""
+
+
+class FrontPlan(msgspec.Struct, frozen=True):
+    """What a front needs to know to begin."""
+
+    number: int
+    version: str
+    path: str
+    """Path of the file with the read models."""
+    recall_cache_bytes_max: int
+    short_term_count: int
+    floor_index: int
+    hosts: Sequence[str]
+    """Host names that requests may use; the core decides on requests with another one."""
+    certificate: tuple[str, str] | None = None
+    """The files of the certificate and its key, for TLS with clients; None: there is none."""
+    is_tls_only: bool = False
+    """Whether other machines reach the node over TLS alone."""
+    audit: str | None = None
+    """The folder of the audit log of reads; None: reads are not audited."""
+    reads_again: bool = False
+    """Whether the core has a reranker."""
+    finds_knowledge: bool = True
+    """Whether rules find knowledge in messages."""
+    collector: Collector | None = None
+    """Where traces go; None: nowhere."""
+
+
+class Exemplar(NamedTuple):
+    """The last value that was counted in a bucket, with the id of its trace as label; the same as in Prometheus's client."""
+
+    labels: dict[str, str]
+    value: float
+    timestamp: float
+
+
+class Sample(msgspec.Struct, frozen=True, array_like=True):
+    """A value of a metric."""
+
+    family: str
+    name: str
+    labels: dict[str, str]
+    value: float
+    exemplar: Exemplar | None = None
+
+
+BEGIN: Final = RpcMethod("begin", FrontPlan, bool)
+"""Load the parts that take long. The answer says whether the front has a certificate for TLS."""
+OPEN: Final = RpcMethod("open", NoneType, NoneType)
+"""Open the file of the read models, for the first time or because it was replaced."""
+USE: Final = RpcMethod("use", Embedding, NoneType)
+FORGET: Final = RpcMethod("forget", list[int], NoneType)
+"""Forget deleted data of these sessions, named by their keys. Answered when none of it is left in memory."""
+COUNT: Final = RpcMethod("count", NoneType, list[Sample])
+"""Return your metrics."""
+DRAIN: Final = RpcMethod("drain", NoneType, NoneType)
+STOP: Final = RpcMethod("stop", NoneType, NoneType)
+"""Finish what is under way. Answered when all connections are closed."""
+
+RECORD: Final = RpcMethod("record", bytes, Receipt)
+"""The events of one entry, encoded."""
+WAIT: Final = RpcMethod("wait", tuple[int, float], NoneType)
+"""The index of an entry, and for how many seconds; answered when it is applied."""
+CATCH_UP: Final = RpcMethod("catch up", NoneType, NoneType)
+"""To a follower; answered when all committed entries are applied, or after a short timeout."""
+VECTORS: Final = RpcMethod("vectors", tuple[str, str, dict[str, str]], Pools)
+"""Embed a query with the embedders that a front does not have: the query, its tenant, and the headers of the trace."""
+RERANK: Final = RpcMethod("rerank", tuple[str, list[str]], list[float])
+"""Compare a query with texts by the reranker, which only the core has."""
+BUILT: Final = RpcMethod("built", tuple[int, RecallBlob], NoneType)
+"""Store the index that a search had to build for a session: the session's key, and the index."""
+RECALLED: Final = RpcMethod("recalled", Recall, NoneType)
+"""Store a record of a context or search that a front answered."""
+USED: Final = RpcMethod("used", list[str], NoneType)
+"""Ids of keys whose use today is not yet in the log."""
+REDIRECT: Final = RpcMethod("redirect", bytes, NoneType)
+"""The path of a request that only the leader answers; the answer is the error that redirects there."""

@@ -1,0 +1,88 @@
+"""Shared memory of all processes of a node: applied index, leadership, version of the keys, closed connections.
+
+An acknowledged write must be visible to the next read on every front. SQLite makes the rows visible; the index that an answer
+reports is here, written after the commit and before the acknowledgement. Reading it costs no system call and no query.
+"""
+
+import socket
+from mmap import mmap
+from typing import Final, Self
+
+from engram.node.frontends.fd_passing import send
+from engram.processes.shared_memory import new_memory
+
+FRONTS_MAX: Final = 64
+
+_APPLIED: Final = 0
+_LEADS: Final = 1
+_IS_OPEN: Final = 2
+_KEYS: Final = 3
+_CLOSED: Final = 4
+_VALUES: Final = _CLOSED + FRONTS_MAX
+_VALUE_BYTES: Final = 8
+
+
+class SharedState:
+    """64-bit integers, each written by one process. The CPU reads and writes each atomically."""
+
+    def __init__(self, number: int) -> None:
+        """Map the file with the descriptor `number`, which stays open."""
+        self._number = number
+        self._values = memoryview(mmap(number, _VALUES * _VALUE_BYTES)).cast("q")
+
+    @classmethod
+    def make(cls) -> Self:
+        """Return a new board, filled with zeros."""
+        return cls(new_memory(_VALUES * _VALUE_BYTES))
+
+    def show(self, end: socket.socket) -> None:
+        """Share this board with the process at the other end."""
+        send(end, self._number)
+
+    @property
+    def applied_index(self) -> int:
+        """Index of the last log entry that every new read sees."""
+        return self._values[_APPLIED]
+
+    @applied_index.setter
+    def applied_index(self, index: int) -> None:
+        self._values[_APPLIED] = index
+
+    @property
+    def leads(self) -> bool:
+        """Whether the node leads, as far as it knows."""
+        return bool(self._values[_LEADS])
+
+    @leads.setter
+    def leads(self, leads: bool) -> None:
+        self._values[_LEADS] = leads
+
+    @property
+    def is_open(self) -> bool:
+        """Whether all requests have the same rights. Else a front accepts valid keys only, and the core decides on the other requests."""
+        return bool(self._values[_IS_OPEN])
+
+    @is_open.setter
+    def is_open(self, is_open: bool) -> None:
+        self._values[_IS_OPEN] = is_open
+
+    @property
+    def keys_index(self) -> int:
+        """The last log entry that changed any key or tenant."""
+        return self._values[_KEYS]
+
+    @keys_index.setter
+    def keys_index(self, index: int) -> None:
+        self._values[_KEYS] = index
+
+    def closed(self, front: int) -> int:
+        """Return how many connections that were handed to a front have ended."""
+        return self._values[_CLOSED + front]
+
+    def reopen(self, front: int) -> None:
+        """Reset the count of a front that is restarted."""
+        self._values[_CLOSED + front] = 0
+
+    def count_closed(self, front: int) -> None:
+        """Count one more closed connection; called only by the front itself."""
+        self._values[_CLOSED + front] += 1

@@ -1,0 +1,353 @@
+"""Traces of requests, for OpenTelemetry. Only this module uses its SDK, which is imported only if a collector is set.
+
+A request has a span of its own, within the trace of its sender. The durations of its stages are measured anyway; they become spans
+after the answer, so tracing does not delay it. No attribute has a text: no message, query, fact or metadata.
+
+The names of `gen_ai.memory` are OpenTelemetry's for memory, of its semantic conventions 1.46, where they are in development.
+"""
+
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Final, NamedTuple, TypeVar
+from urllib.parse import unquote
+
+from msgspec import Struct
+
+from engram.errors import ConfigError
+from engram.util.clock import Clock
+
+T = TypeVar("T")
+
+QUEUE_SPANS: Final = 8_192
+"""Limit of spans that wait for the collector. More are dropped, so that a collector that is away delays no request."""
+
+SEND_S: Final = 2.0
+"""Timeout for sending some hundred spans; a node that stops waits for the last ones."""
+
+PATH: Final = "/v1/traces"
+
+OPERATIONS: Final[Mapping[str, str]] = {
+    "POST /sessions/{session_id}/messages": "create_memory",
+    "PUT /sessions/{session_id}/core-memory": "create_memory",
+    "POST /import": "create_memory",
+    "GET /sessions/{session_id}/context": "search_memory",
+    "GET /context": "search_memory",
+    "POST /sessions/{session_id}/search": "search_memory",
+    "POST /search": "search_memory",
+    "DELETE /sessions/{session_id}": "delete_memory",
+    "DELETE /sessions/{session_id}/messages": "delete_memory",
+    "DELETE /sessions/{session_id}/messages/{message_id}": "delete_memory",
+    "DELETE /sessions/{session_id}/core-memory/{fact_id}": "delete_memory",
+}
+"""Values of `gen_ai.operation.name`, by route."""
+
+
+class Collector(Struct, frozen=True):
+    """The collector of traces, and which of them it gets."""
+
+    endpoint: str
+    headers: Mapping[str, str]
+    service: str
+    share: float
+    """Share of the traces that begin here, 0 to 1."""
+    node_id: int
+    heeds_sender: bool = True
+    """Whether the sampling decision of a request's sender is followed."""
+
+
+RATIO: Final = "traceidratio"
+SAMPLERS: Final[Mapping[str, float | None]] = {"always_on": 1.0, "always_off": 0.0, RATIO: None}
+"""OpenTelemetry's names, and which share of the traces each takes; None: that of OTEL_TRACES_SAMPLER_ARG."""
+BY_SENDER: Final = "parentbased_"
+
+
+def collector_of(
+    endpoint: str, headers: str, service: str, share: str, node_id: int, sampler: str = f"{BY_SENDER}{RATIO}"
+) -> Collector:
+    """Return the collector that OpenTelemetry's variables describe.
+
+    Raises:
+        ConfigError: One of them cannot be used.
+    """
+    if not endpoint.startswith(("http://", "https://")):
+        raise ConfigError("OTEL_EXPORTER_OTLP_ENDPOINT takes an address that starts with http:// or https://")
+    pairs = [pair.partition("=") for pair in headers.split(",") if pair.strip()]
+    if not all(sign for _, sign, _ in pairs):
+        raise ConfigError("OTEL_EXPORTER_OTLP_HEADERS takes name=value, with commas between")
+    try:
+        part = float(share)
+    except ValueError:
+        part = -1.0
+    if not 0 <= part <= 1:
+        raise ConfigError("OTEL_TRACES_SAMPLER_ARG takes a number from 0 to 1")
+    kind = sampler.removeprefix(BY_SENDER)
+    if kind not in SAMPLERS:
+        raise ConfigError(
+            f"OTEL_TRACES_SAMPLER is {sampler!r}; it takes {', '.join(SAMPLERS)}, each also behind {BY_SENDER}"
+        )
+    own = SAMPLERS[kind]
+    told = {name.strip().lower(): unquote(value.strip()) for name, _, value in pairs}
+    return Collector(endpoint, told, service, part if own is None else own, node_id, kind != sampler)
+
+
+class _Stage(NamedTuple):
+    name: str
+    began_s: float
+    ended_s: float
+
+
+class Trace:
+    """The trace of one request."""
+
+    def __init__(self, span: Any, began_ms: int, clock: Clock) -> None:
+        self.span = span
+        self.stages: list[_Stage] = []
+        self._clock = clock
+        self._began_ms = began_ms
+        self._began_s = clock.monotonic_s()
+
+    @property
+    def trace_id(self) -> str:
+        """Id of the trace that the request belongs to, in OpenTelemetry's form."""
+        return f"{self.span.get_span_context().trace_id:032x}"
+
+    def lap(self, name: str, seconds: float) -> None:
+        """Note a stage that ends now."""
+        now_s = self._clock.monotonic_s()
+        self.stages.append(_Stage(name, now_s - seconds, now_s))
+
+    @contextmanager
+    def timed(self, name: str) -> Iterator[None]:
+        """Note the work inside this context as a stage, however it ends."""
+        began_s = self._clock.monotonic_s()
+        try:
+            yield
+        finally:
+            self.lap(name, self._clock.monotonic_s() - began_s)
+
+    def ns(self, at_s: float) -> int:
+        """Return a time of the monotonic clock as nanoseconds since 1970."""
+        return self._began_ms * 1_000_000 + int((at_s - self._began_s) * 1e9)
+
+
+_current: ContextVar[Trace | None] = ContextVar("trace", default=None)
+
+
+def lap(name: str, seconds: float) -> None:
+    """Note a stage of the current request that took `seconds` and ends now."""
+    trace = _current.get()
+    if trace is not None:
+        trace.lap(name, seconds)
+
+
+async def timed(name: str, work: Awaitable[T]) -> T:
+    """Return the result of `work`, and note it as a stage of the current request."""
+    trace = _current.get()
+    if trace is None:
+        return await work
+    with trace.timed(name):
+        return await work
+
+
+_tracer: ContextVar["Tracer | None"] = ContextVar("tracer", default=None)
+"""The tracer of the current task, and of those that it starts."""
+
+
+def trace_id() -> str | None:
+    """Return the trace id of the current request; None: it has none."""
+    trace = _current.get()
+    return None if trace is None else trace.trace_id
+
+
+def exemplar() -> dict[str, str] | None:
+    """Return the exemplar for a duration in a histogram, which leads to the trace of the request; None: no trace is sent."""
+    trace = _current.get()
+    return {"trace_id": trace.trace_id} if trace is not None and trace.span.is_recording() else None
+
+
+def headers() -> dict[str, str]:
+    """Return the headers with which another process continues the trace of the current request; empty if there is none."""
+    tracer, trace = _tracer.get(), _current.get()
+    return {} if tracer is None or trace is None else tracer.headers(trace.span)
+
+
+def go_on(headers: Mapping[str, str]) -> None:
+    """Continue the trace of another process, which sent its `headers`, with this task's later requests to servers."""
+    tracer = _tracer.get()
+    if tracer is not None and headers:
+        tracer.go_on(headers)
+
+
+@contextmanager
+def asking(operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
+    """Trace a request to a model's server; yield the headers with which the server continues the trace."""
+    tracer = _tracer.get()
+    if tracer is None:
+        yield {}
+        return
+    with tracer.asking(operation, model, texts) as headers:
+        yield headers
+
+
+class Tracer:
+    """Makes spans, and sends them to a collector in a thread of its own.
+
+    Raises:
+        ConfigError: The packages for it are not installed.
+    """
+
+    def __init__(
+        self, collector: Collector, clock: Clock, on_dropped: Callable[[int], None], exporter: Any = None
+    ) -> None:
+        """`exporter` takes the spans; None: the collector over HTTP."""
+        try:
+            from opentelemetry.sdk.resources import OTELResourceDetector, Resource  # noqa: PLC0415
+            from opentelemetry.sdk.trace import TracerProvider  # noqa: PLC0415
+            from opentelemetry.sdk.trace.sampling import ParentBased, TraceIdRatioBased  # noqa: PLC0415
+            from opentelemetry.trace import SpanKind, StatusCode, get_current_span, set_span_in_context  # noqa: PLC0415
+            from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator  # noqa: PLC0415
+
+            exporter = exporter or _exporter(collector)
+        except ImportError:
+            raise ConfigError(
+                "OTEL_EXPORTER_OTLP_ENDPOINT is set: traces need `pip install 'engram-server[otel]'`"
+            ) from None
+        self._clock = clock
+        self._node_id = collector.node_id
+        self._kinds, self._failed = SpanKind, StatusCode.ERROR
+        self._within, self._span_of = set_span_in_context, get_current_span
+        propagator = TraceContextTextMapPropagator()
+        self._extract, self._inject = propagator.extract, propagator.inject
+        own = TraceIdRatioBased(collector.share)
+        named = Resource({"service.name": collector.service, "service.instance.id": str(collector.node_id)})
+        self._provider = TracerProvider(
+            sampler=ParentBased(own) if collector.heeds_sender else own,
+            resource=OTELResourceDetector()
+            .detect()
+            .merge(named),  # `Resource.create` starts threads for that, and waits
+        )  # it sends what waits when the process ends
+        self._provider.add_span_processor(_processor(exporter, on_dropped))
+        self._tracer = self._provider.get_tracer("engram")
+
+    def begin(self, headers: Mapping[str, str]) -> Trace:
+        """Return the trace of a request that came now; all that is awaited from here on belongs to it."""
+        now_ms = self._clock.now_ms()
+        context, kind = self._extract(headers), self._kinds.SERVER
+        span = self._tracer.start_span("request", context, kind, start_time=now_ms * 1_000_000)
+        trace = Trace(span, now_ms, self._clock)
+        _current.set(trace)
+        _tracer.set(self)
+        return trace
+
+    def trace_work(self) -> None:
+        """Trace the requests to servers of tasks that are started from now on."""
+        _tracer.set(self)
+
+    def headers(self, span: Any) -> dict[str, str]:
+        """Return the headers with which others continue the trace of `span`."""
+        headers: dict[str, str] = {}
+        self._inject(headers, self._within(span))
+        return headers
+
+    def go_on(self, headers: Mapping[str, str]) -> None:
+        """Do what `tracing.go_on` does."""
+        _current.set(Trace(self._span_of(self._extract(headers)), self._clock.now_ms(), self._clock))
+
+    @contextmanager
+    def asking(self, operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
+        """Do what `tracing.asking` does: within the current request, or else in a trace of its own."""
+        trace = _current.get()
+        around = None if trace is None else self._within(trace.span)
+        said: dict[str, Any] = {
+            "gen_ai.operation.name": operation,
+            "gen_ai.request.model": model,
+            "engram.texts": texts,
+        }
+        span = self._tracer.start_span(f"{operation} {model}", around, self._kinds.CLIENT, attributes=said)
+        try:
+            yield self.headers(span)
+        except BaseException as error:
+            span.set_attribute("error.type", type(error).__name__)
+            span.set_status(self._failed)
+            raise
+        finally:
+            span.end()
+
+    def end(self, trace: Trace, method: str, route: str, status: int, request_id: str, segments: Sequence[str]) -> None:
+        """End the span of a request, which is answered, with its stages."""
+        _current.set(None)
+        span = trace.span
+        end_ns = trace.ns(self._clock.monotonic_s())
+        if span.is_recording():
+            name = f"{method} {route}"
+            span.update_name(name)
+            span.set_attributes({
+                "http.request.method": method,
+                "http.route": route,
+                "http.response.status_code": status,
+                "engram.request_id": request_id,
+                "engram.node_id": self._node_id,
+                **({"gen_ai.operation.name": OPERATIONS[name]} if name in OPERATIONS else {}),
+                **({"gen_ai.conversation.id": segments[0]} if route.startswith("/sessions/{") and segments else {}),
+                **({"error.type": str(status)} if status >= 500 else {}),  # noqa: PLR2004 - of HTTP
+            })  # fmt: skip
+            if status >= 500:  # noqa: PLR2004 - of HTTP
+                span.set_status(self._failed)
+            self._draw(trace)
+        span.end(end_ns)
+
+    def _draw(self, trace: Trace) -> None:
+        """Make a span of each stage, within the shortest one that it was part of."""
+        drawn: list[tuple[_Stage, Any]] = []
+        for stage in sorted(trace.stages, key=lambda each: each.began_s - each.ended_s):
+            around = [
+                span for outer, span in drawn if outer.began_s <= stage.began_s and stage.ended_s <= outer.ended_s
+            ]
+            context = self._within(around[-1] if around else trace.span)
+            span = self._tracer.start_span(stage.name, context, start_time=trace.ns(stage.began_s))
+            drawn.append((stage, span))
+        for stage, span in drawn:
+            span.end(trace.ns(stage.ended_s))
+
+    def close(self) -> None:
+        """Send the waiting spans, for some seconds at most. It blocks."""
+        self._provider.shutdown()
+
+
+def _exporter(collector: Collector) -> Any:
+    from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter  # noqa: PLC0415
+
+    base = collector.endpoint.rstrip("/")
+    return OTLPSpanExporter(
+        base if base.endswith(PATH) else base + PATH, headers=dict(collector.headers), timeout=SEND_S
+    )
+
+
+def _processor(exporter: Any, on_dropped: Callable[[int], None]) -> Any:
+    """Return a processor that queues spans for `exporter`, and counts those that are dropped."""
+    from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExportResult  # noqa: PLC0415
+
+    class Counting(BatchSpanProcessor):
+        waiting = 0
+
+        def on_end(self, span: Any) -> None:
+            if self.waiting >= QUEUE_SPANS:
+                on_dropped(1)
+                return
+            if span.context.trace_flags.sampled:
+                self.waiting += 1
+                super().on_end(span)
+
+    export = exporter.export
+
+    def counted(spans: Sequence[Any]) -> Any:
+        result = export(spans)
+        processor.waiting -= len(spans)
+        if result is not SpanExportResult.SUCCESS:
+            on_dropped(len(spans))
+        return result
+
+    exporter.export = counted
+    processor = Counting(exporter, max_queue_size=2 * QUEUE_SPANS)
+    return processor

@@ -1,0 +1,75 @@
+"""A background process for slow work of low priority, which would delay short requests in this one.
+
+It is started on first use, and ended after it has been idle for a while.
+"""
+
+import asyncio
+import random
+import socket
+from collections.abc import Sequence
+from contextlib import suppress
+from types import NoneType
+from typing import Final, Never
+
+from engram.errors import TimedOutError
+from engram.processes.rpc import Channel, connected
+from engram.processes.rpc_method import Asked, RpcMethod, Told
+from engram.processes.supervisor import supervise
+from engram.util.clock import Clock
+
+IDLE_S: Final = 60.0
+"""Idle time after which it is ended: starting it takes a second of CPU time, and while it runs it has some 100 MB."""
+
+READY: Final = RpcMethod("ready", NoneType, NoneType)
+"""The first request: answered once the process has loaded what it needs."""
+
+
+class OnDemandProcess:
+    """The interface to the process. `run` must be running."""
+
+    def __init__(self, name: str, target: str, *, clock: Clock, rng: random.Random, idle_s: float = IDLE_S) -> None:
+        """`name` and `target`: see `keep`."""
+        self._name = name
+        self._target = target
+        self._clock = clock
+        self._rng = rng
+        self._idle_s = idle_s
+        self._is_wanted = asyncio.Event()
+        self._rest = asyncio.timeout(None)
+        """Idle timeout: expires after `idle_s` without a request."""
+        self._channel: Channel | None = None
+
+    async def ask(self, topic: RpcMethod[Asked, Told], question: Asked) -> Told | None:
+        """Return the answer; None: the process is not running, or has just ended, and the caller must do the work itself.
+
+        Raises:
+            EngramError: The process answered with this error.
+        """
+        self._is_wanted.set()
+        if self._channel is None:
+            return None
+        if not self._rest.expired():
+            self._rest.reschedule(asyncio.get_running_loop().time() + self._idle_s)
+        with suppress(TimedOutError):
+            return await self._channel.ask(topic, question)
+        return None
+
+    async def run(self) -> Never:
+        """Keep the process while it is wanted, until cancelled."""
+        while True:
+            await self._is_wanted.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._idle_s) as self._rest:
+                    await supervise(self._name, self._target, self._work, clock=self._clock, rng=self._rng)
+            self._is_wanted.clear()
+
+    async def _work(self, sockets: Sequence[socket.socket], _: int) -> None:
+        [end] = sockets
+        async with connected(end) as channel:
+            with suppress(TimedOutError):
+                await channel.ask(READY)
+                self._channel = channel
+            try:
+                await channel.ended.wait()
+            finally:
+                self._channel = None

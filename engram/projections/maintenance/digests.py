@@ -1,0 +1,171 @@
+"""The latest digests of the read models, so that nodes can be compared at the same index.
+
+They are computed from the file, not updated with every write: so they show damage, too, and writes cost nothing. A pass
+reads everything, in a thread of its own, and is followed by a rest many times as long.
+"""
+
+import asyncio
+import hashlib
+import logging
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from engram.disk import files as disk
+from engram.disk.database import Database, Pragma, wal_of
+from engram.errors import EngramError
+from engram.projections.primary.digest import AbandonedError, digest_at
+from engram.projections.primary.row_scan import READ_MODELS
+from engram.util.clock import Clock
+
+if TYPE_CHECKING:  # it takes digests itself
+    from engram.projections.primary.read_only_store import AnyStore
+
+POLL_S: Final = 1.0
+"""Time between two looks for new entries."""
+
+INTERVAL_S: Final = 30.0
+"""Minimal time between two passes."""
+
+RESTS: Final = 50.0
+"""Rest after a pass, as a multiple of its working time: two per cent of one core on a node with writes."""
+
+STEP_RESTS: Final = 1.0
+"""Rest after each step of a pass, as a multiple of its time: others want the disk, and the processor's caches."""
+
+WAL_BYTES_MAX: Final = 64 * 1024 * 1024
+"""The write-ahead log cannot shrink during a pass. Once it is so long, the pass does not rest any more."""
+
+GIVES_WAY: Final = 2
+"""Passes in a row that are broken off as soon as an erasure waits. The next one insists: under constant deletions
+no pass would be completed, and nobody would notice that nodes differ."""
+
+HELD_UP_S: Final = 4.0
+"""How long a pass that insists lets an erasure wait: an erasure waits longer than this for readers. Such a pass does not rest either."""
+
+LOW_32_BITS: Final = 0xFFFF_FFFF
+
+_SETTINGS: Final = (Pragma("query_only", 1), Pragma("cache_size", -2_000), Pragma("temp_store", 2))
+
+_log = logging.getLogger(__name__)
+
+
+class Digests(NamedTuple):
+    """The digests at one log index."""
+
+    log_index: int
+    by_model: Mapping[str, str]
+    """SHA-256, as hexadecimal digits, by the name of the read model."""
+
+    def together(self) -> str:
+        """Return one digest of them all."""
+        return hashlib.sha256(repr(sorted(self.by_model.items())).encode()).hexdigest()
+
+    def low_bits(self) -> Mapping[str, int]:
+        """Return the last 32 bits of each: a number that a gauge holds exactly."""
+        return {name: int(each, 16) & LOW_32_BITS for name, each in self.by_model.items()}
+
+
+NOT_YET: Final = Digests(0, {model.name: "0" for model in READ_MODELS if not model.is_later})
+"""What a gauge shows before the first pass."""
+
+
+class Throttle:
+    """Throttles a pass, or ends it: called after each of its steps, in its thread."""
+
+    def __init__(
+        self,
+        path: Path,
+        store: "AnyStore",
+        clock: Clock,
+        sleep: Callable[[float], None] = time.sleep,
+        *,
+        insists: bool = False,
+    ) -> None:
+        self._wal = wal_of(path)
+        self._store = store
+        self._clock = clock
+        self._sleep = sleep
+        self._since_s = clock.monotonic_s()
+        self._in_the_way_since_s: float | None = None
+        self.insists = insists
+        self.worked_s = 0.0
+        self.is_over = False
+        """Whether the result is not needed any more: the node stops."""
+
+    def after_step(self) -> None:
+        """Rest.
+
+        Raises:
+            AbandonedError: An erasure, or the node that stops, waits for the end of the pass.
+        """
+        if self.is_over or self._must_give_way():
+            raise AbandonedError
+        took_s = self._clock.monotonic_s() - self._since_s
+        self.worked_s += took_s
+        if not self.insists and disk.size_bytes(self._wal) < WAL_BYTES_MAX:
+            self._sleep(STEP_RESTS * took_s)
+        self._since_s = self._clock.monotonic_s()
+
+    def _must_give_way(self) -> bool:
+        if not self._store.is_scrubbing:
+            self._in_the_way_since_s = None
+            return False
+        now_s = self._clock.monotonic_s()
+        if self._in_the_way_since_s is None:
+            self._in_the_way_since_s = now_s
+        return not self.insists or now_s - self._in_the_way_since_s >= HELD_UP_S
+
+
+class DigestTaker:
+    """Takes digests of the file at `path`."""
+
+    def __init__(
+        self,
+        path: Path,
+        store: "AnyStore",
+        clock: Clock,
+        *,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        self._path = path
+        self._store = store
+        self._clock = clock
+        self._sleep = sleep
+        self._broken_off = 0
+        """Passes since the last whole one."""
+        self.latest: Digests | None = None
+        """None before the first pass."""
+
+    async def run(self) -> None:
+        """Take digests whenever there are new entries, until cancelled. A pass that fails is tried again later."""
+        due_s = self._clock.monotonic_s()
+        while True:
+            if self._is_new() and self._clock.monotonic_s() >= due_s:
+                insists = self._broken_off % (GIVES_WAY + 1) == GIVES_WAY
+                pace = Throttle(self._path, self._store, self._clock, insists=insists)
+                await self._take(pace)
+                due_s = self._clock.monotonic_s() + max(INTERVAL_S, RESTS * pace.worked_s)
+            await self._sleep(POLL_S)
+
+    def _is_new(self) -> bool:
+        return self._store.applied_index != (0 if self.latest is None else self.latest.log_index)
+
+    async def _take(self, pace: Throttle) -> None:
+        try:
+            async with self._store.opening:
+                reader = await Database.open(self._path, _SETTINGS, read_only=True)
+                try:
+                    at = await reader.run(partial(digest_at, after_step=pace.after_step))
+                finally:
+                    pace.is_over = True  # a node that stops does not wait for the rest
+                    await reader.close()
+            self.latest, self._broken_off = Digests(*at), 0
+        except AbandonedError:
+            self._broken_off += 1
+            level = logging.WARNING if pace.insists else logging.DEBUG
+            _log.log(level, "no digests of the read models: deletions come faster than all can be read")
+        except EngramError as error:  # other users of the file report it, too
+            _log.warning("no digests of the read models", extra={"error": str(error)})

@@ -1,0 +1,230 @@
+"""Verifying and rebuilding on a running node: one job at a time, in steps with rests, so that requests are answered.
+
+A rebuild folds the log into a scratch store, which then replaces the read models. Writes wait only for the last entries
+and for the exchange of the files.
+"""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from pathlib import Path
+from typing import Final
+
+from engram.errors import ConflictError, EngramError, InvalidError
+from engram.projections.entries import LogEntry, Read
+from engram.projections.lance.feed import LongTerm
+from engram.projections.lance.store import LanceError
+from engram.projections.maintenance.job import Job, What
+from engram.projections.maintenance.replay import FOLD_ENTRIES, fold, follow
+from engram.projections.maintenance.scratch_folders import REBUILD, scratch
+from engram.projections.maintenance.verify import Verification
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.redis.client import RedisFailedError
+from engram.projections.redis.projection import RedisProjection
+from engram.util.clock import Clock
+
+POLL_S: Final = 0.2
+"""How often a feed is asked how far it is."""
+
+LAST_ENTRIES: Final = FOLD_ENTRIES
+"""Entries that are left to be folded while writes wait."""
+
+_log = logging.getLogger(__name__)
+
+
+class MaintenanceRunner:
+    """Carries out jobs, one at a time.
+
+    Args:
+        read: Reads the log.
+        verify: Compares the read models with the log, and LanceDB with them.
+        replacing: Entered while the file of the read models is replaced: its other readers switch to the new one.
+        rewriting: Held during erasures, and while the file of the read models is replaced.
+        on_replaced: Called after the read models were replaced: whatever was read from them before is out of date.
+        sleep: Gives the node time to work.
+    """
+
+    def __init__(
+        self,
+        read: Read[LogEntry],
+        store: PrimaryStore,
+        folder: Path,
+        *,
+        verify: Callable[[Job], Awaitable[None]],
+        feed: LongTerm,
+        redis: RedisProjection | None,
+        log_store: str,
+        rewriting: asyncio.Lock,
+        on_replaced: Callable[[], None],
+        clock: Clock,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        replacing: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
+    ) -> None:
+        self._read = read
+        self._store = store
+        self._folder = folder
+        self._compare = verify
+        self._replacing = replacing
+        self._feed = feed
+        self._redis = redis
+        self._log_store = log_store
+        self._rewriting = rewriting
+        self._on_replaced = on_replaced
+        self._clock = clock
+        self._sleep = sleep
+        self._wanted = asyncio.Event()
+        self._ended = asyncio.Event()
+        self._ended.set()
+        self._job: Job | None = None
+        self.last_verify: Job | None = None
+        """The verification that runs, or the last one since the start of the node."""
+        self.last_rebuild: Job | None = None
+        """The same for rebuilds."""
+
+    def start(self, what: What) -> Job:
+        """Begin a job; `run` does it.
+
+        Raises:
+            ConflictError: Another one is under way: `job_running`.
+            InvalidError: There is no Redis to rebuild.
+        """
+        if self._job is not None and self._job.state == "running":
+            raise ConflictError(
+                f"{self._job.what} is under way, one job at a time: {self._job.step}", code="job_running"
+            )
+        if what == "redis" and self._redis is None:
+            raise InvalidError("what is 'redis'; REDIS_URL is not set on this node: there is no Redis to rebuild")
+        self._job = Job(what, self._clock.now_ms())
+        if what == "verify":
+            self.last_verify = self._job
+        else:
+            self.last_rebuild = self._job
+        self._ended.clear()
+        self._wanted.set()
+        return self._job
+
+    async def wait_ended(self) -> None:
+        """Return when no job is under way."""
+        await self._ended.wait()
+
+    async def run(self) -> None:
+        """Carry out jobs until cancelled. One that fails keeps its error; nothing else is affected.
+
+        Raises:
+            CorruptionError, StorageError: The file of the read models is lost, and the node with it.
+        """
+        while True:
+            await self._wanted.wait()
+            self._wanted.clear()
+            assert self._job is not None
+            await self._carry_out(self._job)
+
+    async def _carry_out(self, job: Job) -> None:
+        try:
+            await self._work(job)
+            job.state = "done"
+        except (EngramError, LanceError, RedisFailedError) as error:
+            job.state, job.error = "failed", str(error)
+            if self._store.is_lost:
+                raise
+        job.ended_at_ms = self._clock.now_ms()
+        self._ended.set()
+        level = logging.WARNING if job.findings or job.error else logging.INFO
+        extra: dict[str, object] = {
+            "job": job.what,
+            "state": job.state,
+            "findings": len(job.findings),
+            "error": job.error,
+        }
+        if job.findings:
+            extra["first"] = str(job.findings[0])
+        _log.log(level, "upkeep ended", extra=extra)
+
+    async def _work(self, job: Job) -> None:
+        match job.what:
+            case "verify":
+                await self._verify(job)
+            case "redis":
+                await self._refill_redis(job)
+            case "lancedb":
+                await self._refill_lancedb(job)
+            case "projections":
+                await self._rebuild(job)
+            case "all":
+                await self._rebuild(job)
+                await self._refill_lancedb(job)
+                if self._redis is not None:
+                    await self._refill_redis(job)
+
+    async def _rebuild(self, job: Job) -> None:
+        """Fold the log again, and replace the read models by the result."""
+        async with scratch(self._folder, REBUILD) as folder:
+            path = folder / "fresh.db"
+            fresh = await PrimaryStore.open(path)
+            try:
+                await self._follow(fresh, job, left_max=LAST_ENTRIES)
+                await fresh.close()  # all is on the disk, and what was erased on the way is compacted when it is opened
+                fresh = await PrimaryStore.open(path)
+                await self._replace(fresh, job)
+            finally:
+                await fresh.close()
+
+    async def _replace(self, fresh: PrimaryStore, job: Job) -> None:
+        waited_s = 0.0
+
+        async def fold_rest() -> None:
+            nonlocal waited_s
+            waited_s = self._clock.monotonic_s()
+            await fold(self._read, fresh, self._store.applied_index)
+
+        is_done = False
+        while not is_done:
+            await self._follow(fresh, job, left_max=LAST_ENTRIES)
+            async with self._rewriting:
+                while not await self._store.scrub():  # most of the write-ahead log, before any write has to wait
+                    await self._sleep(POLL_S)
+                async with self._replacing():
+                    is_done = await self._store.replace(fresh, fold_rest)
+        waited_s = self._clock.monotonic_s() - waited_s
+        job.done = job.total = job.log_index = fresh.applied_index
+        self._on_replaced()
+        job.note(f"writes waited {waited_s * 1000:.0f} ms while the files changed places")
+
+    async def _follow(self, fresh: PrimaryStore, job: Job, *, left_max: int) -> None:
+        await follow(self._read, fresh, self._store, job, clock=self._clock, sleep=self._sleep, left_max=left_max)
+
+    async def _verify(self, job: Job) -> None:
+        await self._compare(job)
+        if job.findings or self._redis is None:
+            return
+        if self._redis.feed.status().ready:
+            verification = Verification(job, self._read, self._store, clock=self._clock, sleep=self._sleep)
+            redis, feed = self._redis.redis, self._redis.feed
+            await verification.compare_redis(redis, log_store=self._log_store, waiting=feed.waiting)
+        else:
+            job.note(f"Redis is not compared: {self._redis.detail()}")
+
+    async def _refill_redis(self, job: Job) -> None:
+        """Let the feed drop and write everything; the primary store answers readers meanwhile."""
+        assert self._redis is not None
+        feed, notes = self._redis.feed, job.notes
+        with job.begin("writing sessions to Redis", (await self._store.counts()).sessions):
+            feed.refill()
+            while not (status := feed.status()).ready:
+                job.done = status.compared_sessions or 0
+                job.notes = notes + ([] if status.last_error is None else [f"Redis: {status.last_error}"])
+                await self._sleep(POLL_S)
+            job.done = job.total
+
+    async def _refill_lancedb(self, job: Job) -> None:
+        """Let the feed drop and write everything."""
+        notes = job.notes
+        with job.begin("writing vectors to LanceDB", self._store.applied_index):
+            self._feed.refill()
+            while self._feed.is_refilling:
+                status = self._feed.status()
+                job.done = min(status.cursor, job.total)
+                job.notes = notes + ([] if status.last_error is None else [f"LanceDB: {status.last_error}"])
+                await self._sleep(POLL_S)
+            job.done = job.total

@@ -1,0 +1,189 @@
+"""Verify all stores of a node against its log, in the same way for a running node and for a stopped one.
+
+The log is folded again into a scratch store, and the read models are compared with it piece by piece, each piece in the
+state in which it was read. What differs is read again: a running node writes, erases and feeds meanwhile. LanceDB and
+Redis are fed from the read models, so they are compared with these.
+"""
+
+from collections.abc import Awaitable, Callable, Container
+from functools import partial
+from typing import Final
+
+from engram.projections.entries import LogEntry, Read
+from engram.projections.lance.document_rows import Describe
+from engram.projections.lance.documents import DocumentTable
+from engram.projections.lance.store import LanceError, LanceStore
+from engram.projections.maintenance import document_comparison, lance_comparison, redis_comparison
+from engram.projections.maintenance.comparison import StoreDifference, compare
+from engram.projections.maintenance.integrity_check import Unchecked, check_running, table_names
+from engram.projections.maintenance.job import Job
+from engram.projections.maintenance.replay import fold, follow
+from engram.projections.maintenance.scratch_folders import VERIFY, scratch
+from engram.projections.primary.read_only_store import AnyStore
+from engram.projections.primary.row_scan import count_rows
+from engram.projections.primary.rows import SessionName
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.redis.client import RedisFailedError, RedisStore
+from engram.util.clock import Clock
+
+COMPARE_ROWS: Final = 500
+"""Rows compared in one go: some milliseconds of the thread that answers readers."""
+
+TRIES: Final = 5
+"""How often a piece that differs is read."""
+
+FEED_S: Final = 1.0
+"""Time for the feed of LanceDB to write what is new."""
+
+FOUND_MAX: Final = 100
+"""Differences of Redis that are kept: more tell nothing new."""
+
+
+class Verification:
+    """Compares what a node stores with its log, and notes in `job` what differs. Nothing is changed.
+
+    Args:
+        read: Reads the log.
+        stored: The read models; a copy of them where the node is stopped.
+        sleep: Gives a running node time to work.
+    """
+
+    def __init__(
+        self,
+        job: Job,
+        read: Read[LogEntry],
+        stored: AnyStore,
+        *,
+        clock: Clock,
+        sleep: Callable[[float], Awaitable[None]],
+    ) -> None:
+        self._job = job
+        self._read = read
+        self._stored = stored
+        self._clock = clock
+        self._sleep = sleep
+
+    async def check_file(self) -> None:
+        """Compare SQLite's indexes with its tables, and look for text of deleted messages.
+
+        Raises:
+            CorruptionError: The file cannot be read at all.
+        """
+        with self._job.begin("checking the file", len(await self._stored.ask(table_names))) as advance:
+            async for step in check_running(self._stored, self._clock, self._sleep):
+                match step:
+                    case StoreDifference():
+                        self._job.findings.append(step)
+                    case Unchecked():
+                        self._job.note(str(step))
+                    case _:
+                        advance(step)
+
+    async def compare_primary(self, fresh: PrimaryStore) -> None:
+        """Compare the read models with `fresh`, which is folded further where they go on.
+
+        Raises:
+            CorruptionError: The file of the read models cannot be read, or an entry of the log.
+        """
+
+        async def catch_up(log_index: int) -> None:
+            await fold(self._read, fresh, log_index)
+            self._job.log_index = fresh.applied_index
+
+        with self._job.begin("comparing the read models", await self._stored.ask(count_rows)) as advance:
+            async for step in compare(self._stored, fresh, catch_up, rows=COMPARE_ROWS, tries=TRIES):
+                if isinstance(step, StoreDifference):
+                    self._job.findings.append(step)
+                else:
+                    advance(step)
+                await self._sleep(0)
+
+    async def compare_lancedb(self, lance: LanceStore, describe: Describe) -> None:
+        """Compare LanceDB with the read models, as far as it was fed; `lance` is closed afterwards.
+
+        `describe` returns what documents are found by.
+
+        Raises:
+            LanceError: LanceDB failed.
+        """
+        documents = DocumentTable(lance, describe)
+
+        async def wait() -> None:
+            await self._sleep(FEED_S)
+            await lance.look()
+            await documents.look()
+
+        try:
+            if (unread := await lance.look()) is not None:
+                self._job.note(f"LanceDB is not compared: {unread}")
+                return
+            with self._job.begin("comparing LanceDB", await lance.count()) as advance:
+                look = partial(lance_comparison.look, lance, self._stored)
+                async for each in lance_comparison.differences(look, wait, advance):
+                    self._job.findings.append(each)
+            if (unread := await documents.look()) is not None:
+                self._job.note(f"the documents in LanceDB are not compared: their table {unread}")
+            elif documents.is_there:
+                await self._compare_documents(documents, wait)
+        finally:
+            await lance.stop()
+
+    async def _compare_documents(self, documents: DocumentTable, wait: Callable[[], Awaitable[None]]) -> None:
+        with self._job.begin("comparing the documents in LanceDB", await documents.count()) as advance:
+            look = partial(document_comparison.look, documents, self._stored)
+            async for each in lance_comparison.differences(look, wait, advance):
+                self._job.findings.append(each)
+
+    async def compare_redis(
+        self, redis: RedisStore, *, log_store: str, waiting: Callable[[], Container[SessionName]] = tuple
+    ) -> None:
+        """Compare Redis with the read models; sessions that are `waiting` to be written are left out."""
+        try:
+            with self._job.begin("comparing Redis", (await self._stored.counts()).sessions) as advance:
+                found = redis_comparison.differences(
+                    redis, self._stored, log_store=log_store, waiting=waiting, progress=advance
+                )
+                left = FOUND_MAX
+                async for each in found:
+                    if not each.is_behind:
+                        self._job.findings.append(each.named())
+                        left -= 1
+                    if not left:
+                        return
+        except RedisFailedError as error:
+            self._job.note(f"Redis is not compared, it failed: {error}")
+
+
+async def verify(
+    job: Job,
+    read: Read[LogEntry],
+    stored: AnyStore,
+    lance: LanceStore,
+    *,
+    clock: Clock,
+    sleep: Callable[[float], Awaitable[None]],
+    describe: Describe,
+) -> None:
+    """Compare the read models of a running node with its log and, where nothing differs, `lance` with them.
+
+    `describe` returns what documents are found by.
+
+    Raises:
+        CorruptionError: The file of the read models cannot be read, or an entry of the log.
+        StorageError: There is no room for another copy of them.
+    """
+    verification = Verification(job, read, stored, clock=clock, sleep=sleep)
+    async with scratch(stored.path.parent, VERIFY) as folder:
+        fresh = await PrimaryStore.open(folder / "fresh.db")
+        try:
+            await verification.check_file()
+            await follow(read, fresh, stored, job, clock=clock, sleep=sleep)
+            await verification.compare_primary(fresh)
+        finally:
+            await fresh.close()
+    if job.findings:
+        return
+    try:
+        await verification.compare_lancedb(lance, describe)
+    except LanceError as error:
+        job.note(f"LanceDB is not compared, it failed: {error}")

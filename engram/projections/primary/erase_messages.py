@@ -1,0 +1,113 @@
+"""Erasing deleted messages from projections.db, in parts.
+
+A user or a session may have a million messages, and no other entry is folded meanwhile. SQLite also writes as much to the write-ahead log
+as it blanks, and the reason for a large deletion may be a full disk. So a fold erases one part of what it deletes, and the eraser the
+others, truncating the write-ahead log after each. Readers do not see the rest: messages are found through their sessions only, and
+contents through their messages.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+import msgspec
+
+from engram.disk.database import Connection
+from engram.projections.state_machine.state import ENTRY_BITS
+
+PART_PAGES: Final = 512
+"""2 MiB of long texts. One message more may come on top."""
+
+PART_ROWS: Final = 4096
+"""Short texts free no page, so they are counted."""
+
+STEP_ROWS: Final = 1024
+"""Messages that the eraser takes at a time: some 30 ms, in which other entries wait."""
+
+_MESSAGES: Final = "SELECT slot FROM messages WHERE session_key = ? LIMIT ?"
+_VECTORS: Final = "SELECT slot FROM vectors WHERE session_key = ? AND session_key > 0 LIMIT ?"
+_FORGET_MESSAGES: Final = f"DELETE FROM messages WHERE slot IN ({_MESSAGES})"  # noqa: S608 - constants of this module
+_FORGET_VECTORS: Final = f"UPDATE vectors SET session_key = 0, vector = x'' WHERE slot IN ({_VECTORS})"  # noqa: S608 - the same
+
+_ROWS_MIN: Final = 4
+_ROWS_MAX: Final = 256
+"""Rows blanked between two checks of how many pages that freed."""
+
+_BLANK: Final = """
+UPDATE contents SET name = NULL, text = '', metadata = NULL, data = NULL, original = NULL
+WHERE slot IN (SELECT value FROM json_each(?))
+"""
+_LEFT: Final = f"""
+SELECT c.slot FROM json_each(?) AS entry CROSS JOIN contents c
+  ON c.slot >= entry.value << {ENTRY_BITS} AND c.slot < (entry.value + 1) << {ENTRY_BITS}
+WHERE (c.text <> '' OR coalesce(c.name, c.metadata, c.data, c.original) IS NOT NULL)
+  AND NOT EXISTS (SELECT 1 FROM messages m WHERE m.slot = c.slot)
+LIMIT ?
+"""  # noqa: S608 - a number of this package
+
+
+def forget_messages(connection: Connection, sessions: Iterable[tuple[int, int]]) -> list[int]:
+    """Delete the messages of ended sessions, given by key and number of messages, but no more than one part.
+
+    Returns the slots of their contents, which are to be blanked. Part of the caller's transaction.
+    """
+    slots: list[int] = []
+    for session_key, count in sessions:
+        if len(slots) + count <= PART_ROWS:
+            slots += _forget(connection, session_key, PART_ROWS)[0]
+    return slots
+
+
+def forget_part(connection: Connection, session_keys: Sequence[int]) -> Sequence[int]:
+    """Erase the first messages of ended sessions, with their vectors; return the sessions of which some may be left."""
+    slots: list[int] = []
+    done = 0
+    while done < len(session_keys) and len(slots) < STEP_ROWS:
+        more, vectors = _forget(connection, session_keys[done], STEP_ROWS)
+        slots += more
+        if max(len(more), vectors) == STEP_ROWS:
+            break
+        done += 1
+    blank(connection, slots)
+    return session_keys[done:]
+
+
+def _forget(connection: Connection, session_key: int, rows_max: int) -> tuple[list[int], int]:
+    """Delete messages, and blank vectors; return the slots of the messages, and the number of vectors."""
+    values = (session_key, rows_max)
+    slots = [slot for (slot,) in connection.execute(_MESSAGES, values)]
+    vectors = connection.execute(_FORGET_VECTORS, values).rowcount
+    connection.execute(_FORGET_MESSAGES, values)
+    return slots, vectors
+
+
+def with_messages(connection: Connection, session_keys: Iterable[int]) -> Sequence[int]:
+    """Return those of some ended sessions of which messages or vectors are left."""
+    return [
+        key
+        for key in session_keys
+        if any(connection.execute(query, (key, 1)).fetchone() for query in (_MESSAGES, _VECTORS))
+    ]
+
+
+def blank(connection: Connection, slots: Sequence[int]) -> None:
+    """Blank the contents at the first of `slots`, one part; part of the caller's transaction."""
+    free_before, done, rows = _free_pages(connection), 0, _ROWS_MIN
+    while done < min(len(slots), PART_ROWS):
+        some = slots[done : done + rows]
+        connection.execute(_BLANK, (msgspec.json.encode(some).decode(),))
+        done += len(some)
+        freed = _free_pages(connection) - free_before
+        if freed >= PART_PAGES:
+            return
+        rows = min(2 * rows, _ROWS_MAX) if freed < PART_PAGES // 4 else _ROWS_MIN
+
+
+def left(connection: Connection, log_indexes: Collection[int]) -> list[int]:
+    """Return slots of contents in the entries at `log_indexes` whose messages are gone, for one part."""
+    entries = msgspec.json.encode(sorted(log_indexes)).decode()
+    return [slot for (slot,) in connection.execute(_LEFT, (entries, PART_ROWS))]
+
+
+def _free_pages(connection: Connection) -> int:
+    (pages,) = connection.execute("PRAGMA freelist_count").fetchone()
+    return int(pages)

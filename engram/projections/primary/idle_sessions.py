@@ -1,0 +1,50 @@
+"""Sessions that nobody has written to for some time."""
+
+# ruff: noqa: S608 - the query is put together from constants; values are always bound
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from engram.disk.database import Connection
+from engram.projections.primary.tables import THING_TABLES
+from engram.session_ids import is_of_client
+
+_LATEST_THINGS: Final = ", ".join(
+    f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0), 0)"
+    for kept in THING_TABLES.values()
+)
+_USED: Final = f"""
+SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM profiles p WHERE p.session_key = s.session_key), max(
+  created_at_ms,
+  coalesce((SELECT at_ms FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), 0),
+  {_LATEST_THINGS}
+) FROM sessions s WHERE session_key > ? ORDER BY session_key LIMIT ?
+"""
+"""Not `updated_at_ms`: another embedder, or a summary, changes a session, too."""
+
+
+class UnusedSession(NamedTuple):
+    """A session that nobody uses."""
+
+    tenant: str
+    session_id: str
+    updated_index: int
+    user_id: str | None
+
+
+class IdleScan(NamedTuple):
+    """What was found among some sessions."""
+
+    unused: Sequence[UnusedSession]
+    after: int | None
+    """The last of them: the next ones come after this session key. None: there are no more."""
+
+
+def unused(connection: Connection, *, after: int, before_ms: int, limit: int) -> IdleScan:
+    """Look at up to `limit` sessions after the session key `after` for those that were last written to before a time.
+
+    Namespaces of documents and homes of users are never among them.
+    """
+    rows = connection.execute(_USED, (after, limit)).fetchall()
+    found = [UnusedSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]
+    return IdleScan(found, rows[-1][0] if len(rows) == limit else None)

@@ -1,0 +1,66 @@
+"""The read models in a file that another process writes: as much of a `PrimaryStore` as its readers use."""
+
+import asyncio
+from pathlib import Path
+from typing import Final, Self
+
+from engram.disk.database import Connection
+from engram.disk.inline_queries import Reader
+from engram.projections.primary.db_file import open_reader
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.store import PrimaryStore
+
+LOOK_S: Final = 1.0
+"""How often the writer's applied index is read."""
+
+
+class ReadOnlyStore(PrimaryReads):
+    """Answers readers. The writer says when the file is replaced, and when long reads are in its way."""
+
+    def __init__(self, path: Path, reader: Reader) -> None:
+        super().__init__(reader)
+        self.path = path
+        self.opening = asyncio.Lock()
+        """Held by code that opens the file, and while it is replaced."""
+        self.is_scrubbing = False
+        """Whether the writer waits for readers that are in its way."""
+        self._applied_index = 0
+
+    @classmethod
+    async def open(cls, path: Path) -> Self:
+        """Open the file, which exists.
+
+        Raises:
+            StorageError, CorruptionError: It cannot be read.
+        """
+        store = cls(path, await open_reader(path))
+        await store.look()
+        return store
+
+    @property
+    def applied_index(self) -> int:
+        """Index of the last log entry that the writer had applied when `look` last read it."""
+        return self._applied_index
+
+    async def look(self) -> None:
+        """Read the writer's applied index."""
+        self._applied_index = await self.ask(_applied_index)
+
+    async def follow(self) -> None:
+        """Call `look` every LOOK_S, until cancelled."""
+        while True:
+            await asyncio.sleep(LOOK_S)
+            await self.look()
+
+    async def reopen(self) -> None:
+        """Read the file that has taken the place of the old one, which is closed once it has answered."""
+        await self._turn_to(await open_reader(self.path)).close()
+
+
+AnyStore = PrimaryStore | ReadOnlyStore
+"""A store whose file is in use, by this process or another one."""
+
+
+def _applied_index(connection: Connection) -> int:
+    (index,) = connection.execute("SELECT applied_index FROM state").fetchone()
+    return int(index)

@@ -1,0 +1,242 @@
+"""The read models as rows, for digests and comparisons. They are read in slices, so that each read transaction is short.
+
+Left out is what only the eraser reads (traces, erasures), the sealed recall indexes, which readers may write at any time, and
+the applied index. The timeline is included for existing sessions only.
+"""
+
+# ruff: noqa: S608 - queries are put together from this package's own constants; values are always bound
+
+from collections.abc import Collection, Sequence
+from typing import Any, Final, NamedTuple
+
+from engram.disk.database import Connection
+from engram.projections.primary.queries import snapshot
+from engram.projections.primary.tables import RECORDS, TEXT_TABLES
+from engram.projections.state_machine.state import ENTRY_BITS, first_slot, log_index_of
+
+Row = tuple[Any, ...]
+"""The key, then the columns. Of a slot only the log index is compared: where an entry lost a row, the others have lower slots."""
+
+SLOT: Final = "slot"
+
+
+class ReadModel(NamedTuple):
+    """One table as readers see it."""
+
+    name: str
+    source: str
+    """What follows FROM."""
+    condition: str
+    key: Sequence[str]
+    """Columns that order the rows, and of which an index of SQLite's can find a range."""
+    columns: Sequence[str]
+    identity: Sequence[str]
+    """Columns that tell the rows of one entry apart, where the key is a slot."""
+    added: int = 0
+    """Columns at the end that earlier versions do not have. Their nodes come to the same digest as long as they are NULL."""
+    is_later: bool = False
+    """Whether nodes of earlier versions lack it. It has a digest only when it has rows, so those nodes come to the same digests."""
+
+    @property
+    def is_slotted(self) -> bool:
+        """Whether the key is a slot."""
+        return self.key[0] == SLOT
+
+    @property
+    def select(self) -> str:
+        """The query for all rows, as far as its condition."""
+        return f"SELECT {', '.join([*self.key, *self.columns])} FROM {self.source} WHERE {self.condition}"
+
+    @property
+    def order(self) -> str:
+        """What follows ORDER BY."""
+        return ", ".join(self.key)
+
+    def comparable(self, row: Row) -> Row:
+        """Return a row in a form that is equal in all stores whose reads have the same results."""
+        return (log_index_of(row[0]), *row[1:]) if self.is_slotted else row
+
+    def digested(self, row: Row) -> Row:
+        """Return the part of a row that is digested. It is the same on older nodes, unless the row has values in columns that they lack."""
+        row = self.comparable(row)
+        is_known_to_all = self.added and row[-self.added :].count(None) == self.added
+        return row[: -self.added] if is_known_to_all else row
+
+    def value(self, row: Row, column: str) -> Any:
+        """Return one column of a row; the name is without the table's."""
+        names = [name.split(".")[-1].strip('"') for name in (*self.key, *self.columns)]
+        return row[names.index(column)]
+
+
+def _columns(text: str) -> Sequence[str]:
+    return tuple(text.split())
+
+
+_OF_SESSIONS: Final = "+session_key IN (SELECT session_key FROM sessions)"
+"""Messages of a session that ended may wait for the eraser, on each node for another time. The plus keeps the order of the slots cheap."""
+
+READ_MODELS: Final[Collection[ReadModel]] = (
+    ReadModel(
+        "sessions",
+        "(SELECT *, nullif(record_count, 0) AS records FROM sessions) s LEFT JOIN profiles p ON p.session_key = s.session_key",
+        "true",
+        ("s.session_key",),
+        _columns(
+            "tenant session_id agent_id user_id metadata agent_hash user_hash visibility created_at_ms updated_at_ms"
+            " updated_index message_count fact_count token_count pending_embeddings abandoned_embeddings next_ordinal"
+            " vectors_index deletions summary_count summarized_count conversation_ordinal given_up_ordinal stranded_count"
+            " records"
+        ),
+        (),
+        added=1,
+    ),
+    ReadModel(
+        "messages",
+        "messages CROSS JOIN contents USING (slot)",
+        _OF_SESSIONS,
+        (SLOT,),
+        _columns(
+            "session_key ordinal message_id role name text tokens occurred_at_ms at_ms metadata embedding vectors_index"
+            " model data original utc_offset_min"
+        ),
+        ("session_key", "ordinal"),
+        added=3,
+    ),
+    ReadModel(
+        "vectors",
+        "vectors",
+        f"session_key > 0 AND {_OF_SESSIONS}",
+        (SLOT,),
+        _columns('session_key ordinal chunk start "end" vector'),
+        ("session_key", "ordinal", "chunk"),
+    ),
+    *(
+        ReadModel(table.name, table.name, "session_key > 0", (SLOT,), ("session_key", *table.names), table.order)
+        for table in TEXT_TABLES
+        if table is not RECORDS
+    ),
+    ReadModel(
+        RECORDS.name,
+        f"(SELECT *, nullif(changed_slot, slot) >> {ENTRY_BITS} AS changed_index, nullif(changed_at_ms, at_ms) AS changed_ms FROM records)",
+        "session_key > 0",
+        (SLOT,),
+        ("session_key", *RECORDS.names[:-2], "changed_index", "changed_ms"),
+        RECORDS.order,
+        added=2,
+        is_later=True,
+    ),
+    ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),
+    ReadModel("tombstones", "tombstones", "true", ("session_key", "message_id"), (), ()),
+    ReadModel(
+        "timeline",
+        "timeline",
+        "session_key IN (SELECT session_key FROM sessions)",
+        ("session_key", "log_index"),
+        (),
+        (),
+    ),
+    ReadModel("tenants", "holdings", "true", ("tenant",), ("sessions", "messages", "text_bytes"), ()),
+    ReadModel(
+        "totals",
+        "(SELECT *, nullif(records, 0) AS records_there FROM state)",
+        "true",
+        ("only_row",),
+        _columns("sessions messages facts pending abandoned summaries records_there"),
+        (),
+        added=1,
+    ),
+)
+
+
+Key = tuple[Any, ...]
+
+_PART_END: Final = "SELECT max(slot) FROM (SELECT slot FROM contents WHERE slot > ? ORDER BY slot LIMIT ?)"
+_FORGOTTEN: Final = (
+    "SELECT slot FROM contents WHERE slot > ? AND slot <= ? AND slot NOT IN (SELECT slot FROM messages)"
+    " AND (text <> '' OR coalesce(name, metadata, data, original) IS NOT NULL)"
+    " AND NOT EXISTS (SELECT 1 FROM erasures WHERE log_is_clean = 0) ORDER BY slot LIMIT 1"  # the eraser is at it
+)
+
+
+class Slice(NamedTuple):
+    """Consecutive rows of a read model, all of one state."""
+
+    applied_index: int
+    """The state: the last entry that these rows have in them."""
+    rows: list[Row]
+    end: Key | None
+    """Key of the last row, or beyond it: the next slice begins after it. None: there are no more rows."""
+
+
+class Names(NamedTuple):
+    """The ids that clients use for what a row is about; None where nothing has that key."""
+
+    tenant: str | None
+    session_id: str | None
+    message_id: str | None
+
+
+class Forgotten(NamedTuple):
+    """The result of searching some texts for those of deleted messages."""
+
+    slot: int | None
+    """Slot of the first text whose message was deleted; None: there is none."""
+    after: int | None
+    """Slot of the last text that was searched: the next ones begin after it. None: there are no more."""
+
+
+def read_slice(connection: Connection, model: ReadModel, after: Key | None, limit: int) -> Slice:
+    """Return up to `limit` rows after the key `after`, and the rest of an entry that would be cut."""
+    with snapshot(connection):
+        (applied_index,) = connection.execute("SELECT applied_index FROM state").fetchone()
+        rows = _rows(connection, model, after, None, limit)
+        if len(rows) < limit:
+            return Slice(applied_index, rows, None)
+        end = _key(model, rows[-1])
+        if model.is_slotted:
+            end, last = (first_slot(log_index_of(end[0]) + 1) - 1,), end
+            rows += _rows(connection, model, last, end, -1)
+    return Slice(applied_index, rows, end)
+
+
+def read_range(connection: Connection, model: ReadModel, after: Key | None, end: Key | None, limit: int) -> list[Row]:
+    """Return up to `limit` rows after the key `after` up to the key `end`."""
+    return _rows(connection, model, after, end, limit)
+
+
+def count_rows(connection: Connection) -> int:
+    """Return how many rows all read models have."""
+    queries = (f"SELECT count(*) FROM {model.source} WHERE {model.condition}" for model in READ_MODELS)
+    return sum(connection.execute(query).fetchone()[0] for query in queries)
+
+
+def names(connection: Connection, session_key: int, ordinal: int | None) -> Names:
+    """Return the ids of a session, and of its message with that ordinal."""
+    query = "SELECT tenant, session_id FROM sessions WHERE session_key = ?"
+    tenant, session_id = connection.execute(query, (session_key,)).fetchone() or (None, None)
+    query = "SELECT message_id FROM messages WHERE session_key = ? AND ordinal = ?"
+    (message_id,) = connection.execute(query, (session_key, ordinal)).fetchone() or (None,)
+    return Names(tenant, session_id, message_id)
+
+
+def forgotten_part(connection: Connection, after: int, limit: int) -> Forgotten:
+    """Search up to `limit` texts after the slot `after` for those of deleted messages."""
+    with snapshot(connection):
+        (end,) = connection.execute(_PART_END, (after, limit)).fetchone()
+        if end is None:
+            return Forgotten(None, None)
+        row = connection.execute(_FORGOTTEN, (after, end)).fetchone()
+    return Forgotten(None if row is None else int(row[0]), end)
+
+
+def _rows(connection: Connection, model: ReadModel, after: Key | None, end: Key | None, limit: int) -> list[Row]:
+    query, values = model.select, list[Any]()
+    for comparison, bound in ((">", after), ("<=", end)):
+        if bound is not None:
+            query += f" AND ({model.order}) {comparison} ({', '.join('?' * len(bound))})"
+            values += bound
+    return connection.execute(f"{query} ORDER BY {model.order} LIMIT ?", (*values, limit)).fetchall()
+
+
+def _key(model: ReadModel, row: Row) -> Key:
+    return row[: len(model.key)]

@@ -1,0 +1,37 @@
+"""When sessions and the things in them were deleted, so that the import of an older export does not restore them.
+
+A deleted message leaves a tombstone in its session. A session leaves nothing, and a thing's name may be taken again, so what
+counts is the time: all that is older than the deletion was deleted by it. Names are stored as hashes. A forgotten user has a grave,
+too: an export can have sessions of that user which this store never had.
+"""
+
+from collections.abc import Iterable, Mapping
+
+from engram.disk.database import Connection
+from engram.projections.state_machine import users
+from engram.projections.state_machine.state import Subject, Tombstone
+
+_DIG = """
+INSERT INTO graves VALUES (?1, ?2)
+ON CONFLICT DO UPDATE SET at_ms = iif(?3, excluded.at_ms, max(at_ms, excluded.at_ms))
+"""
+
+
+def write(connection: Connection, graves: Iterable[Tombstone]) -> None:
+    """Keep when things were deleted; part of the caller's transaction."""
+    for subject, at_ms, clock_back in graves:
+        connection.execute(_DIG, (_key(subject), at_ms, clock_back))
+
+
+def read(connection: Connection, subjects: Iterable[Subject], now_ms: int) -> Mapping[Subject, int]:
+    """Return the time of the last deletion of those of `subjects` that were deleted; times after `now_ms` are ignored."""
+    found: dict[Subject, int] = {}
+    for subject in subjects:
+        row = connection.execute("SELECT at_ms FROM graves WHERE grave = ?", (_key(subject),)).fetchone()
+        if row is not None and row[0] <= now_ms:
+            found[subject] = row[0]
+    return found
+
+
+def _key(subject: Subject | int) -> int:
+    return subject if isinstance(subject, int) else users.grave_of(subject)

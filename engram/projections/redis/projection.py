@@ -1,0 +1,210 @@
+"""Redis as a part of a node: short-term and core memory, read from Redis while it is current, else from the primary store.
+
+A reader waits for Redis once, for DEADLINE_S at most. After a failure it is not asked again until the feed has checked it.
+"""
+
+import asyncio
+from collections.abc import Callable, Collection, Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+
+from engram.projections.eraser import Eraser
+from engram.projections.primary.conversation import Conversation
+from engram.projections.primary.rows import FactRow, RecordRow, SessionName, SessionRow, SummaryRow
+from engram.projections.primary.speaker import user_speaks
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.redis.client import RedisFailedError, RedisStore
+from engram.projections.redis.feed import RedisFeed
+from engram.projections.redis.layout import (
+    FORMAT,
+    KeySpace,
+    Stored,
+    UnreadableError,
+    decode_facts,
+    decode_header,
+    decode_messages,
+    decode_state,
+)
+from engram.projections.redis.status import RedisStatus
+from engram.util.clock import Clock
+
+if TYPE_CHECKING:
+    from engram.observability.metrics import Metrics
+
+Answer = TypeVar("Answer")
+
+DEADLINE_S: Final = 0.05
+"""A hundred times a normal response time, and an acceptable delay for one read."""
+
+WINDOW_MAX: Final = 500
+"""Messages of a session kept in Redis. Requests for more are answered by the primary store."""
+
+FORGET_S: Final = 1.0
+"""How long a deletion waits for Redis to forget, beyond the milliseconds that it takes."""
+
+
+class _Incomplete(NamedTuple):
+    """Redis has less of a session than it should, or nothing."""
+
+
+class ShortTermMemory:
+    """Answers as the primary store does, field by field."""
+
+    def __init__(
+        self, redis: RedisStore, feed: RedisFeed, primary: PrimaryStore, *, deadline_s: float = DEADLINE_S
+    ) -> None:
+        self._redis = redis
+        self._feed = feed
+        self._primary = primary
+        self._deadline_s = deadline_s
+
+    @property
+    def applied_index(self) -> int:
+        """Index of the last log entry that reads see."""
+        return self._primary.applied_index
+
+    async def scope(self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None) -> list[SessionRow]:
+        """Return every session of an agent or user."""
+        return await self._primary.scope(tenant, agent_id=agent_id, user_id=user_id)
+
+    async def session(self, session_id: str, tenant: str) -> SessionRow | None:
+        """Return a session; None when it is unknown."""
+        return await self._primary.session(session_id, tenant)
+
+    async def of_records(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Answer]) -> Answer:
+        """Return what `work` makes of all records of a session; Redis has none of them."""
+        return await self._primary.of_records(session, work)
+
+    async def facts_of(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
+        """Return the pinned facts of each session by its key: many at a time, which Redis is not asked for."""
+        return await self._primary.facts_of(session_keys)
+
+    async def summaries(
+        self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
+    ) -> list[SummaryRow]:
+        """Return summaries in the order of what they summarize; Redis has none of them.
+
+        With a `conversation`, ignore those that have a later `log_index` than the last change of its session.
+        """
+        return await self._primary.summaries(session_key, after=after, limit=limit, descending=descending)
+
+    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
+        """Return the pinned facts in order of pinning; None when the session is unknown."""
+        known = await self.conversation(session_id, tenant, 0)
+        return None if known is None else known.facts
+
+    async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
+        """Return a session with its last `limit` messages and its facts; None when it is unknown."""
+        name = SessionName(tenant, session_id)
+        found = await self._ask(name, limit)
+        if isinstance(found, Conversation):
+            return found
+        known = await self._primary.conversation(session_id, tenant, limit)
+        if known is not None and isinstance(found, _Incomplete):
+            self._feed.repair(name)
+        return known
+
+    async def _ask(self, name: SessionName, limit: int) -> Conversation | _Incomplete | None:
+        """Return the response of Redis; None when it must not be asked, or its response cannot be used."""
+        since = self._feed.trusted(name)
+        if since is None:
+            return None
+        try:
+            async with asyncio.timeout(self._deadline_s):
+                stored = await self._redis.read(name, limit)
+        except (RedisFailedError, TimeoutError) as error:
+            self._feed.suspect("read", str(error) or f"no answer within {self._deadline_s:g} s")
+            return None
+        if not self._feed.is_trusted(decode_state(stored.state), since):
+            self._feed.suspect("read", "the state of Redis is not the one that was written last")
+            return None
+        return _conversation(stored, name, limit)
+
+
+def _conversation(stored: Stored, name: SessionName, limit: int) -> Conversation | _Incomplete | None:
+    known = decode_header(stored.header)
+    if known is None:
+        return _Incomplete()
+    header, session = known
+    if header.format != FORMAT or (session.tenant, session.session_id) != name:
+        return _Incomplete()
+    if min(limit, session.message_count) > header.messages:
+        return None  # more than is kept there
+    if len(stored.messages) != min(limit, header.messages) or len(stored.core) != header.facts:
+        return _Incomplete()
+    conversation = _decoded(session, stored)
+    if isinstance(conversation, Conversation) and _lacks_question(conversation):
+        return None
+    return conversation
+
+
+def _lacks_question(known: Conversation) -> bool:
+    """Return whether what a user said last is further back than what is kept in Redis."""
+    return 0 < len(known.recent) < known.session.message_count and not any(map(user_speaks, known.recent))
+
+
+def _decoded(session: SessionRow, stored: Stored) -> Conversation | _Incomplete:
+    try:
+        return Conversation(session, decode_messages(stored.messages), decode_facts(stored.core))
+    except UnreadableError:
+        return _Incomplete()
+
+
+def open_redis(url: str, *, node_id: int | None, window: int) -> RedisStore:
+    """Return the key space of a node; nothing is asked of the server yet. A standalone node is node 1.
+
+    Raises:
+        ConfigError: The address has an option that the driver does not know.
+    """
+    return RedisStore(url, KeySpace(node_id or 1), window=min(window, WINDOW_MAX))
+
+
+class RedisProjection:
+    """Short-term memory in Redis, fed from the primary store."""
+
+    def __init__(
+        self,
+        redis: RedisStore,
+        primary: PrimaryStore,
+        *,
+        log_store: str,
+        clock: Clock,
+        observer: "Metrics",
+        new_id: Callable[[], str],
+    ) -> None:
+        self.redis = redis
+        self.feed = RedisFeed(redis, primary, log_store=log_store, clock=clock, observer=observer, new_id=new_id)
+        self.memory = ShortTermMemory(redis, self.feed, primary)
+        self._primary = primary
+        primary.watch(self.feed.changed)
+
+    def lag_entries(self) -> int:
+        """Return by how many entries of the log Redis is behind the primary store."""
+        return max(0, self._primary.applied_index - self.feed.status().applied)
+
+    def detail(self) -> str:
+        """Return one line about how it is doing."""
+        return _detail(self.feed.status())
+
+
+class RedisErasureWaiter:
+    """Waits until deleted data is gone from Redis, too. If Redis is unavailable, that is done when it is back."""
+
+    def __init__(self, eraser: Eraser, feed: RedisFeed) -> None:
+        self._eraser = eraser
+        self._feed = feed
+
+    async def wait_erased(self, index: int) -> None:
+        """Return when what the deletion at `index` forgets is gone from the files, and from Redis: for that it waits FORGET_S at most."""
+        await self._eraser.wait_erased(index)
+        await self._feed.wait_past(index, FORGET_S)
+
+
+def _detail(status: RedisStatus) -> str:
+    waiting = f"{status.waiting_sessions} sessions to write" if status.waiting_sessions else "current"
+    if status.last_error is not None:
+        return f"{status.last_error}; {status.waiting_sessions} sessions to write"
+    if status.compared_sessions is not None:
+        return f"comparing: {status.compared_sessions} sessions so far"
+    if not status.ready:
+        return "not open yet"
+    return f"{waiting}; its files must be rewritten without what was deleted" if status.unscrubbed else waiting

@@ -1,0 +1,136 @@
+"""Queries for the feed of Redis, each one call in the thread of the reading connection.
+
+A call is bounded in rows and in text, because every other reader waits for it.
+"""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from engram.disk.database import Connection
+from engram.projections.primary import queries
+from engram.projections.primary.rows import MessageRow, SessionName, SessionRow
+from engram.projections.redis.layout import ShortTerm
+from engram.projections.state_machine.state import PRESENT
+
+ROWS_MAX: Final = 200
+"""Messages read in one hop: about a millisecond."""
+
+TEXT_CHARACTERS_MAX: Final = 1_000_000
+"""Of one session's window, the newest message aside: messages may have 1 MiB, and a context shows few of that size."""
+
+_PART: Final = 32
+"""Messages of one session read at a time."""
+
+
+class Stamp(NamedTuple):
+    """Shows whether a session in Redis is current."""
+
+    session_key: int
+    name: SessionName
+    updated_index: int
+    updated_at_ms: int
+    """Distinguishes the entry from one at the same index in a diverged copy of the log."""
+    fact_count: int
+
+
+class Known(NamedTuple):
+    """What Redis is known to hold of a session: only later messages need to be written."""
+
+    session_key: int
+    next_ordinal: int
+    deletions: int
+    messages: int
+    """Elements of the list."""
+    characters: int
+    """Total length of these messages."""
+
+
+class SessionAsked(NamedTuple):
+    """A session to be written, and what Redis has of it already."""
+
+    name: SessionName
+    known: Known | None
+
+
+class SessionFound(NamedTuple):
+    """A session as it is now; None when it is gone."""
+
+    name: SessionName
+    short_term: ShortTerm | None
+    is_whole: bool
+    """Whether the messages replace the list in Redis, instead of being appended to it."""
+
+
+def stamps(connection: Connection, after: int, limit: int) -> list[Stamp]:
+    """Return the stamps of sessions in order of creation, after the session key `after`."""
+    query = (
+        "SELECT session_key, tenant, session_id, updated_index, updated_at_ms, fact_count FROM sessions"
+        " WHERE session_key > ? ORDER BY session_key LIMIT ?"
+    )
+    rows = connection.execute(query, (after, limit)).fetchall()
+    return [Stamp(key, SessionName(tenant, session_id), *rest) for key, tenant, session_id, *rest in rows]
+
+
+def missing(connection: Connection, names: Sequence[SessionName]) -> list[SessionName]:
+    """Return the names without a session."""
+    query = "SELECT 1 FROM sessions WHERE tenant = ? AND session_id = ?"
+    return [name for name in names if connection.execute(query, name).fetchone() is None]
+
+
+def short_terms(
+    connection: Connection, wanted: Sequence[SessionAsked], window: int, rows_max: int = ROWS_MAX
+) -> list[SessionFound]:
+    """Return what belongs into Redis of the first of `wanted`: of one at least, and more until they have `rows_max`."""
+    found: list[SessionFound] = []
+    rows = 0
+    with queries.snapshot(connection):
+        for each in wanted:
+            found.append(_found(connection, each, window))
+            short_term = found[-1].short_term
+            rows += 1 if short_term is None else 1 + len(short_term.recent) + len(short_term.facts)
+            if rows >= rows_max:
+                break
+    return found
+
+
+def _found(connection: Connection, wanted: SessionAsked, window: int) -> SessionFound:
+    session = queries.session(connection, PRESENT, wanted.name.session_id, wanted.name.tenant)
+    if session is None:
+        return SessionFound(wanted.name, None, is_whole=True)
+    facts = queries.facts(connection, PRESENT, session.session_key) if session.fact_count else []
+    if wanted.known is not None and (added := _added(connection, session, wanted.known, window)) is not None:
+        return SessionFound(wanted.name, ShortTerm(session, added, facts), is_whole=False)
+    return SessionFound(wanted.name, ShortTerm(session, _latest(connection, session, window), facts), is_whole=True)
+
+
+def _added(connection: Connection, session: SessionRow, known: Known, window: int) -> list[MessageRow] | None:
+    """Return the messages after what is known; None when all must be written again."""
+    count = session.next_ordinal - known.next_ordinal
+    if session.session_key != known.session_key or session.deletions != known.deletions or count >= window:
+        return None
+    if session.pending_embeddings or session.abandoned_embeddings:  # the state of an embedding may change in old ones
+        return None
+    if count == 0:
+        return []
+    added = queries.messages_between(connection, session.session_key, known.next_ordinal, session.next_ordinal, window)
+    characters = known.characters + sum(message.characters for message in added)
+    return added if characters <= TEXT_CHARACTERS_MAX else None
+
+
+def _latest(connection: Connection, session: SessionRow, window: int) -> list[MessageRow]:
+    """Return the latest messages, oldest first: `window` at most, and fewer when their texts are long."""
+    latest: list[MessageRow] = []
+    characters = 0
+    before = session.next_ordinal
+    while len(latest) < window:
+        limit = min(_PART, window - len(latest))
+        part = queries.messages_between(connection, session.session_key, 0, before, limit, descending=True)
+        for message in part:
+            characters += message.characters
+            if latest and characters > TEXT_CHARACTERS_MAX:
+                return latest[::-1]
+            latest.append(message)
+        if len(part) < limit:
+            break
+        before = part[-1].ordinal
+    return latest[::-1]

@@ -1,0 +1,82 @@
+"""API keys and tenants, as the log has them."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from engram.events import Reach, Right, TenantLimits
+
+NO_LIMITS: Final = TenantLimits()
+"""Limits of a tenant for which none were set."""
+
+
+class TenantUsage(NamedTuple):
+    """How much a tenant has of what can be limited, or by how much that changes; the names are those in `TenantLimits`."""
+
+    sessions: int = 0
+    messages: int = 0
+    bytes: int = 0
+
+
+class Tenant(NamedTuple):
+    """A tenant that was created explicitly. The default tenant always exists, and has such a row only once it has limits."""
+
+    tenant: str
+    made_index: int
+    made_at_ms: int
+    limits: TenantLimits = NO_LIMITS
+    deleted_index: int = 0
+    """The entry that deleted it; 0: it is not deleted. The row is kept, so that writes in flight are refused."""
+
+
+class Key(NamedTuple):
+    """A key as the log has it, without its secret. A row of the read models has these columns."""
+
+    key_id: str
+    tenant: str
+    name: str
+    public_key: bytes
+    rights: Sequence[Right]
+    user_id: str | None
+    agent_id: str | None
+    session_prefix: str | None
+    expires_at_ms: int | None
+    made_index: int
+    made_at_ms: int
+    revoked_index: int = 0
+    """The entry that revoked it; 0: it is not revoked."""
+    used_at_ms: int = 0
+    """A time on the last day on which it was used; 0: never used."""
+
+    @property
+    def reach(self) -> Reach:
+        """The sessions of its tenant that it is restricted to."""
+        return Reach(user_id=self.user_id, agent_id=self.agent_id, session_prefix=self.session_prefix)
+
+    def is_for(self, tenant: str) -> bool:
+        """Return whether it can be used in a tenant's memory."""
+        return tenant == self.tenant or "operator" in self.rights
+
+    def is_good(self, at_ms: int) -> bool:
+        """Return whether it is valid at a time."""
+        return not self.revoked_index and (self.expires_at_ms is None or at_ms < self.expires_at_ms)
+
+
+class KeyState:
+    """The existing keys that a batch names, and its changes to keys and tenants."""
+
+    def __init__(self) -> None:
+        self.known: dict[str, Key] = {}
+        self.changed: dict[str, Key] = {}
+        self.tenants: dict[str, Tenant] = {}
+        """The existing tenants that the batch is about."""
+        self.sessions: dict[str, int] = {}
+        """Number of sessions, before the batch, of each tenant that it creates, changes or deletes."""
+        self.changed_tenants: dict[str, Tenant] = {}
+
+    def change(self, key: Key) -> None:
+        """Note that a key was created or changed."""
+        self.known[key.key_id] = self.changed[key.key_id] = key
+
+    def change_tenant(self, tenant: Tenant) -> None:
+        """Note that a tenant was created or changed."""
+        self.tenants[tenant.tenant] = self.changed_tenants[tenant.tenant] = tenant

@@ -1,0 +1,388 @@
+"""The state that a fold works on: the sessions that a batch of entries is about, with the batch's own effects.
+
+A slot is the key of a row: the log index and a place within the entry in one integer. So a table keyed by it only grows at
+its end, and a range of log indexes is a range of keys.
+
+A `SessionState` is a session from the entry that made it to the entry that deletes it; a session made again under the same id
+is another life. A life has only the messages and other things that the batch names: if one of those is missing
+here, it does not exist. Effects are collected in the life itself, so that deleting a session drops the effects it had in this batch.
+"""
+
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from typing import Any, Final, Literal, NamedTuple
+
+from engram.events import Event, Label, MessageAppended, Role, Visibility
+from engram.projections.state_machine.erasures import Erasure, ErasureKind
+from engram.projections.state_machine.key_state import KeyState
+from engram.projections.state_machine.named_items import ItemKind, NamedItems, Slotted, Thing
+from engram.projections.state_machine.summary_coverage import SummaryState
+
+ENTRY_BITS = 20
+"""Bits of a slot for the row within its entry: a payload has less than 4 MiB, and every row takes more than 4 bytes of it."""
+
+PRESENT: Final = 2 ** (63 - ENTRY_BITS) - 2
+"""A log index after all others that slots can name: a reader with this horizon sees everything that was folded."""
+
+
+def first_slot(log_index: int) -> int:
+    """Return the lowest slot of an entry; `first_slot(n + 1)` is above every slot of entry n."""
+    return log_index << ENTRY_BITS
+
+
+def log_index_of(slot: int) -> int:
+    """Return the log index of the entry that a slot is in."""
+    return slot >> ENTRY_BITS
+
+
+class Outcome(StrEnum):
+    """Whether an event counts."""
+
+    ACCEPTED = "accepted"
+    DUPLICATE = "duplicate"
+    """Recorded before with the same content, at `first_index`; nothing changes."""
+    CONFLICT = "conflict"
+    """The id is taken by other content; nothing of the entry changes."""
+    DELETED = "deleted"
+    """The message id was deleted in this session; nothing of the entry changes."""
+    FORBIDDEN = "forbidden"
+    """The key of the entry was not valid any more, or gives no access, or the tenant was deleted; nothing changes."""
+    UNKNOWN = "unknown"
+    """It is about a session, or something in it, that is not there (any more); nothing changes."""
+
+
+class Verdict(NamedTuple):
+    """The ledger's decision on one event."""
+
+    outcome: Outcome
+    first_index: int
+    """The entry that counts: this one when accepted, the first one when duplicate; 0 when nothing counts."""
+
+
+Embedding = Literal[0, 1, 2]
+"""State of a message's embedding, as it is stored."""
+
+DONE: Final = 0
+PENDING: Final = 1
+ABANDONED: Final = 2
+
+
+class MessageState:
+    """A message as the fold sees it; it may change the fields after `at_ms`."""
+
+    __slots__ = (
+        "at_ms",
+        "data",
+        "embedding",
+        "event",
+        "model",
+        "ordinal",
+        "original",
+        "role",
+        "slot",
+        "text",
+        "tokens",
+        "vectors_index",
+    )
+
+    def __init__(
+        self,
+        slot: int,
+        ordinal: int,
+        role: Role,
+        text: str,
+        tokens: int,
+        at_ms: int,
+        embedding: Embedding,
+        vectors_index: int = 0,
+        model: str | None = None,
+        data: str | None = None,
+        original: str | None = None,
+        event: MessageAppended | None = None,
+    ) -> None:
+        self.slot = slot
+        self.ordinal = ordinal
+        self.role = role
+        self.text = text
+        self.tokens = tokens
+        self.at_ms = at_ms
+        self.embedding = embedding
+        self.vectors_index = vectors_index
+        """Log index of the entry that gave its vectors; 0 without."""
+        self.model = model
+        """The model of its vectors."""
+        self.data = data
+        self.original = original
+        self.event = event
+        """Only for a message that this batch appended: the rest of its columns."""
+
+    @property
+    def log_index(self) -> int:
+        """The entry that it was appended by."""
+        return log_index_of(self.slot)
+
+
+class VectorWrite(NamedTuple):
+    """A row of the table of vectors, without its session."""
+
+    slot: int
+    ordinal: int
+    chunk: int
+    start: int
+    end: int
+    vector: bytes
+
+
+class Counters(NamedTuple):
+    """What a life adds to the totals of the store."""
+
+    sessions: int = 0
+    messages: int = 0
+    pending: int = 0
+    abandoned: int = 0
+    summaries: int = 0
+    text_bytes: int = 0
+
+
+class SessionState:
+    """One life of a session, and what the batch did to it."""
+
+    __slots__ = (
+        "abandoned",
+        "agent_id",
+        "changed_messages",
+        "created_at_ms",
+        "deletions",
+        "gone_messages",
+        "gone_vectors",
+        "key",
+        "loaded",
+        "message_count",
+        "messages",
+        "metadata",
+        "new_messages",
+        "new_tombstones",
+        "new_vectors",
+        "next_ordinal",
+        "pending",
+        "repeated",
+        "session_id",
+        "summaries",
+        "tenant",
+        "text_bytes",
+        "things",
+        "token_count",
+        "tombstones",
+        "touched_index",
+        "updated_at_ms",
+        "updated_index",
+        "user_id",
+        "vectors_index",
+        "visibility",
+    )
+
+    def __init__(
+        self,
+        key: int,
+        tenant: str,
+        session_id: str,
+        created_at_ms: int,
+        agent_id: str | None = None,
+        user_id: str | None = None,
+        metadata: Mapping[str, Label] | None = None,
+    ) -> None:
+        self.key = key
+        self.tenant = tenant
+        self.session_id = session_id
+        self.agent_id = agent_id
+        self.user_id = user_id
+        self.metadata: Mapping[str, Label] = metadata or {}
+        self.visibility: Visibility = "private"
+        self.created_at_ms = created_at_ms
+        self.updated_at_ms = created_at_ms
+        self.updated_index = key
+        self.message_count = 0
+        self.token_count = self.text_bytes = 0
+        self.pending = 0
+        self.abandoned = 0
+        self.next_ordinal = 0
+        self.vectors_index = 0
+        self.deletions = 0
+
+        self.loaded: Counters | None = None
+        """Its counters before the batch; None for a life that the batch began."""
+        self.touched_index = 0
+        """The last entry of this batch that had an effect on it."""
+        self.messages: dict[str, MessageState] = {}
+        self.tombstones: set[str] = set()
+        self.things: dict[ItemKind[Any], NamedItems[Any]] = {}
+        self.repeated: dict[str, int] = {}
+        """Messages that came again in this batch with the same content: message id -> log index of the repetition."""
+
+        self.new_messages: dict[str, MessageState] = {}
+        self.changed_messages: dict[str, MessageState] = {}
+        self.gone_messages: list[int] = []
+        self.new_vectors: dict[int, list[VectorWrite]] = {}
+        self.gone_vectors: list[tuple[int, int]] = []
+        """(ordinal, log index that gave them) of stored vectors that are replaced or deleted."""
+        self.new_tombstones: list[str] = []
+        self.summaries: SummaryState | None = None
+        """None while there are neither summaries nor setbacks."""
+
+    def of(self, kind: ItemKind[Thing]) -> NamedItems[Thing]:
+        """Return its things of a kind."""
+        if kind not in self.things:
+            self.things[kind] = NamedItems()
+        return self.things[kind]
+
+    @property
+    def has_lost(self) -> bool:
+        """Whether the batch took something out of it that the store has."""
+        return bool(self.gone_messages) or any(things.gone for things in self.things.values())
+
+    def counters(self) -> Counters:
+        """Return what it adds to the totals now."""
+        summaries = 0 if self.summaries is None else self.summaries.summary_count
+        return Counters(1, self.message_count, self.pending, self.abandoned, summaries, self.text_bytes)
+
+
+class TimelineRow(NamedTuple):
+    """A session right after an entry that had an effect on it."""
+
+    session_key: int
+    log_index: int
+    updated_at_ms: int
+    is_shared: bool
+    next_ordinal: int
+    message_count: int
+    token_count: int
+    deletions: int
+    """As long as the session has the same number, no message was deleted since, and the counts above still hold."""
+
+
+class Subject(NamedTuple):
+    """A session, or a thing in it; without a session a user, by the digest of the id in place of a thing."""
+
+    tenant: str
+    session_id: str
+    thing: str = ""
+
+
+class Tombstone(NamedTuple):
+    """What an event deleted, and when."""
+
+    subject: Subject | int
+    """A hash where the name is not known any more."""
+    at_ms: int
+    clock_back: bool
+    """A clock was ahead before: `at_ms` is right, even if an earlier deletion has a later time."""
+
+
+class SessionDeletion(NamedTuple):
+    """An entry that deletes a session of a user."""
+
+    user_digest: bytes
+    log_index: int
+    at_ms: int
+    session: Subject
+
+
+class BatchState:
+    """The lives that a batch is about, by session, and the effects of the batch outside of them."""
+
+    def __init__(self, last_at_ms: int = 0, now_ms: int = 0) -> None:
+        self.lives: dict[tuple[str, str], SessionState] = {}
+        """The current life of each session that the batch names and that is there."""
+        self.ended: list[SessionState] = []
+        """Lives that the batch ended and that are in the store."""
+        self.timeline: list[TimelineRow] = []
+        """The state of each affected life, after each entry that had an effect."""
+        self._touched: list[SessionState] = []
+        """Those that the present entry had an effect on: one, unless a session ended and began again."""
+        self.traces: list[tuple[int, str, int]] = []
+        """(session key, subject, log index) of entries with data of the subject that the eraser cannot find otherwise."""
+        self.erasures: list[Erasure] = []
+        self.graves: list[Tombstone] = []
+        """When the batch deleted sessions and things, in order."""
+        self.session_deletions: list[SessionDeletion] = []
+        self.brief: list[tuple[ItemKind[Any], Slotted]] = []
+        """Things that the batch added and deleted, and that the eraser must still look at."""
+        self.keys = KeyState()
+        self.last_at_ms = last_at_ms
+        """The latest stamp of any event so far."""
+        self.now_ms = now_ms
+        """The current time of the log: the same, unless a clock was ahead."""
+        self.log_index = 0
+        """The entry that is being folded."""
+        self._slot = 0
+
+    def begin_entry(self, log_index: int) -> None:
+        """Begin to fold the entry at `log_index`."""
+        self.log_index = log_index
+        self._slot = first_slot(log_index)
+
+    def end_entry(self) -> None:
+        """Add the state of the lives that the entry changed to the timeline."""
+        for life in self._touched:
+            counts = (life.next_ordinal, life.message_count, life.token_count, life.deletions)
+            is_shared = life.visibility == "shared"
+            self.timeline.append(TimelineRow(life.key, self.log_index, life.updated_at_ms, is_shared, *counts))
+        self._touched.clear()
+
+    def take_slot(self) -> int:
+        """Return the next free slot of the entry."""
+        slot = self._slot
+        self._slot = slot + 1
+        return slot
+
+    def find(self, event: Event) -> SessionState | None:
+        """Return the current life of the session that `event` is about."""
+        return self.lives.get((event.tenant, event.session_id))
+
+    def open(self, event: Event) -> SessionState:
+        """Return the current life of the session that `event` is about; it begins here when there is none."""
+        life = self.lives.get((event.tenant, event.session_id))
+        if life is None:
+            life = SessionState(self.log_index, event.tenant, event.session_id, event.at_ms)
+            self.lives[event.tenant, event.session_id] = life
+        return life
+
+    def touch(self, life: SessionState, event: Event) -> None:
+        """Note that `event` had an effect on `life`.
+
+        Imported events keep their times, so an event may be older than those before it. `updated_at_ms` is the latest of these
+        times, whatever order the events came in. It goes back only after a clock was ahead.
+        """
+        life.updated_at_ms = event.at_ms if event.clock_back else max(life.updated_at_ms, event.at_ms)
+        if life.touched_index != self.log_index:
+            life.touched_index = life.updated_index = self.log_index
+            self._touched.append(life)
+
+    def trace(self, life: SessionState, subject: str) -> None:
+        """Note that the entry carries `subject`, so that the eraser finds it."""
+        self.traces.append((life.key, subject, self.log_index))
+
+    def erase(
+        self, event: Event, kind: ErasureKind, subject: str, life: SessionState | None, source_index: int = 0
+    ) -> None:
+        """Ask for an erasure because of `event`."""
+        key = 0 if life is None else life.key
+        self.erasures.append(Erasure(self.log_index, kind, subject, key, event.tenant, event.session_id, source_index))
+
+    def erase_reach(self, event: Event) -> None:
+        """Ask for the erasure of the user that the writer of `event`, a deletion that stays in the log, was restricted to."""
+        if event.reach is not None and event.reach.user_id is not None:
+            self.erase(event, ErasureKind.KEY, "", None, self.log_index)
+
+    def bury(self, event: Event, thing: str = "") -> None:
+        """Note when `event` deleted its session, or a thing in it."""
+        self.graves.append(Tombstone(Subject(event.tenant, event.session_id, thing), event.at_ms, event.clock_back))
+
+    def sessions_of(self, tenant: str) -> int:
+        """Return how many sessions a tenant has now. It must be one that the batch creates, changes or deletes."""
+        begun = sum(life.tenant == tenant and life.loaded is None for life in self.lives.values())
+        return self.keys.sessions.get(tenant, 0) + begun - sum(life.tenant == tenant for life in self.ended)
+
+    def written(self) -> Iterator[SessionState]:
+        """Yield the lives that the batch had an effect on and that are still there."""
+        return (life for life in self.lives.values() if life.touched_index)

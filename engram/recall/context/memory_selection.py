@@ -1,0 +1,276 @@
+"""Which messages are offered as memories, and why. From the indexes alone, before a text is read. Pure.
+
+1. A question that names a time and little else gets what the user said then.
+2. A vague one, early in a conversation, gets the end of the user's previous conversation.
+3. The matches (`related`) bring their exchange, and the user's next message, which may correct them.
+4. The best ones also bring later messages that resemble them, which may change them.
+"""
+
+import math
+from bisect import bisect_right
+from collections.abc import Collection, Iterator, Sequence
+from itertools import accumulate, chain
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from engram.recall.context.query import Question
+from engram.recall.context.relevance import PERSONAL_DISCOUNT, SUBJECT_FIT, Match, related, self_statements
+from engram.recall.index.session import ASKS, FIRST_PERSON
+from engram.recall.ranking.candidates import Candidate, Candidates, Selected
+from engram.recall.ranking.rank import DAY_MS
+from engram.recall.ranking.scope_rows import Booleans
+from engram.recall.ranking.timeline import Exchange, Timeline
+from engram.recall.text.date_parsing import Span
+
+PERIOD_MESSAGES_MIN: Final = 16
+PERIOD_MESSAGE_TOKENS: Final = 125
+"""A period gets one message of the user for so many tokens of the budget, ..."""
+
+PERIOD_ANSWERS: Final = 4
+"""... and their answers if it has no more messages than this."""
+
+PREVIOUS_DAYS: Final = 14
+"""An older conversation is not taken up."""
+
+PREVIOUS_EXCHANGES: Final = 3
+"""Of its end. Once the texts are read, `memories` keeps those from the last one with a subject on: most conversations end with thanks."""
+
+SURE_FIT: Final = 4.5
+"""A match with this fit answers the question: it is shown beside a past period, and in place of the previous conversation."""
+
+LEADING_RANKS: Final = 2
+"""So many matches come before the messages of a period, and are searched for among later messages."""
+
+ANSWER_MARGIN: Final = 0.8
+FOLLOW_UP_MARGIN: Final = 1.0
+QUESTION_MARGIN: Final = 1.7
+LATER_MARGIN: Final = 1.3
+"""The margin that a match needs, above the logarithm of its rank, to bring the answer, the user's next message, a next message that is a
+question, and later messages."""
+
+SURE_MARGIN: Final = 2.5
+"""From this margin on a match is hardly cut. A higher one brings no more of the user's messages along, so only the first few ranks do."""
+
+LATER_MESSAGES: Final = 2
+LATER_SIMILARITY: Final = 0.1
+"""A match brings up to so many later messages, which resemble it at least so much."""
+
+ENDING_MARGIN: Final = 2.5
+ENDING_ROWS_MAX: Final = 12
+"""With this margin the best match brings the end of its conversation, unless that went on for so long that it may have another subject."""
+
+STEPS_MAX: Final = 2
+"""Results of tools that the best match brings, the last ones: an answer seldom repeats the booking code."""
+
+REPLY_TERMS_MAX: Final = 4
+"""A message with no more terms needs the assistant's question before it."""
+
+CORRECTION_TERMS_MAX: Final = 8
+"""Corrections are short, and have no other mark: they seldom share a word with what they correct."""
+
+SHORT_CHARACTERS: Final = 400
+LONG_CHARACTERS: Final = 1_200
+"""Length of the passage of an answer; and of a user's message, or at least of the best answer."""
+
+CHARACTERS_PER_TOKEN: Final = 3
+"""No message has more characters for each token of the budget: it takes about two thirds of that."""
+
+BEST_ANSWER_PART: Final = 5
+"""The best answer gets a fifth of that, unless the question asks what the assistant said."""
+
+READ_TERMS_MAX: Final = 200_000
+READ_ROWS_MIN: Final = 30
+"""Beyond so many messages no more than so many terms are read, besides those that the budget has room for: some 2 MB of text."""
+
+
+class MemorySelector(NamedTuple):
+    """Selects the memories of one context."""
+
+    question: Question
+    session_key: int | None
+    """Of the conversation; None: there is none."""
+    own_sessions: Collection[int]
+    """Keys of the sessions of the user who asks: only these are selected by time, as the previous conversation, or as later messages."""
+    foreign_sessions: Collection[int]
+    """Keys of the sessions of other users."""
+    now_ms: int
+    max_tokens: int
+    matches_max: int
+    unrelated_max: int
+    """Candidates that are reported as unrelated."""
+
+    def select(self, candidates: Candidates) -> Sequence[Selected]:
+        """Return the rows to read, each once, the most needed one first."""
+        if self.foreign_sessions:
+            candidates = candidates._replace(ranked=self._with_foreign_lowered(candidates))
+        own = candidates.by_user & candidates.timeline.in_sessions(self.own_sessions)
+        own[[each.row for each in candidates.ranked if each.is_query]] = False
+        matches = self._matches(candidates)
+        by_time: Sequence[Selected] = ()
+        if period := self.question.period:
+            within = candidates.timeline.within(period)
+            by_time = self._of_period(candidates, own & within)
+            if by_time and all(span.end_ms <= self.now_ms for span in period):
+                matches = [match for match in matches if within[match.row] or match.fit >= SURE_FIT]
+        elif self.question.may_resume and not self._is_answered(candidates):
+            by_time = self._of_previous_conversation(candidates.timeline, own)
+        exchanges = [list(self._with_exchange(match, candidates, own)) for match in matches]
+        leading = sum(match.rank <= LEADING_RANKS for match in matches)
+        # A row that matches is selected as a match, also if a better one brings it along first.
+        matching = {exchange[0].row: exchange[0] for exchange in exchanges}
+        selected: dict[int, Selected] = {}
+        for each in chain(
+            *exchanges[:leading], _updates(matches[:leading], candidates, own), by_time, *exchanges[leading:]
+        ):
+            if each.row not in selected and (each.reason == "match" or each.row not in candidates.conversation):
+                selected[each.row] = _merged(each, matching.get(each.row))
+        others = [Selected(each.row, None) for each in candidates.ranked if each.row not in selected]
+        return [*self._readable(list(selected.values()), candidates.timeline), *others[: self.unrelated_max]]
+
+    def _readable(self, selected: Sequence[Selected], timeline: Timeline) -> Sequence[Selected]:
+        """Return the first rows, as many as can be read quickly: each may be a whole document."""
+        terms = accumulate(timeline.terms(each.row) for each in selected)
+        return selected[: max(READ_ROWS_MIN, bisect_right(list(terms), READ_TERMS_MAX + self.max_tokens))]
+
+    def _with_foreign_lowered(self, candidates: Candidates) -> Sequence[Candidate]:
+        """Return the candidates with less fit for other users' messages: no question is personal for them."""
+        is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
+        if self.question.period or self.question.may_resume:
+            # Without a subject, they could only match by their date, or by being as vague.
+            return [each for each in candidates.ranked if not is_foreign[each.row]]
+        lowered = [
+            each._replace(fit=each.fit - PERSONAL_DISCOUNT) if is_foreign[each.row] else each
+            for each in candidates.ranked
+        ]
+        return sorted(lowered, key=attrgetter("fit"), reverse=True)
+
+    def _matches(self, candidates: Candidates) -> list[Match]:
+        question = self.question
+        if question.is_open and not self._is_answered(candidates):
+            return self_statements(candidates)
+        matches = related(candidates, is_personal=question.is_personal)
+        return [match for match in matches if match.rank <= self.matches_max]
+
+    def _is_answered(self, candidates: Candidates) -> bool:
+        return not self.question.has_turns and any(
+            each.fit >= SURE_FIT and not each.is_query and each.row not in candidates.conversation
+            for each in candidates.ranked
+        )
+
+    def _of_period(self, candidates: Candidates, marked: Booleans) -> Sequence[Selected]:
+        timeline = candidates.timeline
+        rows = timeline.in_turns(marked)
+        rows = rows[: max(PERIOD_MESSAGES_MIN, self.max_tokens // PERIOD_MESSAGE_TOKENS)]
+        selected = [Selected(row, "time", None, LONG_CHARACTERS) for row in rows]
+        if len(rows) > PERIOD_ANSWERS and not candidates.asks_assistant:
+            return selected
+        answers = [(timeline.exchange(row).answer, row) for row in rows]
+        return selected + [Selected(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
+
+    def _of_previous_conversation(self, timeline: Timeline, own: Booleans) -> Sequence[Selected]:
+        if self.session_key is not None:
+            own = own & ~timeline.in_sessions([self.session_key])
+        # A client's clock may be ahead of the node's.
+        period = Span(self.now_ms - PREVIOUS_DAYS * DAY_MS, self.now_ms + DAY_MS)
+        selected: list[Selected] = []
+        for row in timeline.last_episode(own & timeline.within([period]))[: -PREVIOUS_EXCHANGES - 1 : -1].tolist():
+            selected.append(Selected(row, "previous_conversation", None, SHORT_CHARACTERS))
+            if (answer := timeline.exchange(row).answer) is not None:
+                selected.append(Selected(answer, "previous_conversation", row, SHORT_CHARACTERS))
+        return selected
+
+    def _with_exchange(self, match: Match, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+        """Yield a match, and then what it brings along. `own` marks what else the user who asks has said."""
+        timeline, row = candidates.timeline, match.row
+        if row in candidates.conversation:
+            yield Selected(row, "match")
+            return
+        exchange = timeline.exchange(row)
+        is_request = exchange.request == row
+        request_characters, answer_characters = self._lengths(match, candidates)
+        yield Selected(row, "match", None, request_characters if is_request else answer_characters)
+        is_reply = is_request and timeline.terms(row) <= REPLY_TERMS_MAX
+        request = timeline.question_before(row) if is_reply else exchange.request
+        if request is not None and request != row:
+            yield Selected(request, "request", row, SHORT_CHARACTERS)
+        surplus = min(match.margin, SURE_MARGIN) - math.log(match.rank)
+        if exchange.follow_up is not None and _needs_follow_up(match, surplus, exchange.follow_up, timeline):
+            yield Selected(exchange.follow_up, "follow_up", row, LONG_CHARACTERS)
+        if own[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
+            yield from _later(row, candidates, own)
+        if match.margin - math.log(match.rank) >= ANSWER_MARGIN:
+            yield from _results(match, exchange, answer_characters)
+        if own[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
+            yield from _ending(row, timeline, own)
+
+    def _lengths(self, match: Match, candidates: Candidates) -> tuple[int, int]:
+        """Return how many characters the request of a match may have, and its answer."""
+        longest = CHARACTERS_PER_TOKEN * self.max_tokens
+        request, answer = LONG_CHARACTERS, LONG_CHARACTERS if candidates.asks_assistant else SHORT_CHARACTERS
+        if match.margin >= SURE_MARGIN:
+            request = longest
+            if match.rank == 1:
+                answer = longest if candidates.asks_assistant else max(LONG_CHARACTERS, longest // BEST_ANSWER_PART)
+        return min(request, longest), min(answer, longest)
+
+
+def _results(match: Match, exchange: Exchange, answer_characters: int) -> Iterator[Selected]:
+    if exchange.answer is not None:
+        yield Selected(exchange.answer, "answer", match.row, answer_characters)
+    for step in exchange.steps[-STEPS_MAX:] if match.rank == 1 else ():
+        yield Selected(step, "answer", match.row, SHORT_CHARACTERS)
+
+
+def _ending(row: int, timeline: Timeline, own: Booleans) -> Iterator[Selected]:
+    """Yield the last exchange of a row's episode, if that is near: it has the outcome, or says what is still to do."""
+    episodes = timeline.frame.episodes
+    later = [each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(own))) if episodes[each] == episodes[row]]
+    last = max((each for each in later if own[each]), default=None)
+    if last is not None and len(later) < ENDING_ROWS_MAX - 1:
+        yield Selected(last, "ending", row, SHORT_CHARACTERS)
+        if (answer := timeline.exchange(last).answer) is not None:
+            yield Selected(answer, "ending", row, SHORT_CHARACTERS)
+
+
+def _needs_follow_up(match: Match, surplus: float, follow_up: int, timeline: Timeline) -> bool:
+    """Return whether a match brings the user's next message."""
+    if timeline.frame.turns.answers[follow_up]:  # another person's turn, which is ranked with this one already
+        return match.rank == 1 and surplus >= FOLLOW_UP_MARGIN
+    if timeline.asks(follow_up):
+        return surplus >= QUESTION_MARGIN
+    if surplus >= FOLLOW_UP_MARGIN or (match.rank <= LEADING_RANKS and match.fit >= SUBJECT_FIT):
+        return True
+    may_correct = timeline.frame.is_self_statement[match.row] and timeline.terms(follow_up) <= CORRECTION_TERMS_MAX
+    return bool(may_correct) and match.margin > 0.0
+
+
+def _merged(selected: Selected, as_match: Selected | None) -> Selected:
+    if as_match is None or as_match is selected:
+        return selected
+    return as_match._replace(characters_max=max(selected.characters_max or 0, as_match.characters_max or 0))
+
+
+def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+    """Yield what may change the best match in the conversation: an old conversation goes on, and another one came between."""
+    timeline = candidates.timeline
+    whens_ms = timeline.frame.whens_ms
+    latest_ms = whens_ms.max(where=own, initial=0)
+    for match in matches:
+        if match.row in candidates.conversation and timeline.by_user[match.row] and whens_ms[match.row] < latest_ms:
+            yield from _later(match.row, candidates, own)
+            return
+
+
+def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+    """Yield later statements among the `own` rows that resemble a row."""
+    timeline = candidates.timeline
+    if candidates.baseline is None or (candidates.names_speaker and timeline.frame.has_talk):
+        return  # a question about talk between people gets all that fits its budget anyway
+    whens_ms = timeline.frame.whens_ms
+    is_later = whens_ms > whens_ms[row]
+    is_later[row + 1 :] |= whens_ms[row + 1 :] == whens_ms[row]
+    is_statement = timeline.frame.flags & (ASKS | FIRST_PERSON) != ASKS
+    among = is_later & is_statement & own
+    for later, similarity in candidates.baseline.most_similar(row, among, LATER_MESSAGES):
+        if similarity >= LATER_SIMILARITY:
+            yield Selected(later, "later", row, LONG_CHARACTERS)

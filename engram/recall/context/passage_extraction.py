@@ -1,0 +1,104 @@
+"""The parts of a long text that match a question. Pure."""
+
+import re
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from itertools import accumulate
+from typing import Final
+
+from engram.recall.context.truncation import SMALL_MARK
+from engram.recall.text.identifiers import query_identifiers
+from engram.recall.text.terms import query_terms
+from engram.recall.text.word_rarity import informativeness
+
+WORDS_MAX: Final = 32
+"""Of a question the rarest words are looked for."""
+
+STEM_CHARACTERS: Final = 5
+"""A word is looked for by its beginning: that is much faster than stemming the text."""
+
+COMMON_WEIGHT: Final = 0.2
+IDENTIFIER_WEIGHT: Final = 10.0
+"""Beside the rarity of a word, which is 4.6 at most."""
+
+OCCURRENCES_MAX: Final = 64
+"""A word that a text has more often does not say where its passage is."""
+
+SEARCHED_CHARACTERS_MAX: Final = 300_000
+BEGINNING_CHARACTERS: Final = 4_000
+"""So much text is searched for one question, which takes some 10 ms. Of further texts only the beginning is."""
+
+NEXT_SHARE: Final = 0.7
+PREVIOUS_SHARE: Final = 0.5
+"""Share of a sentence's gain that its neighbours get."""
+
+_SENTENCE: Final = re.compile(r"(?:[^.!?。\n]{1,40}+|[.!?](?!\s)){0,8}+(?:[.!?。\n]|\S{0,32}+)\s{0,32}+")
+"""A sentence or a line; one of more than some 300 characters is taken as several."""
+
+
+class PassageFinder:
+    """Cuts texts to what matches one question."""
+
+    def __init__(self, question: str) -> None:
+        self._question = question
+        self._characters_left = SEARCHED_CHARACTERS_MAX
+
+    def passage(self, text: str, characters_max: int) -> str:
+        """Return the sentences that match best and those around them, with marks for the rest; the beginning if nothing matches."""
+        searched = text[: max(self._characters_left, BEGINNING_CHARACTERS, characters_max)]
+        self._characters_left -= len(searched)
+        sentences = _SENTENCE.findall(searched)[:-1]  # the last match is the empty one at the end
+        gains = self._gains(sentences)
+        chosen: dict[int, str] = {}
+        for number in sorted(range(len(gains)), key=gains.__getitem__, reverse=True):
+            if chosen and len(sentences[number]) > characters_max:
+                break
+            chosen[number] = sentences[number][:characters_max]
+            characters_max -= len(chosen[number])
+        pieces = [(f"{SMALL_MARK} " if n and n - 1 not in chosen else "") + chosen[n] for n in sorted(chosen)]
+        reaches_end = len(searched) == len(text) and chosen.get(len(sentences) - 1) == sentences[-1]
+        return "".join(pieces).rstrip() + ("" if reaches_end else f" {SMALL_MARK}")
+
+    @cached_property
+    def _weights(self) -> Mapping[str, float]:
+        """What to look for, in lower case. Most contexts cut nothing."""
+        words = sorted(query_terms(self._question, words_max=8 * WORDS_MAX), key=informativeness)[-WORDS_MAX:]
+        weights = {word[:STEM_CHARACTERS]: COMMON_WEIGHT + informativeness(word) for word in words}
+        return weights | dict.fromkeys(query_identifiers(self._question, identifiers_max=WORDS_MAX), IDENTIFIER_WEIGHT)
+
+    def _gains(self, sentences: Sequence[str]) -> list[float]:
+        lowered = list(map(str.lower, sentences))
+        text, ends = "".join(lowered), list(accumulate(map(len, lowered)))
+        own: dict[int, float] = {}
+        for word, weight in self._weights.items():
+            if 0 < text.count(word) <= OCCURRENCES_MAX:
+                having = {bisect_right(ends, position) for position in _positions(word, text)}
+                for number in having:
+                    own[number] = own.get(number, 0.0) + weight / len(having)
+        gains = [0.0] * len(sentences)
+        for start, gain in own.items():
+            _spread(gains, gain, range(start, len(gains)), NEXT_SHARE)
+            _spread(gains, gain * PREVIOUS_SHARE, range(start - 1, -1, -1), PREVIOUS_SHARE)
+        return gains
+
+
+def _spread(gains: list[float], gain: float, numbers: range, share: float) -> None:
+    """Give sentences a gain that falls from one to the next, up to the first that has more."""
+    for number in numbers:
+        if gains[number] >= gain:
+            return
+        gains[number] = gain
+        gain *= share
+
+
+def _positions(word: str, text: str) -> Iterator[int]:
+    """Yield where a text has a word, but not as a part of a longer number."""
+    position = text.find(word)
+    while position >= 0:
+        end = position + len(word)
+        if not (word[0].isdigit() and text[position - 1 : position].isdigit()) and not (
+            word[-1].isdigit() and text[end : end + 1].isdigit()
+        ):
+            yield position
+        position = text.find(word, end)

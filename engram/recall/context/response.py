@@ -1,0 +1,289 @@
+"""The answer to a request for a context: its text, the source of each piece, and what was left out. Pure."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from operator import attrgetter
+from typing import Annotated, Final, Literal, assert_never
+
+import msgspec
+from msgspec import Meta, Struct
+
+from engram.events import Role
+from engram.inference.tokens import TokenCounter
+from engram.recall.context.chat_messages import Turn, anthropic_messages, openai_messages
+from engram.recall.context.inputs import ContextCandidates, near_enough
+from engram.recall.context.items import Item, Piece, message_item
+from engram.recall.context.packing import Packed, Reason
+from engram.recall.context.render import memories_section, memory_prefix, timestamp
+from engram.recall.context.sections import SectionName
+from engram.recall.context.token_costs import Costs
+from engram.recall.ranking.candidates import RecallReason
+from engram.recall.ranking.explanation import HitExplained, ScopeExplained
+from engram.recall.search_types import Hit
+
+ContextFormat = Literal["text", "openai", "anthropic"]
+
+Outcome = Literal["memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget"]
+
+
+EXCERPT_CHARACTERS: Final = 300
+"""Length of the excerpt that `explain` shows of a piece: enough to recognize it."""
+
+
+class MessageReference(Struct, frozen=True, kw_only=True):
+    """A message of some session."""
+
+    id: str
+    session_id: str
+
+
+class CandidateExplained(Struct, frozen=True, kw_only=True):
+    """A message that the search offered as a memory."""
+
+    id: str
+    session_id: str
+    role: Role | None = None
+    timestamp: str | None = None
+    index: int | None = None
+    excerpt: Annotated[str, Meta(description="its first 300 characters")] = ""
+    outcome: Annotated[
+        Outcome,
+        Meta(
+            description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
+            "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
+            "as asked for; `budget`: it did not fit"
+        ),
+    ]
+    reason: Annotated[
+        RecallReason,
+        Meta(
+            description="why it was offered. `match`: it matches the question; `request`, `answer`, `follow_up`: it is what led to "
+            "`anchor`, a result of it, or the user's next message; `ending`: its conversation ended with it; `later`: the user said it after `anchor`, and it resembles that; "
+            "`time`: it is of the time that the question names; `previous_conversation`: it is the end of the user's previous one"
+        ),
+    ] = "match"
+    anchor: Annotated[MessageReference, Meta(description="the message that brings it along")] | None = None
+    tokens: Annotated[int, Meta(ge=0, description="what it costs as a memory, its line included")]
+    tokens_left: Annotated[int, Meta(ge=0, description="of the budget, when all was packed")]
+    score: float
+    fit: (
+        Annotated[
+            float,
+            Meta(
+                description="how much it has to do with the question, by meaning and by the rare words that both have: below 1 hardly "
+                "anything, above 3 surely something; null if it was not among the best hits"
+            ),
+        ]
+        | None
+    ) = None
+    search: HitExplained | None
+
+
+class ContextExplained(Struct, frozen=True, kw_only=True):
+    """How a context came about."""
+
+    query: Annotated[str, Meta(description="the query that memories are searched by; null: there is none")] | None
+    candidates: Annotated[list[CandidateExplained], Meta(description="best first")]
+    search: (
+        Annotated[ScopeExplained, Meta(description="null when there was nothing to search for, or no room for it")]
+        | None
+    )
+    took_ms: Annotated[dict[str, float], Meta(description="`read` of the session, `search`, `pack`")]
+
+
+def explain_candidates(
+    material: ContextCandidates, packed: Packed, tokens_left: int, tokens: TokenCounter
+) -> list[CandidateExplained]:
+    """Return the outcome of each hit of `material`; packing left `tokens_left` of the budget unused."""
+    costs = Costs(tokens)
+    messages = [hit.message for hit in packed.memories]
+    prefixes = {
+        (message.session_key, message.ordinal): prefix
+        for message, (prefix, _) in zip(messages, memories_section(messages, material.ahead_min).lines, strict=True)
+    }
+    return [
+        CandidateExplained(
+            id=hit.message.message_id,
+            session_id=hit.session.session_id,
+            role=hit.message.role,
+            timestamp=timestamp(hit.message.when_ms),
+            index=hit.message.log_index,
+            excerpt=hit.message.text[:EXCERPT_CHARACTERS],
+            outcome=outcome,
+            reason=hit.reason,
+            anchor=_reference(material, hit.anchor),
+            tokens=hit.message.tokens
+            + costs.prefix(
+                prefixes.get(
+                    (hit.message.session_key, hit.message.ordinal), memory_prefix(hit.message, material.ahead_min)
+                )
+            ),
+            tokens_left=tokens_left,
+            score=hit.score,
+            fit=None if hit.fit is None else round(hit.fit, 3),
+            search=hit.explained,
+        )
+        for hit, outcome in _outcomes(material, packed)
+    ]
+
+
+def _reference(material: ContextCandidates, key: tuple[int, int] | None) -> MessageReference | None:
+    hit = None if key is None else material.offered(key)
+    return None if hit is None else MessageReference(id=hit.message.message_id, session_id=hit.session.session_id)
+
+
+def _outcomes(material: ContextCandidates, packed: Packed) -> Iterator[tuple[Hit, Outcome]]:
+    memories = {(hit.message.session_key, hit.message.ordinal) for hit in packed.memories}
+    spoken = {(message.session_key, message.ordinal) for message in packed.conversation}
+    said = {hit.message.text.strip() for hit in packed.memories}
+    said.update(message.text.strip() for message in packed.conversation)
+    asked = None if material.asked is None else material.asked.text.strip()
+    in_reserve = [hit for hit in material.reserve if (hit.message.session_key, hit.message.ordinal) in memories]
+    # A hit of the reserve is shown only where another one had no room: then the budget was the limit, not `top_k`.
+    is_full = len(packed.memories) >= material.memories_max and not in_reserve
+    for hit in (*material.hits, *in_reserve):
+        identity, text = (hit.message.session_key, hit.message.ordinal), hit.message.text.strip()
+        reasons: tuple[tuple[bool, Outcome], ...] = (
+            (identity in memories, "memory"),
+            (identity in spoken, "conversation"),
+            (text == asked, "asked"),
+            (text in said, "repeats"),
+            (not near_enough(hit, material.similarity_threshold), "threshold"),
+            (is_full, "top_k"),
+        )
+        yield hit, next((outcome for holds, outcome in reasons if holds), "budget")
+    for hit in material.unrelated:
+        yield hit, "unrelated"
+
+
+class Part(msgspec.Struct, frozen=True, kw_only=True):
+    """A section of the text. `tokens` counts it within the text; all of them add up to the context's."""
+
+    name: SectionName
+    tokens: int
+    items: list[Item]
+
+
+class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A piece that is not shown."""
+
+    id: str
+    section: SectionName
+    tokens: int
+    reason: Reason
+    index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
+    excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
+
+
+class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The answer. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
+
+    context: str
+    tokens: int
+    max_tokens: int
+    sections: list[Part]
+    omitted: list[LeftOut]
+    index: int
+    system: str | None = None
+    """With `format=anthropic`: the system prompt."""
+    messages: list[Turn] | None = None
+    degraded: bool = False
+    """No vectors could be used: words and time alone decided."""
+    explain: ContextExplained | None = None
+
+
+def answer(
+    packed: Packed,
+    session_id: str,
+    max_tokens: int,
+    index: int,
+    *,
+    degraded: bool,
+    form: ContextFormat,
+    said_in: Mapping[int, str] = {},
+) -> Context:
+    """Return the answer for the client. `said_in` has the session ids of facts and wishes of other sessions, by their log index."""
+    system, messages = _messages(packed, form)
+    return Context(
+        context=packed.text,
+        tokens=packed.tokens,
+        max_tokens=max_tokens,
+        sections=_parts(packed, session_id, said_in),
+        omitted=_left_out(packed),
+        index=index,
+        system=system,
+        messages=messages,
+        degraded=degraded,
+    )
+
+
+def _parts(packed: Packed, session_id: str, said_in: Mapping[int, str]) -> list[Part]:
+    """Return the sections with their pieces. A listed section with nothing shown or left out is omitted, except core memory."""
+    left_out = packed.left_out_tokens
+    spoken = [message_item(message, session_id, left_out.get(message.ordinal)) for message in packed.conversation]
+    *behind, memories, conversation = packed.section_tokens
+    wanted = {"core", *(omitted.section for omitted in packed.omitted)}
+    return [
+        *(
+            Part(
+                name=listed.name,
+                tokens=tokens,
+                items=[listed.item(row, said_in.get(row.log_index, session_id)) for row in listed.rows],
+            )
+            for listed, tokens in zip(packed.listed, behind, strict=True)
+            if listed.rows or listed.name in wanted
+        ),
+        Part(name="memories", tokens=memories, items=list(map(_memory_item, packed.memories))),
+        Part(name="conversation", tokens=conversation, items=spoken),
+    ]
+
+
+def with_excerpts(context: Context, packed: Packed) -> Context:
+    """Return the answer with an excerpt of each piece, for `explain`."""
+    pieces: Mapping[SectionName, Sequence[Piece]] = {
+        **{listed.name: listed.rows for listed in packed.listed},
+        "memories": [hit.message for hit in packed.memories],
+        "conversation": packed.conversation,
+    }
+    sections = [
+        msgspec.structs.replace(
+            part,
+            items=[
+                msgspec.structs.replace(item, excerpt=piece.text[:EXCERPT_CHARACTERS])
+                for item, piece in zip(part.items, pieces[part.name], strict=True)
+            ],
+        )
+        for part in context.sections
+    ]
+    omitted = [
+        msgspec.structs.replace(left_out, index=each.piece.log_index, excerpt=each.piece.text[:EXCERPT_CHARACTERS])
+        for left_out, each in zip(context.omitted, packed.omitted, strict=True)
+    ]
+    return msgspec.structs.replace(context, sections=sections, omitted=omitted)
+
+
+def _messages(packed: Packed, form: ContextFormat) -> tuple[str | None, list[Turn] | None]:
+    if form == "text":
+        return None, None
+    system = packed.background
+    match form:
+        case "openai":
+            return None, openai_messages(system, packed.conversation, packed.notes, packed.left_out_tokens)
+        case "anthropic":
+            return system, anthropic_messages(packed.conversation, packed.notes, packed.left_out_tokens)
+        case _:
+            assert_never(form)
+
+
+def _memory_item(hit: Hit) -> Item:
+    return message_item(hit.message, hit.session.session_id, hit.left_out_tokens, hit.score, hit.similarity)
+
+
+def _left_out(packed: Packed) -> list[LeftOut]:
+    id_of = {listed.name: listed.id_of for listed in packed.listed}
+    return [
+        LeftOut(id=id_of.get(section, _message_id)(piece), section=section, tokens=piece.tokens, reason=reason)
+        for section, piece, reason in packed.omitted
+    ]
+
+
+_message_id: Final = attrgetter("message_id")

@@ -1,0 +1,90 @@
+"""Sections that list what is known beside the conversation. Each piece is shown whole or not at all. Pure.
+
+A kind of memory makes its `ListSection` in its own module: `facts`, `known`, `wished`; those of summaries and of the date, which need no more, are here. To show
+another kind, make one more in `reader`, and give it its share of the budget in `choosing`.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from operator import attrgetter
+from typing import Any, Literal, NamedTuple
+
+import msgspec
+
+from engram.projections.primary.rows import SummaryRow
+from engram.recall.context.items import Item, Piece
+from engram.recall.context.render import (
+    SUMMARY_HEADING,
+    TODAY_HEADING,
+    Section,
+    dated_weekday,
+    summary_prefix,
+    timestamp,
+)
+
+SectionName = Literal["today", "core", "knowledge", "wishes", "summaries", "memories", "conversation"]
+
+
+class ListSection(msgspec.Struct, frozen=True, kw_only=True):
+    """Pieces of one kind."""
+
+    name: SectionName
+    heading: str
+    rows: Sequence[Piece]
+    """In the order in which they are shown."""
+    by_worth: Sequence[Piece]
+    """In the order in which they get room; one may come twice."""
+    prefix: Callable[[Any], str] = lambda _: "- "
+    """What stands before the text of a piece."""
+    id_of: Callable[[Any], str]
+    """What clients know a piece by."""
+    item: Callable[[Any, str], Item]
+    """What the answer says of a piece of a session."""
+    is_whole: bool = True
+    """Whether `tokens` of a piece are those of its text, and the answer names it where it is left out."""
+
+    @property
+    def section(self) -> Section:
+        """The text of all of them."""
+        return Section(self.heading, [(self.prefix(row), row.text) for row in self.rows])
+
+
+class _Date(NamedTuple):
+    text: str
+    tokens: int
+    log_index: int = 0
+    """It comes from no entry."""
+
+
+def today(now_ms: int, ahead_min: int, count: Callable[[str], int]) -> ListSection:
+    """Return the section with today's weekday and date: a model needs them to read "last Friday" and the dates of memories."""
+    text = dated_weekday(now_ms, ahead_min)
+    rows = [_Date(text, count(text))]
+    item = Item(id="today", tokens=rows[0].tokens, session_id="", index=0, timestamp=timestamp(now_ms))
+    return ListSection(
+        name="today", heading=TODAY_HEADING, rows=rows, by_worth=rows, id_of=lambda _: item.id, item=lambda *_: item
+    )
+
+
+def summaries(rows: Sequence[SummaryRow], ahead_min: int = 0) -> ListSection:
+    """Return summaries of the conversation before what is shown of it, oldest first."""
+    return ListSection(
+        name="summaries",
+        heading=SUMMARY_HEADING,
+        rows=rows,
+        by_worth=rows[::-1],
+        prefix=partial(summary_prefix, ahead_min=ahead_min),
+        id_of=attrgetter("summary_id"),
+        item=_summary_item,
+    )
+
+
+def _summary_item(summary: SummaryRow, session_id: str) -> Item:
+    return Item(
+        id=summary.summary_id,
+        tokens=summary.tokens,
+        session_id=session_id,
+        index=summary.log_index,
+        since=timestamp(summary.first_when_ms),
+        timestamp=timestamp(summary.last_when_ms),
+    )

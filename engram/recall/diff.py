@@ -1,0 +1,209 @@
+"""What changed in a session, or in a namespace of documents, between two log indexes.
+
+It is told by the read models at both, and by the events of the timeline between them.
+"""
+
+from collections.abc import AsyncIterator, Mapping, Sequence
+from itertools import compress
+from typing import Final, NamedTuple
+
+from engram.errors import InvalidError, NotFoundError
+from engram.events import (
+    Event,
+    FactUnpinned,
+    MessageDeleted,
+    MessageEmbedded,
+    MessagesSummarized,
+    RecordDeleted,
+    RecordPut,
+)
+from engram.limits import AnswerSize
+from engram.projections.as_of.reads import PastReads
+from engram.projections.entries import Log, decoded, entries_at
+from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.fold import Decoded
+
+CHANGES_MAX: Final = 10_000
+"""Entries of a session's timeline that a difference goes through: about two seconds, and some megabytes of an answer."""
+
+PAGE_ENTRIES: Final = 512
+PAGE_MESSAGES: Final = 32
+
+DECODED_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Entries are decoded and compared in batches of about this size."""
+
+_ADVICE: Final = "choose from and to closer together"
+
+
+class EmbeddingChange(NamedTuple):
+    """Vectors that a message got, and the model that made them."""
+
+    message_id: str
+    log_index: int
+    model: str
+
+
+class SummaryChange(NamedTuple):
+    """Messages that left the conversation, and the summary that replaces them."""
+
+    summary_id: str
+    log_index: int
+    text: str
+    message_ids: Sequence[str]
+
+
+class Difference(NamedTuple):
+    """What changed. Of what is deleted by now there is only the id, with its last deletion."""
+
+    before: SessionRow | None
+    """None: the session was not there yet."""
+    after: SessionRow
+    added: list[MessageRow]
+    deleted: Mapping[str, int]
+    """Message id -> log index of its deletion."""
+    embedded: list[EmbeddingChange]
+    pinned: list[FactRow]
+    unpinned: Mapping[str, int]
+    """Fact id -> log index at which it was unpinned."""
+    summarized: list[SummaryChange]
+
+
+class DocumentChange(NamedTuple):
+    """A document that got a value."""
+
+    before: RecordRow | None
+    """None: it was not there."""
+    after: RecordRow
+
+
+class DocumentsDifference(NamedTuple):
+    """What changed in a namespace. Of what is deleted by now there is only the hash of its key, with its last deletion."""
+
+    changed: Sequence[DocumentChange]
+    """In order of the versions that they had in the end."""
+    deleted: Mapping[str, int]
+    """Name of the record -> log index of its deletion."""
+
+
+async def difference(
+    reads: PrimaryStore, log: Log, before: PastReads, after: PastReads, *, session_id: str, tenant: str
+) -> Difference:
+    """Return what changed in a session after the index of `before`, up to that of `after`.
+
+    Raises:
+        AnswerTooLargeError: The texts that changed are too long together.
+        InvalidError: There are more than `CHANGES_MAX` changes.
+        NotFoundError: The session was not there at the later index, or is forgotten.
+    """
+    there = await after.session(session_id, tenant)
+    if there is None:
+        raise NotFoundError("session", session_id, as_of=after.applied_index)
+    was = await before.session(session_id, tenant)
+    embedded: list[EmbeddingChange] = []
+    deleted: dict[str, int] = {}
+    unpinned: dict[str, int] = {}
+    summarized: list[SummaryChange] = []
+    async for index, event in _changes(reads, log, there.session_key, before.applied_index, after.applied_index):
+        match event:
+            case MessageEmbedded() if index <= after.applied_index:
+                embedded.append(EmbeddingChange(event.message_id, index, event.model))
+            case MessagesSummarized() if index <= after.applied_index:
+                summarized.append(SummaryChange(event.summary_id, index, event.text, event.message_ids))
+            case MessageDeleted():
+                deleted[event.message_id] = index
+            case FactUnpinned():
+                unpinned[event.fact_id] = index
+            case _:
+                pass
+    pinned = [fact for fact in await after.facts(there.session_key) if fact.log_index > before.applied_index]
+    size = AnswerSize(_ADVICE)
+    size.add(*(fact.text for fact in pinned), *(summary.text for summary in summarized))
+    return Difference(
+        before=None if was is None else await before.whole_session(was),
+        after=await after.whole_session(there),
+        added=[row async for row in _added(after, there, -1 if was is None else was.next_ordinal - 1, size)],
+        deleted=_up_to(after.applied_index, deleted),
+        embedded=embedded,
+        pinned=pinned,
+        unpinned=_up_to(after.applied_index, unpinned),
+        summarized=summarized,
+    )
+
+
+async def difference_of_documents(
+    reads: PrimaryStore, log: Log, before: PastReads, after: PastReads, session: SessionRow
+) -> DocumentsDifference:
+    """Return which documents of the namespace `session` have another value at the index of `after` than at that of `before`.
+
+    Raises:
+        AnswerTooLargeError: The texts that changed are too long together.
+        InvalidError: There are more than `CHANGES_MAX` changes.
+    """
+    put: dict[str, None] = {}
+    deleted: dict[str, int] = {}
+    async for index, event in _changes(reads, log, session.session_key, before.applied_index, after.applied_index):
+        match event:
+            case RecordPut(collection="", changed_at_ms=None) if index <= after.applied_index:
+                put[event.name] = None
+            case RecordDeleted():
+                deleted[event.name] = index
+            case _:
+                pass
+    changed: list[DocumentChange] = []
+    size = AnswerSize(_ADVICE)
+    for name in put:
+        if (row := await after.record_row(session.session_key, name)) is not None:
+            previous = await before.record_row(session.session_key, name)
+            size.add(row.value, None if previous is None else previous.value)
+            changed.append(DocumentChange(previous, row))
+    there = {change.after.name for change in changed}
+    gone = {name: index for name, index in _up_to(after.applied_index, deleted).items() if name not in there}
+    return DocumentsDifference(sorted(changed, key=lambda change: change.after.changed_slot), gone)
+
+
+def _up_to(log_index: int, gone: Mapping[str, int]) -> dict[str, int]:
+    """Return the deletions up to a log index. `gone` has the last event of each id: earlier ones are erased entries."""
+    return {identifier: index for identifier, index in gone.items() if index <= log_index}
+
+
+async def _changes(
+    reads: PrimaryStore, log: Log, session_key: int, after: int, up_to: int
+) -> AsyncIterator[tuple[int, Event]]:
+    """Yield the events after `after` that had an effect, also those after `up_to`: the last deletion of an id may be there."""
+    seen = 0
+    while places := await reads.timeline(session_key, after=after, limit=PAGE_ENTRIES):
+        seen += sum(place <= up_to for place in places)
+        if seen > CHANGES_MAX:
+            raise InvalidError(
+                f"from and to have more than {CHANGES_MAX} changes of the session between them, which is the limit: "
+                "choose them closer together"
+            )
+        async for batch in _decoded_batches(log, places):
+            for entry, counts in zip(batch, await reads.effective(batch), strict=True):
+                for event in compress(entry.events, counts):
+                    yield entry.log_index, event
+        after = places[-1]
+
+
+async def _decoded_batches(log: Log, log_indexes: Sequence[int]) -> AsyncIterator[Sequence[Decoded]]:
+    batch: list[Decoded] = []
+    size_bytes = 0
+    async for entry in entries_at(log, log_indexes):
+        batch.append(decoded(entry))
+        size_bytes += len(entry.data)
+        if size_bytes > DECODED_BYTES_MAX:
+            yield batch
+            batch, size_bytes = [], 0
+    yield batch
+
+
+async def _added(reads: PastReads, row: SessionRow, after: int, size: AnswerSize) -> AsyncIterator[MessageRow]:
+    while True:
+        page = await reads.messages(row.session_key, after=after, limit=PAGE_MESSAGES)
+        for message in page:
+            size.add(message.text, message.data, message.original)
+            yield message
+        if len(page) < PAGE_MESSAGES:
+            return
+        after = page[-1].ordinal

@@ -1,0 +1,345 @@
+"""Loads a session's recall index, from the cache or else from its blob, and adds the messages and vectors that came since.
+
+From a cached index deleted messages are taken out (`removal`). Blobs from before a deletion are gone.
+
+Long work on indexes runs in a thread of its own (`owner`), so it never blocks the event loop. A long rebuild runs there in slices, so that
+other searches can run in between.
+"""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, NamedTuple, TypeAlias
+from weakref import WeakValueDictionary
+
+import numpy as np
+import numpy.typing as npt
+
+from engram.disk.database import Connection
+from engram.projections.primary.queries import snapshot
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
+from engram.recall.index.index_thread import IndexThread
+from engram.recall.index.removal import only
+from engram.recall.index.serialization import BlobError
+from engram.recall.index.session import SessionIndex
+from engram.util.lru import LRU
+
+PAGE_ROWS = 512
+"""Messages that are read at once when the index lacks many."""
+
+SLICE_ROWS = 64
+SLICE_CHARS = 16_384
+"""Messages, and their characters, that are folded before another search can run: a few milliseconds."""
+
+SLICE_VECTORS = 4096
+"""The same for vectors."""
+
+SMALL_ROWS = 8
+SMALL_CHARS = 8192
+"""Up to these limits messages are folded in the event loop. Since the last search there is mostly one question and its answer: handing
+them to the thread would take longer."""
+
+CUT_ROWS = 1024
+"""From an index of up to so many rows deleted messages are taken out in the event loop: that takes about a millisecond."""
+
+CUTS_MAX = 8
+"""An index from which messages were taken so often without a search in between is dropped at the next deletion: a client that deletes one
+after the other would wait for each cut, and all of them together could take longer than building the index once."""
+
+FORGET_S = 2.0
+"""Cached indexes from which deleted messages cannot be taken in this time are dropped: whoever deleted them waits."""
+
+KEPT_ROWS_MIN = 32
+"""If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one."""
+
+Keep: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
+"""Takes a session's key and its index, to be stored in the background."""
+
+Rest: TypeAlias = Callable[[float], float]
+"""Returns how many seconds to pause after work that took so many seconds."""
+
+_log = logging.getLogger(__name__)
+
+_DELETIONS: Final = "SELECT deletions FROM sessions WHERE session_key = ?"
+
+_ORDINALS: Final = "SELECT group_concat(ordinal, ' ') FROM messages WHERE session_key = ?"
+"""One text: a row for each number would take three times as long."""
+
+
+class Cursors(NamedTuple):
+    """How much of a session an index holds; the fields of `SessionRow` by the same names."""
+
+    next_ordinal: int
+    vectors_index: int
+    deletions: int
+
+    def cover(self, session: SessionRow) -> bool:
+        """Whether nothing happened to the session since; an index may be ahead of an older row."""
+        return (
+            self.next_ordinal >= session.next_ordinal
+            and self.vectors_index >= session.vectors_index
+            and self.deletions >= session.deletions
+        )
+
+
+@dataclass(slots=True)
+class CachedIndex:
+    """An index, and how much of its session it holds."""
+
+    index: SessionIndex
+    cursors: Cursors
+    cuts: int = 0
+    """How often deleted messages were taken out since the last search."""
+
+
+class _Loading:
+    """An index that is being brought up to date."""
+
+    def __init__(self, rest: Rest | None) -> None:
+        self.lock = asyncio.Lock()
+        self._rest = rest
+        self._is_wanted = asyncio.Event()
+
+    @property
+    def is_at_leisure(self) -> bool:
+        """Whether no search waits for it."""
+        return self._rest is not None and not self._is_wanted.is_set()
+
+    def hurry(self) -> None:
+        """Stop pausing: a search waits for it."""
+        self._is_wanted.set()
+
+    async def rest(self, worked_s: float) -> None:
+        """Pause after a slice that took `worked_s`, but only until a search waits for the index."""
+        if self._rest is not None and (rest_s := self._rest(worked_s)):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(rest_s):
+                    await self._is_wanted.wait()
+
+
+class Indexes(IndexThread):
+    """The recall indexes of all sessions."""
+
+    def __init__(self, reads: PrimaryReads, *, cache_bytes_max: int) -> None:
+        super().__init__()
+        self._reads = reads
+        self._cache: LRU[int, CachedIndex] = LRU(cache_bytes_max)
+        """By session key. What is dropped is opened again from its blob, or built from its messages."""
+        self._loading: WeakValueDictionary[int, _Loading] = WeakValueDictionary()
+        self.dropped = 0
+        """How often all indexes were dropped, because the read models were replaced."""
+        self._forgotten = 0
+        self._shrunk: set[int] = set()
+        """Keys of sessions whose cached indexes may hold deleted messages."""
+        self._forgetting = asyncio.Lock()
+        self.keep: Keep | None = None
+        """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than stay in memory."""
+        self._begun: Callable[[], int] = lambda: 0
+
+    def let_pass(self, begun: Callable[[], int]) -> None:
+        """Pause between two slices of an index if a request came meanwhile; `begun` returns the number of requests so far."""
+        self._begun = begun
+
+    @property
+    def size_bytes(self) -> int:
+        """Memory that cached indexes held when they were last brought up to date."""
+        return self._cache.size
+
+    def limit(self, cache_bytes_max: int) -> None:
+        """Hold no more than that from now on."""
+        self._cache.limit(cache_bytes_max)
+
+    def drop(self) -> None:
+        """Forget every index: the read models were built again."""
+        self._cache.clear()
+        self.dropped += 1
+
+    async def forget(self, session_keys: Iterable[int]) -> None:
+        """Return when no cached index holds a message that was deleted by now, from these sessions or in an earlier call.
+
+        Indexes that are being loaded now are not cached.
+        """
+        self._forgotten += 1
+        self._shrunk.update(session_keys)
+        async with self._forgetting:
+            waiting, self._shrunk = deque(sorted(self._shrunk)), set()
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(FORGET_S):
+                        while waiting:
+                            await self._cut_cached(waiting[0])
+                            waiting.popleft()
+            finally:
+                self._drop(waiting)
+
+    async def current(self, session: SessionRow, rest: Rest | None = None) -> CachedIndex:
+        """Return the index of a session, holding everything that the row says has happened to it.
+
+        With `rest`, loading yields to requests until a search needs the index. Only `run` and `run_small` may touch the index itself.
+        """
+        cached = self._cached(session) or await self._renewed(session, rest)
+        cached.cuts = 0
+        return cached
+
+    async def _renewed(self, session: SessionRow, rest: Rest | None) -> CachedIndex:
+        loading = self._loading.setdefault(session.session_key, _Loading(rest))
+        if rest is None:
+            loading.hurry()
+        async with loading.lock:
+            return self._cached(session) or await self._load(session, loading)
+
+    def _cached(self, session: SessionRow) -> CachedIndex | None:
+        cached = self._cache.get(session.session_key)
+        return cached if cached is not None and cached.cursors.cover(session) else None
+
+    def _drop(self, session_keys: Iterable[int]) -> None:
+        """Drop indexes with deleted messages; one of them may be in use by a search that would cache it again."""
+        for session_key in session_keys:
+            self._forgotten += 1
+            self._cache.drop(session_key)
+
+    async def _cut_cached(self, session_key: int) -> None:
+        loading = self._loading.setdefault(session_key, _Loading(None))
+        if self._cache.get(session_key) is not None:  # else it may take long to load, and is not cached afterwards
+            async with loading.lock:
+                cached = self._cache.get(session_key)
+                if cached is not None and cached.cuts < CUTS_MAX:
+                    cached.cuts += 1
+                    await self._cut(session_key, cached)
+                else:
+                    self._cache.drop(session_key)
+
+    async def _cut(self, session_key: int, cached: CachedIndex) -> bool:
+        """Take deleted messages out of a cached index. If that cannot be done, or leaves nothing, drop it and return False."""
+        is_small = len(cached.index) <= CUT_ROWS
+        question = partial(present, session_key=session_key, deletions=cached.cursors.deletions)
+        now = await self._reads.ask(question, is_small=is_small)
+        if now is None:
+            return True
+        run = self.run_small if is_small else self.run
+        left = await run([session_key], only, cached.index, now.ordinals)
+        if not left:
+            self._cache.drop(session_key)
+            return False
+        cached.index, cached.cursors = left, cached.cursors._replace(deletions=now.deletions)
+        return True
+
+    async def _load(self, session: SessionRow, loading: _Loading) -> CachedIndex:
+        dropped = self.dropped, self._forgotten
+        cached = self._cache.get(session.session_key)
+        if cached is not None and cached.cursors.deletions < session.deletions:
+            cached = cached if await self._cut(session.session_key, cached) else None
+        opened: int | None = None
+        if cached is None:
+            cached = await self._open(session)
+            opened = cached.cursors.next_ordinal
+        await self._catch_up(cached, session, loading)
+        if opened is not None and cached.cursors.next_ordinal - opened >= KEPT_ROWS_MIN:
+            await self._offer(session.session_key, cached, loading)
+        size_bytes = await self.run_small([session.session_key], _size_bytes, cached.index)
+        if dropped == (self.dropped, self._forgotten):
+            self._cache.put(session.session_key, cached, size_bytes, owner=session.tenant)
+        return cached
+
+    async def _offer(self, session_key: int, cached: CachedIndex, loading: _Loading) -> None:
+        """Store an index that a search waited for; one that was loaded with `rest` is stored by the caller."""
+        if self.keep is not None and not loading.is_at_leisure:
+            cursors = cached.cursors
+            data = await self.run([session_key], cached.index.to_bytes)
+            await self.keep(session_key, RecallBlob(*cursors, data))
+
+    async def _open(self, session: SessionRow) -> CachedIndex:
+        """Return what the session's blob holds, or an empty index when there is none that can be used."""
+        blob = await self._reads.recall_blob(session.session_key)
+        if blob is not None and blob.deletions >= session.deletions:
+            try:
+                index = await self.run([], SessionIndex.from_bytes, blob.data)
+            except BlobError as error:
+                _log.warning("recall index is built afresh: %s", error, extra={"session_key": session.session_key})
+            else:
+                return CachedIndex(index, Cursors(blob.next_ordinal, blob.vectors_index, blob.deletions))
+        return CachedIndex(SessionIndex.empty(), Cursors(0, 0, session.deletions))
+
+    async def _catch_up(self, cached: CachedIndex, session: SessionRow, loading: _Loading) -> None:
+        """Fold what came since. Cursors move last: an interrupted fold is repeated, and folding is idempotent."""
+        key, cursors = session.session_key, cached.cursors
+        next_ordinal = cursors.next_ordinal
+        while session.next_ordinal - next_ordinal > PAGE_ROWS:
+            after = next_ordinal - 1 if next_ordinal else None
+            page = await self._reads.messages(key, after=after, limit=PAGE_ROWS, descending=False)
+            if not page:
+                break
+            told = [message for message in page if message.text]  # as in `recall_delta`
+            await self._fold(key, cached.index, RecallDelta(told, []), loading)
+            next_ordinal = page[-1].ordinal + 1
+        delta = await self._reads.recall_delta(key, next_ordinal=next_ordinal, vectors_index=cursors.vectors_index)
+        await self._fold(key, cached.index, delta, loading)
+        if delta.messages:
+            next_ordinal = delta.messages[-1].ordinal + 1
+        cached.cursors = Cursors(
+            max(next_ordinal, session.next_ordinal),
+            max(cursors.vectors_index, session.vectors_index),
+            max(cursors.deletions, session.deletions),
+        )
+
+    async def _fold(self, session_key: int, index: SessionIndex, delta: RecallDelta, loading: _Loading) -> None:
+        now_s = asyncio.get_running_loop().time
+        for part in slices(delta):
+            began_s, begun = now_s(), self._begun()
+            run = self.run_small if _is_small(part) else self.run
+            await run([session_key], index.fold, part)
+            worked_s = now_s() - began_s
+            await loading.rest(worked_s)
+            if self._begun() != begun:
+                await asyncio.sleep(worked_s)
+
+
+def slices(delta: RecallDelta) -> Iterator[RecallDelta]:
+    """Cut a delta into parts that take a few milliseconds each: messages first, and small deltas whole."""
+    messages: list[MessageRow] = []
+    chars = 0
+    for message in delta.messages:
+        messages.append(message)
+        chars += len(message.text)
+        if len(messages) == SLICE_ROWS or chars >= SLICE_CHARS:
+            yield RecallDelta(messages, [])
+            messages, chars = [], 0
+    first = delta.vectors[:SLICE_VECTORS]
+    if messages or first:
+        yield RecallDelta(messages, first)
+    for start in range(SLICE_VECTORS, len(delta.vectors), SLICE_VECTORS):
+        yield RecallDelta([], delta.vectors[start : start + SLICE_VECTORS])
+
+
+def _is_small(delta: RecallDelta) -> bool:
+    messages = delta.messages
+    is_short = sum(len(message.text) for message in messages) <= SMALL_CHARS
+    return is_short and len(messages) <= SMALL_ROWS and len(delta.vectors) <= SMALL_ROWS
+
+
+def _size_bytes(index: SessionIndex) -> int:
+    return index.size_bytes
+
+
+class Present(NamedTuple):
+    """The messages of a session after some deletions."""
+
+    ordinals: npt.NDArray[np.uint32]
+    """In no order."""
+    deletions: int
+    """As in `SessionRow`."""
+
+
+def present(connection: Connection, session_key: int, deletions: int) -> Present | None:
+    """Return the messages of a session, none if it is gone; None if there were only `deletions` so far."""
+    with snapshot(connection):
+        row = connection.execute(_DELETIONS, (session_key,)).fetchone()
+        if row is not None and row[0] <= deletions:
+            return None
+        (ordinals,) = connection.execute(_ORDINALS, (session_key,)).fetchone()
+    return Present(np.fromstring(ordinals or "", np.uint32, sep=" "), deletions if row is None else row[0])

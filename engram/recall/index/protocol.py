@@ -1,0 +1,53 @@
+"""What ranking reads of a recall index, as it is or as it was."""
+
+from collections.abc import Collection, Hashable
+from typing import Protocol
+
+import numpy as np
+import numpy.typing as npt
+
+from engram.projections.primary.rows import Space
+from engram.recall.index.embedding_spaces import Towards
+from engram.recall.index.postings import Matches
+from engram.recall.index.session import Episodes, IndexRows, Uint32s
+from engram.recall.index.vectors import Chunks, Similarities
+from engram.recall.text import neighbour_turns
+
+
+class Index(Protocol):
+    """What ranking reads of a session: its recall index as it is, or as it was."""
+
+    def __len__(self) -> int:
+        """Return how many rows there are."""
+
+    @property
+    def generation(self) -> Hashable:
+        """Equal only for the same rows of the same index."""
+
+    @property
+    def rows(self) -> IndexRows:
+        """What is known of each row; not to be written to."""
+
+    @property
+    def speakers(self) -> Collection[str]:
+        """Who speaks."""
+
+    @property
+    def episodes(self) -> Episodes:
+        """The episodes of the rows."""
+
+    @property
+    def turns(self) -> neighbour_turns.TalkTurns:
+        """The turns of talk among the rows."""
+
+    def matches(self, query: Uint32s) -> Matches:
+        """Return the postings of the terms of `query`, which are distinct."""
+
+    def compare(self, query: Towards, into: Similarities) -> None:
+        """Write each row's best cosine with the query's vector of the same model to its place."""
+
+    def vectors_of(self, space: Space) -> Chunks | None:
+        """Return the vectors of one model, if there are any; not to be written to."""
+
+    def spoken_by(self, name: str) -> npt.NDArray[np.bool_]:
+        """Return which rows a speaker said."""

@@ -1,0 +1,100 @@
+"""What clients said about messages (role, name, metadata), read once for the filters that ask for it.
+
+Labels never change, so what was read stays valid until the message is deleted. Sessions in use
+are kept within a bound of bytes, the least recently used one is dropped first. Belongs to the event loop.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from engram.events import Label
+from engram.projections.primary.reads import PrimaryReads
+from engram.projections.primary.rows import LabelRow, SessionRow
+from engram.recall.ranking.filters import Labels
+from engram.util.lru import LRU
+
+LABELS_BYTES_MAX: Final = 16 * 1024 * 1024
+"""About 60 000 messages with two keys each. Reading them again takes some 5 us a message."""
+
+PAGE_ROWS: Final = 4096
+"""Messages that are read at once: some 20 ms in which other reads wait."""
+
+ROW_BYTES: Final = 48
+KEY_BYTES: Final = 110
+"""Roughly what a message and each of its keys take."""
+
+NONE_READ: Final = Labels(np.empty(0, np.uint32), (), (), ())
+
+
+class _Known(NamedTuple):
+    labels: Labels
+    next_ordinal: int
+    deletions: int
+    size_bytes: int
+
+
+class LabelCache:
+    """Labels by session key."""
+
+    def __init__(self, reads: PrimaryReads, *, bytes_max: int = LABELS_BYTES_MAX) -> None:
+        self._reads = reads
+        self._known: LRU[int, _Known] = LRU(bytes_max)
+
+    @property
+    def size_bytes(self) -> int:
+        """Memory that the labels hold, roughly."""
+        return self._known.size
+
+    async def of(self, session: SessionRow) -> Labels:
+        """Return the labels of every message that the row says is there, and maybe of later ones."""
+        known = self._known.get(session.session_key)
+        if known is None or known.deletions < session.deletions:
+            known = _Known(NONE_READ, 0, session.deletions, 0)
+        if known.next_ordinal < session.next_ordinal:
+            known = await self._caught_up(known, session)
+            self._known.put(session.session_key, known, known.size_bytes)
+        return known.labels
+
+    def forget(self, session_keys: Iterable[int]) -> None:
+        """Drop those of some sessions."""
+        for session_key in session_keys:
+            self._known.drop(session_key)
+
+    def clear(self) -> None:
+        """Drop all of them."""
+        self._known.clear()
+
+    async def _caught_up(self, known: _Known, session: SessionRow) -> _Known:
+        added: list[LabelRow] = []
+        first = known.next_ordinal
+        while first < session.next_ordinal:
+            page = await self._reads.labels(session.session_key, first=first, limit=PAGE_ROWS)
+            added += page
+            if len(page) < PAGE_ROWS:
+                break
+            first = page[-1].ordinal + 1
+        next_ordinal = added[-1].ordinal + 1 if added else 0
+        return _Known(
+            _joined(known.labels, added),
+            max(session.next_ordinal, next_ordinal),
+            known.deletions,
+            known.size_bytes + sum(map(_size_bytes, added)),
+        )
+
+
+def _joined(labels: Labels, added: Sequence[LabelRow]) -> Labels:
+    """Return new labels: a search may still be looking at the old ones, in its own thread."""
+    metadata: Sequence[Mapping[str, Label]] = [row.metadata for row in added]
+    return Labels(
+        np.concatenate([labels.ordinals, np.array([row.ordinal for row in added], np.uint32)]),
+        [*labels.roles, *(row.role for row in added)],
+        [*labels.names, *(row.name for row in added)],
+        [*labels.metadata, *metadata],
+    )
+
+
+def _size_bytes(row: LabelRow) -> int:
+    values = [each for value in row.metadata.values() for each in (value if isinstance(value, tuple) else (value,))]
+    return ROW_BYTES + KEY_BYTES * len(values) + sum(len(value) for value in values if isinstance(value, str))

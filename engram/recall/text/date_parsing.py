@@ -1,0 +1,327 @@
+"""Times that a query names, as spans of milliseconds: "in March", "7 May 2023", "3 days ago", "past two months".
+
+The same in other languages: "am 7. Mai 2023", "il y a trois jours", "la semana pasada". They are relative to a given
+moment, in days of the user's clock. A text without times gives no spans; impossible dates ("30 February") are skipped.
+Nothing here fails, and nothing reads a clock.
+"""
+
+import re
+from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Set as AbstractSet
+from datetime import UTC, date, datetime, timedelta
+from operator import attrgetter
+from typing import NamedTuple
+
+from engram.projections.primary.rows import MessageRow
+from engram.recall.text import date_words
+from engram.recall.text.date_translation import in_english
+from engram.recall.text.date_words import MONTH_NUMBERS
+from engram.recall.text.terms import MONTHS, WEEKDAYS
+
+MINUTE_MS = 60_000
+
+
+def local_ms(message: MessageRow) -> int:
+    """Return when a message was said, as its client's clock showed it; as UTC has it when that is not known."""
+    return message.when_ms + MINUTE_MS * (message.utc_offset_min or 0)
+
+
+def utc_offset_minutes(messages: Iterable[MessageRow]) -> int:
+    """Return how many minutes the user's clock is ahead of UTC, by the latest of `messages` that says so; else 0.
+
+    Messages of the user count first: others have the time of a server, which may be in another time zone.
+    """
+    told = [message for message in messages if message.utc_offset_min is not None]
+    said = [message for message in told if message.role == "user"]
+    latest = max(said or told, key=attrgetter("ordinal"), default=None)
+    return 0 if latest is None or latest.utc_offset_min is None else latest.utc_offset_min
+
+
+QUERY_CHARS_MAX = 4096
+SPANS_MAX = 16
+"""Times that are read out of one query."""
+
+_word = re.compile(r"\w+")
+_digit = re.compile(r"\d")
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_EPOCH_DAY = _EPOCH.date()
+_DAY_MS = 86_400_000
+
+
+class Span(NamedTuple):
+    """Milliseconds since the Unix epoch from `start_ms` up to, not including, `end_ms`."""
+
+    start_ms: int
+    end_ms: int
+
+
+class _Days(NamedTuple):
+    """Days from `first` to `last`, both included."""
+
+    first: date
+    last: date
+
+
+_NUMBER_WORDS = "one two three four five six seven eight nine ten"
+_NUMBERS = {word: value for value, word in enumerate(_NUMBER_WORDS.split(), start=1)}
+_NUMBERS |= {"a": 1, "an": 1, "a couple of": 2, "couple of": 2, "a few": 3, "few": 3, "several": 4}
+_COUNT = rf"(?P<count>\d{{1,4}}|{'|'.join(sorted(_NUMBERS, key=len, reverse=True))})"
+_SHORT = "jan|feb|mar|apr|jun|jul|aug|sept?|oct|nov|dec"
+_ENGLISH_MONTH = rf"(?P<month>{'|'.join(MONTHS)}|{_SHORT})\b\.?"
+_NAMES = "|".join(sorted({*MONTHS, *MONTH_NUMBERS}))
+_MONTH = rf"(?P<month>{_NAMES}|{_SHORT})\b\.?"
+_DAY = r"(?P<day>\d{1,2})(?:st|nd|rd|th|er|\.)?"
+_YEAR = r"(?P<year>(?:19|20)\d\d)\b"
+_UNIT = r"(?P<unit>day|week|month|year)"
+_BARE_WEEKDAY = re.compile(
+    rf"(?<!next )\b(?:{'|'.join(WEEKDAYS)})\b|(?<=\bon )(?:{'|'.join(day[:3] for day in WEEKDAYS)})(?=\W*+\Z)"
+)
+_UNIT_DAYS = {"day": 1, "week": 7, "month": 30, "year": 365}
+
+
+class Named(NamedTuple):
+    """The times that a query names."""
+
+    spans: Sequence[Span]
+    days: Sequence[int]
+    """Days that it names by their distance from today: "yesterday", "last Saturday"; counted since the Unix epoch."""
+    text: str
+    """The query without the words for such days: messages of these days do not have them."""
+    rest: str = ""
+    """Its beginning in lower case, without any of the times; empty if it names none."""
+
+
+def read(query: str, now_ms: int, ahead_min: int = 0) -> Named:
+    """Return the times that `query` names, relative to `now_ms`; none if that is outside the years 1 to 9999.
+
+    Days begin where clocks are `ahead_min` minutes ahead of UTC.
+    """
+    ahead_ms = ahead_min * MINUTE_MS
+    try:
+        today = (_EPOCH + timedelta(milliseconds=now_ms + ahead_ms)).date()
+    except OverflowError:
+        return Named([], [], query)
+    rest, words = _read_words(query)
+    if not _may_name(rest, words):
+        return Named([], [], query)
+    text = rest
+    found: list[Span] = []
+    days: list[int] = []
+    for pattern, reader, needed in READERS:
+        if needed and words.isdisjoint(needed):
+            continue
+        named = [_read(reader, match, today) for match in pattern.finditer(rest)]
+        if not named:
+            continue
+        # What one pattern has read, a coarser one must not read again: "7 may 2023" is not also "in 2023".
+        rest = pattern.sub(" ; ", rest)
+        found += [_span(each, ahead_ms) for each in named if each is not None]
+        if reader in _FROM_TODAY:
+            text = pattern.sub(" ", text)
+            days += [(each.first - _EPOCH_DAY).days for each in named if each is not None and each.first == each.last]
+    if not days or len(days) < len(found):  # in "last Friday, 23 January" the date says it all
+        return Named(found[:SPANS_MAX], [], query, rest if found else "")
+    return Named(found[:SPANS_MAX], days[:SPANS_MAX], text + query[QUERY_CHARS_MAX:], rest)
+
+
+def read_loosely(query: str, now_ms: int, ahead_min: int = 0) -> Named:
+    """Like `read`; but if that finds nothing, a weekday by itself is the latest such day, and so is its short form at the end."""
+    named = read(query, now_ms, ahead_min)
+    match = None if named.spans else _BARE_WEEKDAY.search(query[:QUERY_CHARS_MAX].lower())
+    if match is None:
+        return named
+    weekday = next(day for day in WEEKDAYS if day.startswith(match[0]))
+    return read(f"{match.string[: match.start()]}on {weekday}{match.string[match.end() :]}", now_ms, ahead_min)
+
+
+def has_ambiguous_weekday(query: str) -> bool:
+    """Return whether a query names a weekday that may be the coming one: "on Friday", but not "last Friday"."""
+    plain = query[:QUERY_CHARS_MAX].lower()
+    match = _BARE_WEEKDAY.search(plain)
+    return match is not None and not plain.endswith(("last ", "past "), 0, match.start())
+
+
+def names_time(query: str) -> bool:
+    """Return whether `query` may name a time."""
+    return _may_name(*_read_words(query))
+
+
+def _read_words(query: str) -> tuple[str, AbstractSet[str]]:
+    """Return the beginning of a query in lower case, its words for times in a language that the readers know, and its words."""
+    text = query[:QUERY_CHARS_MAX].lower()
+    words = set(_word.findall(text))
+    translated = in_english(text, words)
+    return translated, words if translated is text else set(_word.findall(translated))
+
+
+def _may_name(text: str, words: AbstractSet[str]) -> bool:
+    return not _HINTS.isdisjoint(words) or _digit.search(text) is not None
+
+
+def _read(read: Callable[[re.Match[str], date], _Days | None], match: re.Match[str], today: date) -> _Days | None:
+    try:
+        return read(match, today)
+    except (ValueError, OverflowError):
+        return None
+
+
+def _span(days: _Days, ahead_ms: int) -> Span:
+    first, last = (days.first - _EPOCH_DAY).days, (days.last - _EPOCH_DAY).days
+    return Span(first * _DAY_MS - ahead_ms, (last + 1) * _DAY_MS - ahead_ms)
+
+
+def _month_number(match: re.Match[str]) -> int:
+    name = match["month"]
+    known = MONTH_NUMBERS.get(name)
+    if known is not None:
+        return known
+    return next(number for number, month in enumerate(MONTHS, start=1) if month.startswith(name[:3]))
+
+
+def _calendar_month(year: int, month: int) -> _Days:
+    first = date(year, month, 1)
+    following = date(year + month // 12, month % 12 + 1, 1)
+    return _Days(first, following - timedelta(days=1))
+
+
+def _iso_day(match: re.Match[str], _today: date) -> _Days:
+    day = date.fromisoformat(match.group())
+    return _Days(day, day)
+
+
+def _day_of_month(match: re.Match[str], today: date) -> _Days:
+    """A day, with its year, or the latest one that is not in the future."""
+    month, number = _month_number(match), int(match["day"])
+    if match["year"]:
+        day = date(int(match["year"]), month, number)
+    else:
+        day = date(today.year, month, number)
+        day = day if day <= today else date(today.year - 1, month, number)
+    return _Days(day, day)
+
+
+def _month_of_year(match: re.Match[str], _today: date) -> _Days:
+    return _calendar_month(int(match["year"]), _month_number(match))
+
+
+def _latest_month(match: re.Match[str], today: date) -> _Days:
+    month = _month_number(match)
+    return _calendar_month(today.year if month <= today.month else today.year - 1, month)
+
+
+def _year(match: re.Match[str], _today: date) -> _Days:
+    year = int(match["year"])
+    return _Days(date(year, 1, 1), date(year, 12, 31))
+
+
+def _quantity(match: re.Match[str]) -> int:
+    count = match["count"]
+    return int(count) if count.isdigit() else _NUMBERS.get(count) or date_words.NUMBERS[count]
+
+
+def _unit(match: re.Match[str]) -> str:
+    """Return day, week, month or year."""
+    unit = match["unit"]
+    return date_words.UNITS.get(unit, unit)
+
+
+def _ago(match: re.Match[str], today: date) -> _Days:
+    """A day for days; for larger units half a unit before and after, since people do not count them exactly."""
+    unit_days = _UNIT_DAYS[_unit(match)]
+    day = today - timedelta(days=_quantity(match) * unit_days)
+    slack = timedelta(days=unit_days // 2)
+    return _Days(day - slack, min(day + slack, today))
+
+
+def _past(match: re.Match[str], today: date) -> _Days:
+    count = _quantity(match) if match["count"] else 1
+    return _Days(today - timedelta(days=count * _UNIT_DAYS[match["unit"]]), today)
+
+
+def _last_unit(match: re.Match[str], today: date) -> _Days | None:
+    """The calendar's week, month or year before this one; a day is none."""
+    unit = _unit(match)
+    if unit == "day":
+        return None
+    if unit == "week":
+        monday = today - timedelta(days=today.weekday() + 7)
+        return _Days(monday, monday + timedelta(days=6))
+    if unit == "month":
+        return _calendar_month(today.year - (today.month == 1), (today.month - 2) % 12 + 1)
+    return _Days(date(today.year - 1, 1, 1), date(today.year - 1, 12, 31))
+
+
+def _this_unit(match: re.Match[str], today: date) -> _Days:
+    if match["unit"] == "week":
+        return _Days(today - timedelta(days=today.weekday()), today)
+    return _Days(today.replace(day=1) if match["unit"] == "month" else date(today.year, 1, 1), today)
+
+
+def _weekday(match: re.Match[str], today: date) -> _Days:
+    """The latest such day before today."""
+    back = (today.weekday() - WEEKDAYS.index(match["weekday"]) - 1) % 7 + 1
+    day = today - timedelta(days=back)
+    return _Days(day, day)
+
+
+def _weekend(_match: re.Match[str], today: date) -> _Days:
+    """The latest Saturday and Sunday whose Saturday is before today."""
+    saturday = today - timedelta(days=(today.weekday() - 6) % 7 + 1)
+    return _Days(saturday, saturday + timedelta(days=1))
+
+
+def _near_day(match: re.Match[str], today: date) -> _Days:
+    day = today - timedelta(days=1 if match["word"] in _YESTERDAY else 0)
+    return _Days(day, day)
+
+
+_YESTERDAY = {"yesterday", *date_words.YESTERDAY.split()}
+_NEAR_DAYS = "|".join(["today", "tonight", *sorted(_YESTERDAY), *date_words.TODAY.split()])
+
+_MONTH_WORDS = frozenset({*MONTHS, *MONTH_NUMBERS, *_SHORT.replace("sept?", "sep|sept").split("|")})
+
+
+class _Reader(NamedTuple):
+    """A pattern for one way to name a time, with the function that reads it."""
+
+    pattern: re.Pattern[str]
+    read: Callable[[re.Match[str], date], _Days | None]
+    words: Collection[str]
+    """One of these is in every text that it reads, if there are any: looking for them is faster than for the pattern."""
+
+
+READERS = tuple(
+    _Reader(re.compile(pattern), read, frozenset(needed))
+    for pattern, read, needed in (
+        (r"\b(?:19|20)\d\d-\d\d-\d\d\b", _iso_day, ()),
+        (rf"\b{_DAY}(?: of| de)? {_MONTH}(?:,?(?: de)? {_YEAR})?", _day_of_month, _MONTH_WORDS),
+        (rf"\b{_MONTH} {_DAY}\b(?:,? {_YEAR})?", _day_of_month, _MONTH_WORDS),
+        (rf"\b{_MONTH}(?:,| of| de)? {_YEAR}", _month_of_year, _MONTH_WORDS),
+        (
+            rf"\b(?:in|during|since|of|last|this|by|until) (?:early |late |mid-?)?{_ENGLISH_MONTH}",
+            _latest_month,
+            _MONTH_WORDS,
+        ),
+        (rf"\b{date_words.IN_MONTH} {_MONTH}", _latest_month, _MONTH_WORDS),
+        (date_words.AGO, _ago, date_words.AGO_BEGINS.split()),
+        (date_words.AGO_BEHIND, _ago, date_words.AGO_ENDS.split()),
+        (date_words.LAST, _last_unit, date_words.LAST_BEGINS.split()),
+        (date_words.LAST_BEHIND, _last_unit, date_words.LAST_ENDS.split()),
+        (rf"\b{_COUNT} {_UNIT}s? ago\b", _ago, ["ago"]),
+        (rf"\b(?:past|last|previous) {_COUNT} {_UNIT}s?\b", _past, ["past", "last", "previous"]),
+        (r"\bpast (?:(?P<count>a) )?(?P<unit>day|week|month|year)\b", _past, ["past"]),
+        (r"\b(?:last|previous) (?P<unit>week|month|year)\b", _last_unit, ["last", "previous"]),
+        (r"\bthis (?P<unit>week|month|year)\b", _this_unit, ["this"]),
+        (rf"\b(?:last|past|on|this) (?P<weekday>{'|'.join(WEEKDAYS)})\b", _weekday, WEEKDAYS),
+        (r"\b(?:last|past|this|over the) weekend\b", _weekend, ["weekend"]),
+        (rf"\b(?P<word>{_NEAR_DAYS})\b", _near_day, _word.findall(_NEAR_DAYS)),
+        (rf"\b(?:in|during|since|of) {_YEAR}", _year, ()),
+    )
+)
+"""Finer patterns first."""
+
+_HINTS = frozenset(word for reader in READERS for word in reader.words)
+"""One of these words, or a digit, is in every query that one of the readers reads; most queries hold nothing of the kind."""
+
+_FROM_TODAY = frozenset({_ago, _weekday, _near_day})

@@ -1,0 +1,122 @@
+"""Cluster settings of a node: its own addresses, and those of the other nodes."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from engram.settings import catalog as settings
+from engram.settings.catalog import RaftTls, Setting
+from engram.settings.environment import EnvironmentReader
+from engram.util.addresses import Address
+
+ANY_HOSTS = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
+"""Addresses that bind all interfaces; a peer cannot connect to them."""
+
+LOOPBACK_HOSTS = frozenset({"127.0.0.1", "::1", "localhost"})
+
+CLUSTER_SETTINGS: Sequence[Setting[Any]] = (
+    settings.RAFT_ADDR,
+    settings.RAFT_ADVERTISE_ADDR,
+    settings.ADVERTISE_ADDR,
+    settings.CLUSTER_PEERS,
+    settings.CLUSTER_HTTP_PEERS,
+    settings.RAFT_TLS_DIR,
+    settings.RAFT_TLS,
+)
+"""Settings that a node without NODE_ID does not use."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MemberSettings:
+    """A node as a member of its cluster; all fields are empty for a standalone node."""
+
+    node_id: int | None = None
+    bind: Address | None = None
+    address: str = ""
+    http_address: str = ""
+    peers: Mapping[int, str] = field(default_factory=dict)
+    http_peers: Mapping[int, str] = field(default_factory=dict)
+    tls: RaftTls = "off"
+
+
+def member(reader: EnvironmentReader, http_bind: Address) -> MemberSettings:
+    """Return the cluster settings; `http_bind` is where this node answers clients."""
+    for setting in CLUSTER_SETTINGS:
+        reader.take(setting)  # reports malformed values even where nothing uses them
+    if not reader.given(settings.NODE_ID):
+        reader.warnings.extend(
+            f"{setting.name} is set, but NODE_ID is not: the node runs alone and does not use it"
+            for setting in CLUSTER_SETTINGS
+            if reader.given(setting)
+        )
+        return MemberSettings()
+    node_id, bind = reader.take(settings.NODE_ID), reader.take(settings.RAFT_ADDR)
+    address = _raft_address(reader)
+    http_address = _http_address(reader, node_id, http_bind, address)
+    return MemberSettings(
+        node_id=node_id,
+        bind=bind,
+        address=str(address or ""),
+        http_address=str(http_address or ""),
+        peers=_others(reader, settings.CLUSTER_PEERS, node_id, address),
+        http_peers=_others(reader, settings.CLUSTER_HTTP_PEERS, node_id, http_address),
+        tls=_raft_tls(reader),
+    )
+
+
+def _raft_tls(reader: EnvironmentReader) -> RaftTls:
+    """Return RAFT_TLS. With certificates the default is `required`: a forgotten setting must not mean plain text."""
+    said, has_certificates = reader.take(settings.RAFT_TLS), reader.given(settings.RAFT_TLS_DIR)
+    reader.check(said in {None, "off"} or has_certificates, f"RAFT_TLS is {said!r}: it needs RAFT_TLS_DIR")
+    return said or ("required" if has_certificates else "off")
+
+
+def _raft_address(reader: EnvironmentReader) -> Address | None:
+    """Return where other nodes reach this one's log; None is a problem that has been noted."""
+    reader.check(reader.given(settings.RAFT_ADDR), "NODE_ID is set: it needs RAFT_ADDR")
+    address = reader.take(settings.RAFT_ADVERTISE_ADDR) or reader.take(settings.RAFT_ADDR)
+    reader.check(
+        address is None or address.host not in ANY_HOSTS,
+        f"{address} tells other nodes nothing: RAFT_ADVERTISE_ADDR must name an address that they can reach",
+    )
+    return address
+
+
+def _http_address(
+    reader: EnvironmentReader, node_id: int | None, bind: Address, raft: Address | None
+) -> Address | None:
+    """Return where clients reach this node: the address in the settings, else the one it binds, else the host of its log."""
+    said = reader.take(settings.ADVERTISE_ADDR) or reader.take(settings.CLUSTER_HTTP_PEERS).get(node_id or 0)
+    if said is None:
+        reader.check(
+            bind.port != 0, "ENGRAM_BIND_ADDR has port 0: ENGRAM_ADVERTISE_ADDR must say where clients reach it"
+        )
+        if bind.host in LOOPBACK_HOSTS and raft is not None and raft.host not in LOOPBACK_HOSTS:
+            reader.warnings.append(
+                f"clients are redirected to {bind}, which only this machine reaches: set ENGRAM_ADVERTISE_ADDR"
+            )
+        if bind.host not in ANY_HOSTS:
+            return bind
+        return Address(raft.host, bind.port) if raft is not None else None
+    reader.check(
+        said.host not in ANY_HOSTS,
+        f"{said} tells clients nothing: ENGRAM_ADVERTISE_ADDR must name an address that they can reach",
+    )
+    return said
+
+
+def _others(
+    reader: EnvironmentReader, setting: Setting[dict[int, Address]], node_id: int | None, own: Address | None
+) -> Mapping[int, str]:
+    """Return the addresses of the other nodes in `setting`; this node may be listed, with the address it announces."""
+    nodes = reader.take(setting)
+    for other, address in nodes.items():
+        if other == node_id:
+            reader.check(own in {None, address}, f"{setting.name} has this node at {address}, but it announces {own}")
+        else:
+            reader.check(address != own, f"{setting.name} has node {other} at {address}, which is this node's own")
+            reader.check(
+                address.host not in ANY_HOSTS,
+                f"{setting.name} has node {other} at {address}: no node can be reached there",
+            )
+    return {other: str(address) for other, address in nodes.items() if other != node_id}

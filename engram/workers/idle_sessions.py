@@ -1,0 +1,97 @@
+"""Forgets sessions that nobody has written to for as many days as the operator has set.
+
+Each is forgotten by an entry that names the last change which this has seen. So a session stays if somebody writes to it meanwhile.
+"""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from engram.errors import TimedOutError, UnavailableError
+from engram.events import SessionExpired, optional_digest
+from engram.projections.primary.idle_sessions import UnusedSession, unused
+from engram.projections.primary.store import PrimaryStore
+from engram.projections.state_machine.state import Outcome
+from engram.recorder import Recorder
+from engram.util.clock import Clock
+
+DAY_MS: Final = 86_400_000
+
+PASS_S: Final = 3600.0
+"""Between two looks through all sessions: what is counted is days."""
+
+BATCH: Final = 256
+"""Sessions looked at in one query: some milliseconds."""
+
+BACKLOG_MAX: Final = 256
+"""Deletions that wait to be erased: more come only when there are fewer."""
+
+PAUSE_S: Final = 0.1
+"""Between two batches, and while the eraser is behind: clients come first."""
+
+_log = logging.getLogger(__name__)
+
+
+class UnusedSessions:
+    """Forgets unused sessions, while this node leads. Run one of it."""
+
+    def __init__(
+        self,
+        store: PrimaryStore,
+        recorder: Recorder,
+        clock: Clock,
+        *,
+        days: int,
+        may_record: Callable[[], bool],
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        """`may_record` returns whether all members of the cluster can read the events of this."""
+        self._store = store
+        self._recorder = recorder
+        self._clock = clock
+        self._kept_ms = days * DAY_MS
+        self._may_record = may_record
+        self._sleep = sleep
+
+    async def run(self) -> None:
+        """Forget until cancelled."""
+        while True:
+            try:
+                if self._may_record() and (forgotten := await self.forget()):
+                    _log.info("unused sessions were forgotten", extra={"sessions": forgotten})
+            except (UnavailableError, TimedOutError) as error:
+                _log.info("forgetting unused sessions pauses", extra={"error": str(error)})
+            await self._sleep(PASS_S)
+
+    async def forget(self) -> int:
+        """Look through all sessions, and forget the unused ones; return how many there were.
+
+        Raises:
+            UnavailableError, TimedOutError: One could not be forgotten now.
+        """
+        after: int | None = 0
+        forgotten = 0
+        before_ms = self._clock.now_ms() - self._kept_ms
+        while after is not None:
+            looked = await self._store.ask(partial(unused, after=after, before_ms=before_ms, limit=BATCH))
+            for session in looked.unused:
+                forgotten += await self._forget(session)
+            after = looked.after
+            await self._sleep(PAUSE_S)
+            while len(await self._store.erasures(limit=BACKLOG_MAX, log_is_clean=False)) == BACKLOG_MAX:
+                await self._sleep(PAUSE_S)
+        return forgotten
+
+    async def _forget(self, session: UnusedSession) -> bool:
+        """Forget a session; return False if somebody has written to it since."""
+        event = SessionExpired(
+            session_id=session.session_id,
+            tenant=session.tenant,
+            at_ms=self._recorder.stamp_ms(),
+            last_index=session.updated_index,
+            user_digest=optional_digest(session.tenant, session.user_id),
+        )
+        receipt = await self._recorder.record([event])
+        return receipt.verdicts[0].outcome is Outcome.ACCEPTED

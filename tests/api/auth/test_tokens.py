@@ -1,0 +1,101 @@
+"""Tokens that the holder of a key signs: what is left of the key, and for how long. They are made as docs/security.md says, with a library."""
+
+import json
+from typing import Any
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from engram.events import Reach
+from tests.api.auth.keyed import Keyed
+from tests.api.node import NOW_MS, Node
+
+NOW_S = NOW_MS // 1000
+BASE_62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+
+
+def token(key: str, *, alg: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
+    _, key_id, secret = key.split("_")
+    number = 0
+    for digit in secret[:43]:
+        number = 62 * number + BASE_62.index(digit)
+    signer: Any = Ed25519PrivateKey.from_private_bytes(number.to_bytes(32, "big"))
+    payload = {"exp": NOW_S + 3600, **claims}
+    return jwt.encode(payload, signer if alg == "EdDSA" else "x" * 32, algorithm=alg, headers={"kid": kid or key_id})
+
+
+async def test_a_token_may_do_what_its_key_may(keyed: Keyed) -> None:
+    status, me = await keyed.ask("GET", "/me", token(keyed.keys["write"]))
+
+    assert (status, me["rights"], me["expires_at"]) == (200, ["write"], "2026-05-01T01:00:00.000Z")
+
+
+async def test_a_token_sees_and_writes_only_what_it_claims(keyed: Keyed, node: Node) -> None:
+    owner = keyed.keys["tenant"]
+    for session_id, user_id in (("s1", "ann"), ("s2", "bob")):
+        await keyed.ask("POST", "/sessions", owner, json={"session_id": session_id, "user_id": user_id})
+    anns = token(owner, user_id="ann", rights=["read", "write"])
+
+    assert [each["session_id"] for each in (await keyed.ask("GET", "/sessions", anns))[1]["sessions"]] == ["s1"]
+    message = {"role": "user", "content": "x"}
+    assert (await keyed.ask("POST", "/sessions/s2/messages", anns, json=message))[0] == 404
+    assert (await keyed.ask("DELETE", "/sessions/s1", anns))[1]["code"] == "forbidden"
+    assert (await keyed.ask("POST", "/sessions/s3/messages", anns, json=message))[0] == 204
+    assert (await keyed.ask("GET", "/sessions/s3", owner))[1]["user_id"] == "ann"
+    first = node.entries[-1][0]
+    assert (first.by, first.reach) == (owner.split("_")[1], Reach(user_id="ann"))
+    assert (await keyed.ask("GET", "/export", token(owner, user_id="ann")))[1]["code"] == "forbidden"
+
+
+async def test_a_token_ends_with_its_key(keyed: Keyed) -> None:
+    _, made = await keyed.make(keyed.keys["tenant"], rights=["read"])
+    signed = token(made["key"])
+    assert (await keyed.ask("GET", "/sessions", signed))[0] == 200
+
+    await keyed.ask("DELETE", f"/keys/{made['id']}", keyed.keys["tenant"])
+
+    status, problem = await keyed.ask("GET", "/sessions", signed)
+    assert (status, problem["detail"]) == (401, f"the key {made['id']} was revoked")
+
+
+@pytest.mark.parametrize(
+    ("claims", "told"),
+    [
+        ({"exp": NOW_S}, "has expired"),
+        ({"exp": NOW_S + 90_000}, "longer than 24 hours"),
+        ({"exp": 1e999}, "claims of the token are invalid"),
+        ({"exp": None}, "claims of the token are invalid"),
+        ({"nbf": NOW_S + 600}, "not valid yet"),
+        ({"rights": ["write"]}, "rights that its key does not have: write"),
+        ({"rights": ["operator"]}, "rights that its key does not have"),
+        ({"user_id": "bob"}, "another user_id than its key is limited to"),
+        ({"session_prefix": "mail-"}, "another session_prefix than its key is limited to"),
+        ({"session_prefix": None}, "claims of the token are invalid"),
+        ({"user": "ann"}, "unknown field `user`"),
+        ({"alg": "HS256"}, "not signed with the key that it names"),
+        ({"kid": "000000000000"}, "names a key that this node does not know"),
+    ],
+    ids=lambda value: json.dumps(value) if isinstance(value, dict) else "",
+)
+async def test_what_a_token_may_not_claim(keyed: Keyed, claims: dict[str, Any], told: str) -> None:
+    _, made = await keyed.make(keyed.keys["tenant"], rights=["read"], user_id="ann", session_prefix="chat-")
+    assert (await keyed.ask("GET", "/sessions", token(made["key"], session_prefix="chat-1")))[0] == 200
+
+    status, problem = await keyed.ask("GET", "/sessions", token(made["key"], **claims))
+
+    assert status == 401
+    assert told in problem["detail"]
+
+
+async def test_another_key_signs_nothing_for_this_one(keyed: Keyed) -> None:
+    read, operator = keyed.keys["read"], keyed.keys["operator"]
+
+    assert (await keyed.ask("GET", "/metrics", token(read, kid=operator.split("_")[1])))[0] == 401
+
+
+async def test_a_key_that_a_token_makes_ends_with_the_token(keyed: Keyed) -> None:
+    admin = token(keyed.keys["tenant"])
+
+    assert (await keyed.make(admin, rights=["read"]))[1]["code"] == "forbidden"
+    assert (await keyed.make(admin, rights=["read"], expires_at="2026-05-01T00:30:00Z"))[0] == 200

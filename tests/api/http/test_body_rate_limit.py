@@ -1,0 +1,61 @@
+"""Long bodies come in at a pace; short requests, and a single batch, are not held up."""
+
+import asyncio
+import random
+
+import msgspec
+import pytest
+
+from engram.api.app import build
+from engram.api.http import body_rate_limit
+from engram.api.http.body_rate_limit import AHEAD_S, PACE_BYTES_S, BodyRateLimiter
+from engram.api.server import HttpServer
+from tests.api.node import Node
+from tests.api.wire import exchange, request
+from tests.cluster.waiting import wait_until
+
+MEGABYTE = 1_000_000
+LONG = "All work and no play. " * 10_000
+
+
+def test_a_batch_is_not_held_up_and_many_wait_until_the_pace_allows_the_next() -> None:
+    coming = BodyRateLimiter()
+
+    assert coming.take(MEGABYTE, 100.0) == 0
+    waits = [coming.take(MEGABYTE, 100.0) for _ in range(100)]
+
+    assert waits == sorted(waits)
+    assert round(waits[-1] + AHEAD_S, 3) == 101 * MEGABYTE / PACE_BYTES_S
+
+
+def test_who_sends_slower_than_that_never_waits() -> None:
+    coming, rng, now_s = BodyRateLimiter(), random.Random(1), 0.0
+
+    for _ in range(1000):
+        now_s += 0.02
+        assert coming.take(rng.randrange(MEGABYTE), now_s) == 0
+
+
+async def test_long_bodies_arrive_whole_and_a_short_request_is_answered_meanwhile(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(body_rate_limit, "PACE_BYTES_S", 2 * MEGABYTE)
+    batch = msgspec.json.encode({"messages": [{"role": "user", "content": LONG}] * 5})
+    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    await server.start()
+
+    async def are_coming() -> bool:
+        return server.connections == len(long)
+
+    try:
+        async with asyncio.TaskGroup() as tasks:
+            long = [
+                tasks.create_task(exchange(server, request("POST", f"/sessions/s{number}/messages", batch)))
+                for number in range(3)
+            ]
+            await wait_until(are_coming, "they are read", within_s=30)
+            assert (await exchange(server, request("GET", "/sessions"))).status == 200
+            assert not any(each.done() for each in long)
+    finally:
+        await server.stop()
+    assert [each.result().status for each in long] == [200] * len(long)

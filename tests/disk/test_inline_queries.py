@@ -1,0 +1,245 @@
+"""Small work is done where it is asked for, and in the thread what is beyond the limits."""
+
+import asyncio
+import os
+import sqlite3
+import threading
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from engram.disk.database import Connection, Database, Pragma
+from engram.disk.files import sync
+from engram.disk.inline_queries import (
+    CHECKPOINT_PAGES,
+    COPY_ROWS,
+    SPARED,
+    STEPS_MAX,
+    VALUE_BYTES_MAX,
+    WRITES_MAX,
+    Reader,
+    Writer,
+)
+from engram.errors import CorruptionError
+from engram.projections.primary.queries import snapshot
+from tests.cluster.waiting import wait_until
+
+ROWS = 2 * STEPS_MAX
+LONG = "x" * (VALUE_BYTES_MAX + 1)
+
+
+@asynccontextmanager
+async def reader_of(folder: Path) -> AsyncIterator[Reader]:
+    """Open a file with many short texts, and a long one."""
+    path = folder / "some.db"
+    writer = await Database.open(path, [Pragma("journal_mode", "wal")])
+    await writer.transact(_fill)
+    reader = await Reader.open(path, [Pragma("query_only", 1)], read_only=True)
+    try:
+        yield reader
+    finally:
+        await reader.close()
+        await writer.close()
+
+
+def _fill(connection: Connection) -> None:
+    connection.execute("CREATE TABLE texts (number INTEGER PRIMARY KEY, text TEXT)")
+    connection.executemany("INSERT INTO texts VALUES (?, ?)", [(number, f"text {number}") for number in range(ROWS)])
+    connection.execute("INSERT INTO texts VALUES (?, ?)", (ROWS, LONG))
+
+
+def first_text(connection: Connection) -> tuple[str, int]:
+    """Return a short text, and the thread that read it."""
+    return connection.execute("SELECT text FROM texts WHERE number = 0").fetchone()[0], threading.get_ident()
+
+
+def long_text(connection: Connection) -> tuple[str, int]:
+    """Return the long text, and the thread that read it."""
+    return connection.execute("SELECT text FROM texts WHERE number = ?", (ROWS,)).fetchone()[0], threading.get_ident()
+
+
+def characters(connection: Connection) -> tuple[int, int]:
+    """Return how long all short texts are, and the thread that read them."""
+    query = "SELECT sum(length(text)) FROM texts WHERE number < ?"
+    return connection.execute(query, (ROWS,)).fetchone()[0], threading.get_ident()
+
+
+async def test_a_small_question_is_answered_without_the_thread(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        text, thread = await reader.run_small(first_text)
+
+    assert (text, thread) == ("text 0", threading.get_ident())
+
+
+async def test_a_long_text_is_read_in_the_thread_whole(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        text, thread = await reader.run_small(long_text)
+
+    assert text == LONG
+    assert thread != threading.get_ident()
+
+
+async def test_a_small_question_stays_one_however_often_it_is_asked(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        threads = {(await reader.run_small(first_text))[1] for _ in range(STEPS_MAX // 4)}
+
+    assert threads == {threading.get_ident()}
+
+
+def count_often(connection: Connection) -> int:
+    """Return how many texts there are below 10, in the last of many transactions."""
+    found = 0
+    for _ in range(20):
+        with snapshot(connection):
+            (found,) = connection.execute("SELECT count(*) FROM texts WHERE number < 10").fetchone()
+    return found
+
+
+async def test_a_reader_sees_each_write_however_often_it_was_asked(tmp_path: Path) -> None:
+    def remove_one(connection: Connection) -> None:
+        connection.execute("DELETE FROM texts WHERE number = (SELECT min(number) FROM texts)")
+
+    async with reader_of(tmp_path) as reader:
+        writer = await Database.open(reader.path, ())
+        seen = []
+        for _ in range(4):
+            await writer.transact(remove_one)
+            seen.append({await reader.run_small(count_often) for _ in range(STEPS_MAX // 100)})
+        await writer.close()
+
+    assert seen == [{left} for left in (9, 8, 7, 6)]
+
+
+async def test_a_question_that_reads_much_is_answered_in_the_thread(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        total, thread = await reader.run_small(characters)
+
+    assert total == sum(len(f"text {number}") for number in range(ROWS))
+    assert thread != threading.get_ident()
+
+
+async def test_while_the_thread_is_at_work_a_small_question_waits_for_its_turn(tmp_path: Path) -> None:
+    may_end = threading.Event()
+
+    async with reader_of(tmp_path) as reader:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(reader.run(lambda _: may_end.wait()))
+            await asyncio.sleep(0)
+            asked = group.create_task(reader.run_small(first_text))
+            await asyncio.sleep(0)
+            may_end.set()
+        text, thread = asked.result()
+        _, later_thread = await reader.run_small(first_text)
+
+    assert text == "text 0"
+    assert thread != threading.get_ident()
+    assert later_thread == threading.get_ident()
+
+
+async def test_after_the_disk_was_read_questions_go_to_the_thread_for_a_while(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        await asyncio.to_thread(_forget_pages, tmp_path)
+        threads = [(await reader.run_small(first_text))[1] for _ in range(SPARED + 2)]
+
+    if threads[1] == threading.get_ident():
+        pytest.skip("NOT CHECKED: the folder for temporary files is in memory, or its pages cannot be dropped")
+    assert threads[0] == threads[-1] == threading.get_ident()
+    assert threading.get_ident() not in threads[1:-1]
+
+
+async def test_a_damaged_file_is_reported_as_by_the_thread(tmp_path: Path) -> None:
+    async with reader_of(tmp_path) as reader:
+        with pytest.raises(CorruptionError, match="no such table"):
+            await reader.run_small(lambda connection: connection.execute("SELECT * FROM missing"))
+
+
+def _forget_pages(folder: Path) -> None:
+    """Write a folder's files to the disk, and have the system forget what it remembers of them."""
+    for path in folder.iterdir():
+        sync(path)
+        descriptor = os.open(path, os.O_RDONLY)
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.close(descriptor)
+
+
+@asynccontextmanager
+async def writer_of(folder: Path) -> AsyncIterator[Writer]:
+    """Open a file with an empty table."""
+    writer = await Writer.open(folder / "some.db", [Pragma("journal_mode", "wal"), Pragma("synchronous", 0)])
+    await writer.transact(lambda connection: connection.execute("CREATE TABLE texts (text TEXT UNIQUE)"))
+    try:
+        yield writer
+    finally:
+        await writer.close()
+
+
+def add(text: str) -> Callable[[Connection], int]:
+    """Return what writes a text, and returns the thread that does so."""
+
+    def write(connection: Connection) -> int:
+        connection.execute("INSERT INTO texts VALUES (?)", (text,))
+        return threading.get_ident()
+
+    return write
+
+
+def texts(connection: Connection) -> list[str]:
+    """Return all texts."""
+    return [row[0] for row in connection.execute("SELECT text FROM texts ORDER BY rowid")]
+
+
+async def test_small_writes_are_done_without_the_thread_but_for_one_now_and_then(tmp_path: Path) -> None:
+    async with writer_of(tmp_path) as writer:
+        threads = [await writer.transact_small(add(f"text {number}")) for number in range(WRITES_MAX + 2)]
+        written = await writer.run(texts)
+
+    assert written == [f"text {number}" for number in range(WRITES_MAX + 2)]
+    assert threads[WRITES_MAX] != threading.get_ident()
+    assert threads[0] == threads[-1] == threading.get_ident()
+
+
+async def test_a_small_write_that_fails_is_without_effect(tmp_path: Path) -> None:
+    def twice(connection: Connection) -> None:
+        add("new")(connection)
+        add("old")(connection)
+
+    async with writer_of(tmp_path) as writer:
+        await writer.transact_small(add("old"))
+        with pytest.raises(sqlite3.IntegrityError):
+            await writer.transact_small(twice)
+        await writer.transact_small(add("later"))
+        written = await writer.run(texts)
+
+    assert written == ["old", "later"]
+
+
+async def test_another_connection_copies_the_write_ahead_log_into_the_file(tmp_path: Path) -> None:
+    settings = [Pragma("journal_mode", "wal"), Pragma("synchronous", 0), Pragma("wal_autocheckpoint", 0)]
+    writer = await Writer.open(tmp_path / "some.db", settings)
+    try:
+        await writer.transact(lambda connection: connection.execute("CREATE TABLE texts (text TEXT)"))
+        before_bytes = writer.path.stat().st_size
+        rows = [("x" * 100,)] * COPY_ROWS
+
+        await writer.transact(lambda connection: connection.executemany("INSERT INTO texts VALUES (?)", rows))
+
+        async def is_copied() -> bool:
+            return writer.path.stat().st_size > before_bytes + 100 * COPY_ROWS
+
+        await wait_until(is_copied, "the rows are in the file", within_s=60)
+    finally:
+        await writer.close()
+
+
+@pytest.mark.thorough
+async def test_the_write_ahead_log_of_small_writes_does_not_grow_for_ever(tmp_path: Path) -> None:
+    long = "x" * 100_000
+
+    async with writer_of(tmp_path) as writer:
+        for number in range(10 * WRITES_MAX):
+            await writer.transact_small(add(f"{number} {long}"))
+        size_bytes = (tmp_path / "some.db-wal").stat().st_size
+
+    assert size_bytes < 2 * CHECKPOINT_PAGES * 4096

@@ -1,0 +1,143 @@
+"""What a node, and the leader, say of who is out of the cluster."""
+
+import logging
+from pathlib import Path
+
+import pytest
+
+from engram.errors import ConflictError
+from engram.log import cluster_overview
+from engram.log.cluster_overview import Absences, ParticipationState, why_out
+from tests.log.clusters import formed, nodes
+from tests.log.nodes import until
+
+pytestmark = pytest.mark.usefixtures("channels_end_here")
+
+
+async def test_a_member_with_an_empty_disk_says_who_misses_it_and_forms_nothing(tmp_path: Path) -> None:
+    async with formed(tmp_path) as cluster:
+        holder, *wiped = cluster.running
+        for node in wiped:
+            await node.crash()
+            node.wipe()
+            node.peers = {other.id: other.address for other in wiped if other is not node}
+        for node in wiped:
+            await node.start()
+        await until(lambda: all(node.exchange.claim is not None for node in wiped))
+
+        for node in wiped:
+            trouble = node.cluster.status().trouble
+            assert f"cluster {holder.log.state.cluster_id} knows node {node.id} with another disk" in trouble
+            assert f"`engram cluster remove {node.id}`" in trouble
+            with pytest.raises(ConflictError, match="no new cluster is formed without what that one holds") as raised:
+                await node.cluster.initialize()
+            assert raised.value.code == "already_clustered"
+
+
+async def test_a_member_restored_from_a_backup_takes_no_writes_of_its_own(tmp_path: Path) -> None:
+    async with formed(tmp_path) as cluster:
+        restored = cluster[3]
+        await restored.crash()
+        restored.wipe()
+        restored.is_standalone = True
+        await restored.start()
+        await until(lambda: restored.replica.is_leader)
+
+        await until(lambda: restored.exchange.claim is not None)
+
+        assert not restored.cluster.is_leader
+
+        assert (
+            "empty the data folder here, start this node, and `engram cluster add 3"
+            in restored.cluster.status().trouble
+        )
+
+
+async def test_a_removed_node_says_so_even_if_it_was_away_when_it_was_removed(tmp_path: Path) -> None:
+    async with formed(tmp_path) as cluster:
+        gone = next(node for node in cluster.running if not node.replica.is_leader)
+        await gone.crash()
+        await cluster.leader.cluster.change_membership(sorted({1, 2, 3} - {gone.id}), retain=False)
+
+        await gone.start()
+
+        await until(lambda: "was removed from cluster" in gone.cluster.status().trouble)
+
+
+async def test_the_last_of_three_says_where_nobody_answers(tmp_path: Path) -> None:
+    async with formed(tmp_path) as cluster:
+        last, *others = cluster.running
+        for node in others:
+            await node.crash()
+
+        await until(lambda: "2 of 3 voters are away" in last.cluster.status().trouble)
+
+        for node in others:
+            assert f"node {node.id}: no answer from {node.address}: " in last.cluster.status().trouble
+
+
+async def test_a_node_that_waits_for_an_election_is_in_no_trouble(tmp_path: Path) -> None:
+    async with nodes(tmp_path) as cluster:
+        await cluster.start(1, 2)
+
+        assert "POST /cluster/init on one of them" in cluster[1].cluster.status().trouble
+        await cluster[1].cluster.initialize()
+
+        assert cluster[1].cluster.status().trouble == ""
+
+
+@pytest.mark.thorough
+async def test_the_leader_tells_of_a_member_that_leaves_and_of_its_return(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cluster_overview, "AWAY_S", 0)
+    caplog.set_level(logging.INFO, cluster_overview.__name__)
+    async with formed(tmp_path) as cluster:
+        gone = next(node for node in cluster.running if not node.replica.is_leader)
+        await gone.crash()
+        await until(lambda: cluster.leader.cluster.members_away == 1)
+        await gone.start()
+        await until(lambda: cluster.leader.cluster.members_away == 0)
+
+    told = [(record.levelname, record.message, record.member_id) for record in caplog.records]  # type: ignore[attr-defined]
+    assert ("WARNING", "a member is away", gone.id) in told
+    assert ("INFO", "a member is back", gone.id) in told
+
+
+def test_a_member_that_is_away_for_a_moment_or_for_long_is_told_of_at_most_once(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    caplog.set_level(logging.INFO, cluster_overview.__name__)
+    known = Absences()
+
+    for now_s, missing in [(0, {2}), (1, set()), (2, {2}), (3, {2}), (4, {2}), (9, {2}), (10, set()), (11, set())]:
+        known.update(dict.fromkeys(missing, "why"), {1, 2}, now_s)
+
+    assert [record.message for record in caplog.records] == ["a member is away", "a member is back"]
+
+
+def test_a_member_that_is_back_without_its_disk_is_told_of_again(caplog: pytest.LogCaptureFixture) -> None:
+    known = Absences()
+
+    for now_s, refused in enumerate([(), (), (), (2,), (2,), (), (2,)]):
+        known.update({2: f"why {now_s}"}, {1, 2}, now_s, refused)
+
+    assert [record.reason for record in caplog.records] == ["why 2", "why 3"]  # type: ignore[attr-defined]
+
+
+def test_each_half_of_a_joint_configuration_needs_a_majority_of_its_own() -> None:
+    standing = ParticipationState(
+        node_id=1,
+        address="node-1:9001",
+        cluster_id="c",
+        has_log=True,
+        members={1, 2, 3},
+        voters=[(3,), (1, 2, 3)],
+        leader_id=0,
+        is_stranger=False,
+        claim=None,
+        away={3: "no answer"},
+    )
+
+    assert "no majority, since 1 of 1 voters are away: node 3: no answer" in why_out(standing)
+    assert why_out(standing._replace(voters=[(1, 2, 3)])) == ""

@@ -1,0 +1,34 @@
+"""The process of a front, as it starts."""
+
+import socket
+import subprocess
+import sys
+
+from engram.node.frontends.shared_state import SharedState
+from tests.server_process import PROJECT
+
+CHILD = [
+    "-c",
+    "from engram.processes import child; child.run()",
+    "engram.node.frontends.process:serve",
+    "info",
+    "pretty",
+]
+
+
+def test_it_just_ends_if_the_node_stops_before_it_has_sent_all_that_they_share() -> None:
+    of_node, handing = socket.socketpair()
+    with of_node:
+        SharedState.make().show(of_node)
+
+    with handing, socket.socket() as talking:
+        numbers = [talking.fileno(), handing.fileno()]
+        ended = subprocess.run(
+            [sys.executable, *CHILD, *map(str, numbers)],
+            cwd=PROJECT,
+            pass_fds=numbers,
+            capture_output=True,
+            check=False,
+        )
+
+    assert (ended.returncode, ended.stderr) == (0, b"")

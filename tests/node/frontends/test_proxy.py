@@ -1,0 +1,95 @@
+"""Requests that one process passes on to the HTTP server of another, here in one process."""
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+
+from engram.api.app import Application
+from engram.api.http.connection_limits import ConnectionLimits
+from engram.api.routes import ROUTES
+from engram.api.server import HttpConnections, HttpServer
+from engram.node.frontends.fd_passing import handed_over
+from engram.node.frontends.proxy import ReverseProxy
+from tests.api.hanging_up import HANG_UPS, HangUp, hang_up, run_uncollected, tell
+from tests.api.node import Node, running_node
+from tests.api.wire import request
+
+
+class PassingAll(Application):
+    """Passes on every request."""
+
+    def __init__(self, node: Node, passage: ReverseProxy) -> None:
+        super().__init__(node.services(), ROUTES)
+        self._passage = passage
+
+    async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
+        return await self._passage(request)
+
+
+def pair() -> tuple[socket.socket, socket.socket]:
+    """Return the two ends over which connections are handed."""
+    ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+    for end in ends:
+        end.settimeout(0)
+    return ends
+
+
+def server_of(node: Node, passage: ReverseProxy) -> HttpServer:
+    return HttpServer(PassingAll(node, passage), host="127.0.0.1", port=0, stop_s=1, limits=ConnectionLimits())
+
+
+@asynccontextmanager
+async def passing(node: Node) -> AsyncIterator[HttpServer]:
+    """Serve a node behind another server, which passes on all requests."""
+    ours, theirs = pair()
+    core = HttpConnections(Application(node.services(), ROUTES), stop_s=1, limits=ConnectionLimits())
+    server = server_of(node, ReverseProxy(ours))
+
+    async def take() -> None:
+        async for connection, is_secure in handed_over(theirs):
+            await core.take(connection, is_secure=is_secure)
+
+    with ours, theirs:
+        async with asyncio.TaskGroup() as tasks:
+            await core.open()
+            await server.start()
+            taking = tasks.create_task(take())
+            try:
+                yield server
+            finally:
+                await server.stop()
+                await core.stop()
+                taking.cancel()
+
+
+@pytest.mark.parametrize("how", HANG_UPS, ids=[each.name for each in HANG_UPS])
+def test_a_request_that_breaks_off_is_let_go_of_at_once(tmp_path: Path, how: HangUp) -> None:
+    async def claim() -> None:
+        async with running_node(tmp_path) as node, passing(node) as server:
+            await tell(server)
+            await hang_up(server, how)
+
+    run_uncollected(claim())
+
+
+async def test_a_client_whose_answer_does_not_come_loses_its_connection(tmp_path: Path) -> None:
+    ours, theirs = pair()
+    with ours, theirs:
+        async with running_node(tmp_path) as node:
+            server = server_of(node, ReverseProxy(ours))
+            await server.start()
+            reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
+            writer.write(request("GET", "/health"))
+            handed = await anext(handed_over(theirs))
+            handed.connection.close()
+
+            async with asyncio.timeout(10):
+                assert await reader.read() == b""
+
+            writer.close()
+            await server.stop()

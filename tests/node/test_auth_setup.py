@@ -1,0 +1,98 @@
+"""What a node says at its start of who may reach it."""
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from engram.api.auth.credentials import make_key
+from engram.events import KeyMade
+from engram.node import auth_setup as admission_module
+from engram.node.auth_setup import AuthSetup
+from engram.node.storage import open_node_storage
+from engram.observability.metrics import Metrics
+from engram.settings.catalog import RaftTls
+from engram.settings.config import Config
+from engram.util.addresses import Address
+from engram.util.clock import SystemClock
+from tests.api.fake_cluster import FakeCluster
+from tests.log.nodes import until
+from tests.server_process import find_free_port
+
+KEY = {"ENGRAM_OPERATOR_KEY": "k" * 32}
+OPEN, CLOSED = Address("10.0.0.1", 9001), Address("127.0.0.1", 9001)
+
+
+@pytest.mark.parametrize(
+    ("environ", "bind", "tls", "is_warned"),
+    [
+        (KEY, OPEN, "off", True),
+        (KEY, OPEN, "both", True),
+        (KEY, OPEN, "required", False),
+        (KEY, CLOSED, "off", False),
+        ({}, OPEN, "off", False),
+    ],
+)
+async def test_keys_that_the_port_between_nodes_gives_away_are_warned_of(
+    environ: dict[str, str],
+    bind: Address,
+    tls: RaftTls,
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    *,
+    is_warned: bool,
+) -> None:
+    settings = {"NODE_ID": "1", "RAFT_ADDR": f"127.0.0.1:{find_free_port()}", "ENGRAM_DATA_DIR": str(tmp_path / "data")}
+    config = Config.from_env({**settings, **environ})
+    clock = SystemClock()
+    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as foundation:
+        said = replace(config, raft_bind=bind, raft_tls=tls)
+        admission = await asyncio.to_thread(AuthSetup, said, foundation, clock)
+        async with asyncio.TaskGroup() as group:
+            running = group.create_task(admission.run())
+            for _ in range(5):
+                await asyncio.sleep(0)
+            running.cancel()
+
+    warnings = [record.getMessage() for record in caplog.records if record.name == "engram.node.auth_setup"]
+    assert [message.startswith("requests need keys, but whoever reaches RAFT_ADDR") for message in warnings] == [
+        True
+    ] * is_warned
+
+
+async def of_a_client(_: bytes) -> bytes:
+    raise AssertionError("what a node tells of keys is no client's request")
+
+
+@pytest.mark.parametrize("asked", ["leader", "follower"])
+async def test_the_day_of_last_use_is_noted_once_whichever_node_was_asked(
+    asked: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(admission_module, "NOTE_S", 0.001)
+    config, clock = Config.from_env({"ENGRAM_DATA_DIR": str(tmp_path / "data")}), SystemClock()
+    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as foundation:
+        leading = await asyncio.to_thread(AuthSetup, config, foundation, clock)
+        cluster = FakeCluster()
+        cluster.leader_id, cluster.leader = 2, leading.listening(of_a_client)
+        following = await asyncio.to_thread(AuthSetup, config, replace(foundation, cluster=cluster), clock)
+        text, credential = make_key()
+        made = KeyMade(session_id="", at_ms=clock.now_ms(), name="a key", rights=["read"], **credential._asdict())
+        await foundation.recorder.record([made])
+        one, keys = leading if asked == "leader" else following, foundation.store.keyring.keys
+
+        async with asyncio.TaskGroup() as group:
+            running = group.create_task(one.run())
+            assert one.entrance.visitor({"X-API-Key": text}).is_known
+            await until(lambda: keys[credential.key_id].used_at_ms > 0)
+            noted = foundation.store.applied_index
+            assert one.entrance.visitor({"X-API-Key": text}).is_known
+            assert not one.entrance.take_used()
+            running.cancel()
+
+    assert noted == made_index(keys[credential.key_id].made_index)
+
+
+def made_index(index: int) -> int:
+    """Return the entry after the one that made a key."""
+    return index + 1

@@ -1,0 +1,125 @@
+"""Several nodes may name one place for LanceDB: each has a table of its own there."""
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+
+from engram.observability.metrics import Metrics
+from engram.projections.lance.feed import FeedOptions, LanceFeed
+from engram.projections.lance.lazy_import import driver
+from engram.projections.lance.rows import LanceErasure, Scope
+from engram.projections.lance.store import LanceStore
+from engram.projections.lance.table_name import lance_of
+from engram.projections.primary.rows import EmbeddedRow, Space
+from engram.util.clock import SystemClock
+from tests.cluster.waiting import wait_until
+from tests.projections.embedded import DIMENSION, MODEL, Rows, files_with, found_ids, row, store_at
+
+lancedb, _ = driver()
+SPACE = Space(MODEL, DIMENSION)
+ALL = Scope("default")
+
+
+def node(number: int, place: Path) -> LanceStore:
+    return lance_of(str(place), place.parent / f"data{number}", f"store-{number}", SPACE)
+
+
+def tables(place: Path) -> dict[str, int]:
+    """Return how many rows each table of a place has."""
+    connection = lancedb.connect(str(place))
+    return {name: connection.open_table(name).count_rows() for name in connection.list_tables().tables}
+
+
+async def feed(store: LanceStore, rows: Sequence[EmbeddedRow]) -> None:
+    """Let a node with such messages run until its long-term store has them, and has looked for an older one."""
+    running = LanceFeed(
+        store,
+        Rows(rows),
+        clock=SystemClock(),
+        observer=Metrics(version="test"),
+        log_last_index=100,
+        options=FeedOptions(period_s=0.01),
+    )
+
+    async def is_current() -> bool:
+        return running.status().ready and running.status().cursor == rows[-1].log_index
+
+    task = asyncio.get_running_loop().create_task(running.run())
+    await wait_until(is_current, "all is written", within_s=60)
+    task.cancel()
+    await asyncio.wait([task])
+
+
+async def test_nodes_that_share_a_place_leave_one_another_alone(tmp_path: Path) -> None:
+    place = tmp_path / "shared"
+    stores = [node(number, place) for number in (1, 2, 3)]
+    for store in stores:
+        await store.open(log_last_index=9)
+        await store.add([row(1), row(2)])
+
+    await stores[0].forget([LanceErasure("default", "s1", "m1", 9)])
+    await stores[1].clear()
+    for store in stores:
+        await store.optimize()
+        await store.stop()
+
+    assert tables(place) == {"memories_store-1": 1, "memories_store-2": 0, "memories_store-3": 2}
+
+
+async def test_in_its_own_folder_a_node_keeps_the_name_that_other_tools_know(tmp_path: Path) -> None:
+    store = lance_of(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
+    await store.open(log_last_index=9)
+    await store.stop()
+
+    assert tables(tmp_path / "lancedb") == {"memories": 0}
+
+
+async def test_the_table_of_a_log_that_is_gone_is_made_anew_in_the_nodes_own_folder(tmp_path: Path) -> None:
+    cursors = []
+    for store_id in ("store-1", "store-2"):
+        store = lance_of(str(tmp_path / "lancedb"), tmp_path, store_id, SPACE)
+        await store.open(log_last_index=9)
+        cursors.append(store.cursor)
+        await store.add([row(1)])
+        await store.stop()
+
+    assert cursors == [0, 0]
+    assert tables(tmp_path / "lancedb") == {"memories": 1}
+
+
+async def test_what_the_released_version_wrote_in_the_nodes_own_folder_is_gone_on_with(tmp_path: Path) -> None:
+    await write_released(tmp_path / "lancedb", [row(1), row(2)])
+
+    store = lance_of(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
+    await store.open(log_last_index=9)
+
+    assert store.cursor == 2
+    assert await found_ids(store, ALL) == ["m1", "m2"]
+    await store.stop()
+
+
+async def write_released(place: Path, rows: Sequence[EmbeddedRow]) -> None:
+    released = store_at(place)
+    await released.open(log_last_index=9)
+    await released.add(rows)
+    await released.stop()
+
+
+async def test_what_the_released_version_wrote_elsewhere_moves_to_the_nodes_own_table(tmp_path: Path) -> None:
+    place = tmp_path / "shared"
+    rows = [row(1), row(2, text="SECRET")]
+    await write_released(place, rows)
+
+    await feed(node(1, place), rows)
+
+    assert tables(place) == {"memories_store-1": 2}
+    assert all("memories_store-1" in str(path) for path in files_with(place, "SECRET"))
+
+
+async def test_what_the_released_version_wrote_of_another_log_stays(tmp_path: Path) -> None:
+    place = tmp_path / "shared"
+    await write_released(place, [row(1, message_id="theirs")])
+
+    await feed(node(1, place), [row(1), row(2)])
+
+    assert tables(place) == {"memories": 1, "memories_store-1": 2}

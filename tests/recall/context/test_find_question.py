@@ -1,0 +1,54 @@
+"""What somebody asks is found in what was pasted around it."""
+
+import pytest
+
+from engram.recall.context.find_question import asking
+from engram.recall.context.truncation import shorten
+from tests.recall.rows import TOKENS
+
+LOGS = {
+    "a log": "2026-05-01T10:{0:02}:00Z ERROR worker-{0} failed to fetch /api/orders/{0}: the server is not there",
+    "levels": "INFO  the request {0} of worker {0} was served to the client and is done",
+    "code": "    if rate_{0}(country) is not None and country in TABLE_{0}:",
+    "a table": "Ann;{0};Oslo;{0}.50",
+    "a stack": "  at com.example.orders.Worker{0}.run(Worker.java:{0})",
+}
+ASKED = [
+    "Why is the total wrong?",
+    "Find out why the total is wrong and fix it, but leave the tests alone.",
+    "Fix the failing test please",
+    "Warum ist die Summe falsch, und wie ändere ich das",  # a question without its mark
+    "¿Por qué falla?",
+    "为什么总数不对？",  # noqa: RUF001
+]
+
+
+@pytest.mark.parametrize("asked", ASKED)
+@pytest.mark.parametrize("line", LOGS.values(), ids=LOGS)
+def test_a_question_is_shown_wherever_it_stands_in_a_log(line: str, asked: str) -> None:
+    lines = [line.format(place) for place in range(600)]
+    for place in (0, 300, 600):
+        text = "\n".join([*lines[:place], asked, *lines[place:]])
+        tokens = TOKENS.count(text)
+        for room in (48, 100, 1000):
+            short = shorten(text, tokens, room, TOKENS.count, asking(text))
+
+            assert short.text.count(asked) == 1
+            assert TOKENS.count(short.text) <= room
+            assert 0 < short.left_out_tokens < tokens
+
+
+def test_a_question_of_several_lines_is_found_whole() -> None:
+    asked = "The total is wrong since yesterday.\nWhat do I have to do about that, and who is to blame for it all"
+    text = "\n".join(["12:30 GET /"] * 50 + ["", asked, ""] + ["12:31 GET /"] * 50)
+    place = asking(text)
+
+    assert place is not None
+    assert text[place.start : place.end] == asked
+
+
+def test_nothing_stands_out_of_prose_and_of_a_log() -> None:
+    assert (
+        asking("\n".join(f"This is the sentence {place} of a long story that I told." for place in range(99))) is None
+    )
+    assert asking("\n".join(f"12:{place} GET /" for place in range(99))) is None

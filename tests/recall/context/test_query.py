@@ -1,0 +1,89 @@
+"""What a message asks for besides its words: a period, the previous conversation, the turns before it."""
+
+import pytest
+
+from engram.recall.context.query import EARLY_MESSAGES, Question, question_of
+from tests.recall.rows import NOON_MS, message
+
+GREETING = ("Hi!", "Hello! How can I help you today?")
+RICE = ("How long does basmati rice need?", "Twelve minutes. Shall I set a timer?")
+
+
+def asked(*texts: str) -> Question:
+    """Return the question of a conversation in which user and assistant take turns."""
+    messages = [message(n, text, "assistant" if n % 2 else "user") for n, text in enumerate(texts)]
+    question = question_of(None, messages[-1:], messages, NOON_MS, 0)
+    assert question is not None
+    return question
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["What did we do yesterday?", "recap our chat of monday", "what did I say today", "Was war gestern?", "昨天呢"],
+)
+def test_a_question_with_little_but_a_time_is_about_that_period(text: str) -> None:
+    question = asked(*GREETING, text)
+
+    assert (len(question.period), question.text, question.may_resume) == (1, text, False)
+
+
+def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> None:
+    assert len(asked("My diary has fallen behind badly. What did we discuss on 7. April?").period) == 1
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Which orchid fertilizer did I order yesterday?",
+        "Where have I travelled this year?",
+        "how is the weather today",
+        "on friday please",
+        "book a table for friday",
+        "i went running yesterday",
+    ],
+)
+def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str) -> None:
+    assert asked(*RICE, text).period == ()
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        ("ok lets carry on",),
+        ("lets finish that", "The toast?", "yes add it"),
+        (*GREETING, "can you make it more polite"),
+        (*RICE, "Where did we leave off?"),
+    ],
+)
+def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(texts: tuple[str, ...]) -> None:
+    assert asked(*texts).may_resume
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        ("what is 20 + 20",),
+        ("Explain quicksort.",),
+        ("morning!",),
+        (*RICE, "go ahead"),
+        (*RICE * (EARLY_MESSAGES // 2), "Where did we leave off?"),
+    ],
+)
+def test_a_subject_a_reply_or_a_long_conversation_resumes_nothing(texts: tuple[str, ...]) -> None:
+    assert not asked(*texts).may_resume
+
+
+@pytest.mark.parametrize(("query", "may_resume"), [("tea", False), ("go on", True)])
+def test_a_keyword_of_a_client_resumes_nothing(query: str, *, may_resume: bool) -> None:
+    question = question_of(query, [], [], NOON_MS, 0)
+
+    assert question is not None
+    assert question.may_resume == may_resume
+
+
+def test_a_short_reply_is_searched_for_with_its_turns_but_not_with_a_greeting() -> None:
+    offer = "Hello! Shall I book the ramen restaurant again?"
+
+    assert asked(*RICE, "yes please").text == "\n".join([*RICE, "yes please"])
+    assert asked(*GREETING, "go on").text == "go on"
+    assert asked("Hi!", offer, "yes please").text == f"{offer}\nyes please"

@@ -1,0 +1,87 @@
+"""Messages that are nothing by themselves."""
+
+import pytest
+
+from engram.recall.text.first_person import is_of_reader, is_of_writer
+from engram.recall.text.small_talk import is_small_talk, needs_previous_turns
+from engram.recall.text.word_rarity import informativeness
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Hello!",
+        "Thanks, that was all.",
+        "Good night",
+        "Guten Abend!",
+        "Merci beaucoup",
+        "Gracias, eso es todo.",
+        "Tack så mycket!",
+        "谢谢",
+    ],
+)
+def test_a_greeting_or_a_thank_you_is_small_talk(text: str) -> None:
+    assert is_small_talk(text)
+
+
+@pytest.mark.parametrize(
+    "text", ["Hello, where is my order?", "ok", "yes please", "Thanks, and the second one?", "Good idea", ""]
+)
+def test_what_asks_or_answers_is_not(text: str) -> None:
+    assert not is_small_talk(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["yes please", "go ahead", "the second one", "why?", "no, the other", "same as last time", "ja gerne", "oui", "sí, claro", "And the price?",
+     "Can you send it to him?"],
+)  # fmt: skip
+def test_a_short_answer_leans_on_what_it_answers(text: str) -> None:
+    assert needs_previous_turns(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "What is the capital of Peru?",
+        "How much is my rent?",
+        "Where does Ida live?",
+        "Write a haiku about autumn.",
+        "word " * 50,
+    ],
+)
+def test_a_question_that_says_enough_does_not(text: str) -> None:
+    assert not needs_previous_turns(text)
+
+
+def test_a_text_is_about_who_writes_it_by_its_words() -> None:
+    assert all(
+        map(
+            is_of_writer,
+            [
+                "How much is my rent?",
+                "Wo wohnt meine Schwester?",
+                "Où est notre chat ?",
+                "Where did we stay?",
+                "A bio of me, please",
+            ],
+        )
+    )
+    assert not any(
+        map(
+            is_of_writer,
+            ["What is the capital of Peru?", "How do I boil eggs?", "Erkläre Quicksort.", "Tell me a joke."],
+        )
+    )
+    assert is_of_reader("Shall I book the hotel that you liked?")
+
+
+def test_a_word_tells_the_more_the_rarer_it_is_in_the_world() -> None:
+    assert informativeness("about") == informativeness("4031") == 0
+    assert (
+        0
+        < informativeness("rent")
+        < informativeness("dentist")
+        <= informativeness("ganda")
+        == pytest.approx(4.6, abs=0.01)
+    )

@@ -1,0 +1,73 @@
+"""What of a message counts whole, and what less."""
+
+import pytest
+
+from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.code_fences import prose_of
+from engram.recall.ranking.rank import rank, understand
+from engram.recall.text.term_weights import OPENING_CHARS, name_words, weighted_words
+from tests.recall.conversation import index_of, said
+
+CODE = "See:\n```python\nlake = 1\nlake = 2\n```\nIt rows."
+
+
+def found(texts: list[str], query: str) -> list[int]:
+    """Return the places of the texts by rank, without vectors."""
+    index = index_of([said(place, text) for place, text in enumerate(texts)])
+    return [row.ordinal for row in rank([index], understand(query, 0), lambda _: None, len(texts))]
+
+
+def test_code_is_apart_from_prose_and_repeats_nothing() -> None:
+    assert weighted_words(CODE, "user") == (["see", "it", "rows"], ["python", "lake", "1", "2"])
+
+
+def test_a_fence_that_is_left_open_reaches_to_the_end() -> None:
+    assert weighted_words("Look ```lake = 1", "user") == (["look"], ["lake", "1"])
+
+
+def test_only_an_assistants_tail_counts_less() -> None:
+    text, first = "word " * OPENING_CHARS, OPENING_CHARS // len("word ") + 1
+
+    assert weighted_words(text, "user") == (["word"] * OPENING_CHARS, [])
+    assert weighted_words(text, "assistant") == (["word"] * first, ["word"] * 2 * (OPENING_CHARS - first))
+
+
+def test_a_tail_without_spaces_is_cut_anywhere() -> None:
+    main, rest = weighted_words("茶" * (OPENING_CHARS + 10), "assistant")
+
+    assert (main.count("茶"), rest.count("茶")) == (OPENING_CHARS, 2 * 10)
+
+
+@pytest.mark.parametrize(("text", "prose"), [(CODE, "See:\n\n\nIt rows."), ("```lake```", "```lake```"), ("", "")])
+def test_prose_is_what_is_not_code_where_there_is_some(text: str, prose: str) -> None:
+    assert prose_of(text) == prose
+
+
+def test_a_vector_is_of_prose() -> None:
+    with_code, without = BuiltinEmbedder().embed(["We row.\n```\nx = 1\n```", "We row.\n\n"])
+
+    assert (with_code == without).all()
+
+
+def test_prose_comes_before_code_with_the_same_words_and_both_before_the_rest() -> None:
+    assert found(["tea", "```the lake is deep```", "the lake is deep"], "lake") == [2, 1, 0]
+
+
+@pytest.mark.parametrize(
+    ("text", "inside"),
+    [
+        ("call parseUserName()", ["parse", "user", "name"]),
+        ("HTTPServer and AES", ["http", "server"]),
+        ("parse_user_name", []),
+        ("McX" + "a" * 100, []),
+    ],
+)
+def test_names_with_capitals_have_words_inside(text: str, inside: list[str]) -> None:
+    assert name_words(text) == inside
+
+
+@pytest.mark.parametrize("query", ["parseUserName", "parse_user_name", "where do we parse the user name?"])
+def test_names_in_code_are_found_however_they_are_written(query: str) -> None:
+    texts = ["tea", "the bus", "```def parseUserName(): ...```", "rain", "```def parse_user_name(): ...```", "lake"]
+
+    assert set(found(texts, query)[:2]) == {2, 4}
