@@ -6,7 +6,7 @@ from typing import Annotated
 from msgspec import Meta, Struct, field
 
 from engram.api.as_of import index_of
-from engram.api.handlers.search import SessionContextQuery
+from engram.api.handlers.context import SessionContextQuery
 from engram.api.http.common_schemas import Id
 from engram.api.http.parameters import Words
 from engram.api.http.responses import Reply, json_reply

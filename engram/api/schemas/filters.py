@@ -1,4 +1,4 @@
-"""The filter of a search on the wire; `handlers.search` says what it means.
+"""The filter of a search on the wire; `handlers.message_filters` parses it.
 
 An unknown field is an error here, unlike in other bodies: a search that ignored a misspelt condition would find too much.
 """

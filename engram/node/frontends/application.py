@@ -7,6 +7,7 @@ from aiohttp import web
 from engram.api.app import Application
 from engram.api.auth.origin_guard import is_foreign
 from engram.api.handlers import facts, messages, search, sessions, summaries
+from engram.api.handlers.context import get_context, get_context_of_owner
 from engram.api.http.responses import respond_problem
 from engram.api.http.router import split_target
 from engram.api.request_context import QueryContext
@@ -25,8 +26,8 @@ READS: Final[frozenset[Handler]] = frozenset(
         facts.list_facts,
         messages.get_message,
         messages.list_messages,
-        search.get_context,
-        search.get_context_of_owner,
+        get_context,
+        get_context_of_owner,
         search.search,
         search.search_of_owner,
         sessions.get_session,
