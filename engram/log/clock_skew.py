@@ -12,7 +12,8 @@ from contextlib import suppress
 from engram.log.replica import Replica
 from engram.log.status import StateDigest
 from engram.log.transport_adapter import TransportAdapter
-from engram.log.wire.peer import PeerStatus, StreamError
+from engram.log.wire.grpc_io import StreamError
+from engram.log.wire.peer import PeerStatus
 from engram.util.clock import Clock
 
 OFF_MS = 1_000

@@ -13,10 +13,12 @@ from engram.errors import ConfigError
 from engram.log.address_book import Member
 from engram.log.consensus.types import Entry, Message
 from engram.log.disk.sqlite import SqliteLog
+from engram.log.driver import MessageSender
 from engram.log.duplicate_node import check_only_one, copied, is_running
 from engram.log.replica import Replica
 from engram.log.status import NOTHING_FOLDED, StateDigest
 from engram.log.wire.codec import Hello, Introduction, Welcome
+from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import Identity, Refusal
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import NodeTls
@@ -66,7 +68,7 @@ class _NewerDisk(NamedTuple):
     log_index: int
 
 
-class TransportAdapter:
+class TransportAdapter(MessageSender, TransportHandler):
     """Sends what a replica has for other nodes, and hands it what its transport receives.
 
     A method that raises stops the transport, whose `run` raises the same. The transport awaits the `snapshot_` methods for one

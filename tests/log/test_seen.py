@@ -8,7 +8,7 @@ import pytest
 
 import engram.log.cluster
 from engram.log.wire.codec import Introduction
-from engram.log.wire.peer import StreamError
+from engram.log.wire.grpc_io import StreamError
 from tests.log.clusters import Node, formed
 
 pytestmark = pytest.mark.usefixtures("channels_end_here")

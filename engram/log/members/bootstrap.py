@@ -13,8 +13,8 @@ from engram.log.members.join_checks import UnsettledError, check_forming, has_lo
 from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Introduction
+from engram.log.wire.grpc_io import StreamError
 from engram.log.wire.handshake import FORMING
-from engram.log.wire.peer import StreamError
 
 INTRODUCE_S = 3.0
 """How long a node has to introduce itself."""

@@ -11,7 +11,7 @@ from engram.log.address_book import AddressBook, Member, encode_book
 from engram.log.consensus.types import Change, ChangeKind, ConfChange
 from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
-from engram.log.wire.peer import StreamError
+from engram.log.wire.grpc_io import StreamError
 
 CHANGE_S = 10.0
 """How long a change of the membership may take: two entries, and perhaps some elections."""

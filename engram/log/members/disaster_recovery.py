@@ -13,7 +13,7 @@ from engram.log.address_book import AddressBook, Member, Roster, decode_book
 from engram.log.consensus.types import ChangeKind, decode_conf_change
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.wire.codec import Introduction
-from engram.log.wire.peer import StreamError
+from engram.log.wire.grpc_io import StreamError
 from engram.log.wire.transport import introduce
 from engram.tls.nodes import NodeTls
 

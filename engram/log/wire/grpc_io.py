@@ -11,10 +11,11 @@ import grpc.aio
 
 from engram.errors import AddressError
 from engram.log.wire.handshake import Refusal, RefusedError, check_certificate
-from engram.log.wire.peer import MESSAGE_BYTES_MAX, StreamError, UnansweredError
 from engram.log.wire.tls_mux import HERE, TlsMultiplexer
 from engram.tls.nodes import NodePem, NodeTls, name_of, nodes_named
 
+MESSAGE_BYTES_MAX = 8 * 1024 * 1024
+"""One message, which is a frame of its own if it is large: an entry of 4 MiB and as much again."""
 FRAME_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
 
 STREAMS_MAX = 256
@@ -59,6 +60,18 @@ _BEFORE_THE_CAUSE = "Failed to connect to remote host: "
 _FAILURES = (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError)
 
 _Context: TypeAlias = "grpc.aio.ServicerContext[bytes, bytes]"
+
+
+class StreamError(Exception):
+    """A stream broke, or could not be opened, or was refused by the other end."""
+
+    def __init__(self, detail: str, refusal: Refusal | None = None) -> None:
+        super().__init__(detail)
+        self.refusal = refusal
+
+
+class UnansweredError(StreamError):
+    """The other end does not support the request: it has an older version, or is not ready."""
 
 
 @asynccontextmanager

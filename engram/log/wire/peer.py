@@ -1,25 +1,20 @@
 """The connection to one other node: its outbox, its stream, and the reconnects."""
 
 import asyncio
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from math import inf
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from engram.log.consensus.types import Message, MessageType
 from engram.log.wire import codec
-from engram.log.wire.codec import MalformedMessageError
+from engram.log.wire.codec import Hello, MalformedMessageError, Welcome
+from engram.log.wire.grpc_io import MESSAGE_BYTES_MAX, Outgoing, StreamError
 from engram.log.wire.handshake import Refusal, RefusedError
 from engram.log.wire.outbox import Outbox
 
-if TYPE_CHECKING:
-    from engram.log.wire.grpc_io import Outgoing
-    from engram.log.wire.transport import Transport
-
 BATCH_BYTES_MAX = 1024 * 1024
 """Queued messages are sent in frames of this size, so that a frame delays the next for a few milliseconds only."""
-
-MESSAGE_BYTES_MAX = 8 * 1024 * 1024
-"""One message, which is a frame of its own if it is large: an entry of 4 MiB and as much again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,16 +68,26 @@ class PeerStatus:
     """Why the last stream ended, or the last attempt failed; empty if none did."""
 
 
-class StreamError(Exception):
-    """A stream broke, or could not be opened, or was refused by the other end."""
+class PeerTransport(Protocol):
+    """What a `Peer` needs from the transport that owns it."""
 
-    def __init__(self, detail: str, refusal: Refusal | None = None) -> None:
-        super().__init__(detail)
-        self.refusal = refusal
+    def dial(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+        """Open a message stream to a node."""
 
+    def hello(self, node_id: int) -> Hello:
+        """Return the first message of a new stream to a node."""
 
-class UnansweredError(StreamError):
-    """The other end does not support the request: it has an older version, or is not ready."""
+    def check_welcome(self, node_id: int, welcome: Welcome) -> None:
+        """Raise RefusedError unless `welcome` comes from that node."""
+
+    def backoff_s(self, failures: int) -> float:
+        """Return how long to wait after this many consecutive failed attempts."""
+
+    def report_broken(self, node_id: int) -> None:
+        """Report that an open stream ended."""
+
+    def report_unreachable(self, node_id: int) -> None:
+        """Report that messages were dropped."""
 
 
 class Peer:
@@ -92,7 +97,7 @@ class Peer:
     """
 
     def __init__(
-        self, transport: "Transport", options: PeerOptions, node_id: int, address: str, other_address: str = ""
+        self, transport: PeerTransport, options: PeerOptions, node_id: int, address: str, other_address: str = ""
     ) -> None:
         self.address = address
         """The address in use, or tried now."""
@@ -231,7 +236,7 @@ class Peer:
                 if not self._is_closing:
                     self._transport.report_broken(self._node_id)
 
-    async def _greet(self, stream: "Outgoing") -> None:
+    async def _greet(self, stream: Outgoing) -> None:
         async with asyncio.timeout(self._options.greeting_s):
             await stream.write(codec.encode_batch((), self._transport.hello(self._node_id)))
             welcome = codec.decode_welcome(await stream.read())
@@ -241,7 +246,7 @@ class Peer:
         self._streams += 1
         self._refusal = None
 
-    async def _deliver(self, stream: "Outgoing") -> None:
+    async def _deliver(self, stream: Outgoing) -> None:
         while not stream.is_over:
             if self._is_outdated:
                 return
@@ -262,7 +267,7 @@ class Peer:
         await stream.check()
         raise StreamError("the other end closed the stream")
 
-    async def _wait_end(self, stream: "Outgoing") -> None:
+    async def _wait_end(self, stream: Outgoing) -> None:
         """Wait until the other end has read everything: closing the connection earlier would discard the rest."""
         while not stream.is_over:
             self._wake.clear()

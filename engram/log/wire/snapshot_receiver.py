@@ -5,21 +5,31 @@ See engram/log/wire/snapshot_sender.py for the sender, and for the protocol.
 
 import asyncio
 import hashlib
-from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.wire import codec
-from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart
+from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart, Welcome
+from engram.log.wire.grpc_io import Incoming, StreamError
+from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import Refusal, RefusedError, is_older
-from engram.log.wire.peer import PeerOptions, StreamError
-
-if TYPE_CHECKING:
-    from engram.log.transport_adapter import TransportAdapter
-    from engram.log.wire.grpc_io import Incoming
-    from engram.log.wire.transport import Transport
+from engram.log.wire.peer import PeerOptions
 
 T = TypeVar("T")
+
+
+class ReceiverTransport(Protocol):
+    """What the receiver of snapshots needs from the transport that owns it."""
+
+    async def let_in(self, hello: Hello, stream: Incoming) -> Welcome:
+        """Return the response to `hello`; raises RefusedError if its sender may not send."""
+
+    async def complete(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run `work` to completion, even if the caller is cancelled."""
+
+    async def call_exchange(self, answer: Awaitable[T]) -> T:
+        """Await a call of the handler; raises StreamError if it fails, which stops the transport."""
 
 
 class _Transfer(NamedTuple):
@@ -30,7 +40,7 @@ class _Transfer(NamedTuple):
 class Receiver:
     """Receives one transfer at a time: a newer one replaces the older."""
 
-    def __init__(self, transport: "Transport", exchange: "TransportAdapter", options: PeerOptions) -> None:
+    def __init__(self, transport: ReceiverTransport, exchange: TransportHandler, options: PeerOptions) -> None:
         self._transport = transport
         self._exchange = exchange
         self._options = options
@@ -44,7 +54,7 @@ class Receiver:
         if self._current is not None and self._current.hello.sender == node_id:
             self._current = None
 
-    async def serve(self, stream: "Incoming") -> None:
+    async def serve(self, stream: Incoming) -> None:
         """Take the rows and the message that `stream` brings.
 
         Raises:
@@ -79,7 +89,7 @@ class Receiver:
         self._newest[hello.sender] = hello
         self._current = transfer
 
-    async def _take_rows(self, stream: "Incoming", transfer: _Transfer, after: int) -> None:
+    async def _take_rows(self, stream: Incoming, transfer: _Transfer, after: int) -> None:
         assert transfer.offer.snapshot is not None
         up_to = transfer.offer.snapshot.meta.index
         digest = hashlib.sha256()
@@ -114,7 +124,7 @@ class Receiver:
                 )
             return await self._transport.call_exchange(question())
 
-    async def _frame(self, stream: "Incoming", timeout_s: float) -> SnapshotFrame:
+    async def _frame(self, stream: Incoming, timeout_s: float) -> SnapshotFrame:
         try:
             async with asyncio.timeout(timeout_s):
                 frame = await stream.read()

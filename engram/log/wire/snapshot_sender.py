@@ -11,18 +11,16 @@ receiver's last one has lost it, and reports that.
 import asyncio
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from engram.log.consensus.types import Entry, Message, entry_bytes
 from engram.log.wire import codec
-from engram.log.wire.codec import MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart
+from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart, Welcome
+from engram.log.wire.grpc_io import Outgoing, StreamError
 from engram.log.wire.handshake import RefusedError
-from engram.log.wire.peer import PeerOptions, StreamError
-
-if TYPE_CHECKING:
-    from engram.log.wire.grpc_io import Outgoing
-    from engram.log.wire.transport import Transport
+from engram.log.wire.peer import PeerOptions
 
 PART_BYTES_MAX = 512 * 1024
 """Rows are sent in parts of this size; one row may be larger."""
@@ -46,10 +44,32 @@ class SnapshotProgress:
     """Why it failed; empty while it runs, and if it did not."""
 
 
+class SenderTransport(Protocol):
+    """What the sender of snapshots needs from the transport that owns it."""
+
+    def address_of(self, node_id: int) -> str | None:
+        """Return the address of a peer; None if the node is not a peer."""
+
+    def dial_snapshot(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+        """Open a snapshot stream to a node."""
+
+    def hello(self, node_id: int) -> Hello:
+        """Return the first message of a new stream to a node."""
+
+    def check_welcome(self, node_id: int, welcome: Welcome) -> None:
+        """Raise RefusedError unless `welcome` comes from that node."""
+
+    async def read_rows(self, after: int, up_to: int) -> Sequence[Entry]:
+        """Return the first rows of (after, up_to]; raises StreamError if they cannot be read."""
+
+    def report_snapshot(self, node_id: int, *, ok: bool) -> None:
+        """Report the outcome of a transfer."""
+
+
 class Sender:
     """Sends snapshots to one node at a time; the others wait."""
 
-    def __init__(self, transport: "Transport", options: PeerOptions) -> None:
+    def __init__(self, transport: SenderTransport, options: PeerOptions) -> None:
         self._transport = transport
         self._options = options
         self._task: asyncio.Task[None] | None = None
@@ -159,7 +179,7 @@ class Sender:
             if not (await self._answer(stream, self._options.snapshot_progress_s)).is_installed:
                 raise MalformedMessageError("something else than that it is installed was answered")
 
-    async def _offer(self, stream: "Outgoing", message: Message) -> int:
+    async def _offer(self, stream: Outgoing, message: Message) -> int:
         greeting = SnapshotFrame(hello=self._transport.hello(message.to), offer=message)
         async with asyncio.timeout(self._options.greeting_s):
             await stream.write(codec.encode_frame(greeting))
@@ -172,7 +192,7 @@ class Sender:
             raise MalformedMessageError("where to go on from was not answered")
         return after
 
-    async def _send_rows(self, stream: "Outgoing", message: Message, after: int) -> bytes:
+    async def _send_rows(self, stream: Outgoing, message: Message, after: int) -> bytes:
         """Send the rows after `after`, and return their digest."""
         assert message.snapshot is not None
         up_to = message.snapshot.meta.index
@@ -195,11 +215,11 @@ class Sender:
         self._next_part_s = due_s + size / self._options.snapshot_bytes_per_s
         await asyncio.sleep(due_s - now_s)
 
-    async def _write(self, stream: "Outgoing", part: SnapshotPart) -> None:
+    async def _write(self, stream: Outgoing, part: SnapshotPart) -> None:
         async with asyncio.timeout(self._options.snapshot_progress_s):
             await stream.write(codec.encode_frame(SnapshotFrame(part=part)))
 
-    async def _answer(self, stream: "Outgoing", timeout_s: float) -> SnapshotAnswer:
+    async def _answer(self, stream: Outgoing, timeout_s: float) -> SnapshotAnswer:
         async with asyncio.timeout(timeout_s):
             return codec.decode_answer(await stream.read())
 

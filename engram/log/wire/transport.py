@@ -17,12 +17,13 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.wire import codec
 from engram.log.wire.codec import Hello, Introduction, MalformedMessageError, Welcome
-from engram.log.wire.grpc_io import GrpcServer, Incoming, Outgoing, ask, dial
+from engram.log.wire.grpc_io import GrpcServer, Incoming, Outgoing, StreamError, ask, dial
+from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import (
     HandshakeValidator,
     Identity,
@@ -31,7 +32,7 @@ from engram.log.wire.handshake import (
     check_batch,
     check_certificate,
 )
-from engram.log.wire.peer import Peer, PeerOptions, PeerStatus, StreamError
+from engram.log.wire.peer import Peer, PeerOptions, PeerStatus
 from engram.log.wire.snapshot_receiver import Receiver
 from engram.log.wire.snapshot_sender import Sender, SnapshotProgress
 from engram.tls.nodes import NodeTls
@@ -85,10 +86,6 @@ async def _outcome(work: Awaitable[T]) -> T | _Failed:
         return _Failed(error)
 
 
-if TYPE_CHECKING:
-    from engram.log.transport_adapter import TransportAdapter
-
-
 class Transport:
     """The sending and the receiving side of one node.
 
@@ -106,7 +103,7 @@ class Transport:
         identity: Identity,
         *,
         listen: str,
-        exchange: "TransportAdapter",
+        exchange: TransportHandler,
         rng: random.Random,
         options: PeerOptions | None = None,
         tls: NodeTls | None = None,
@@ -247,7 +244,7 @@ class Transport:
     def send(self, messages: Iterable[Message]) -> None:
         """Queue `messages`, each for the peer it is addressed to. Never waits; what cannot be queued is dropped.
 
-        A snapshot replaces the earlier one for the same node; `TransportAdapter.snapshot_sent` gets the outcome.
+        A snapshot replaces the earlier one for the same node; `TransportHandler.snapshot_sent` gets the outcome.
         """
         for message in messages:
             peer = self._peers.get(message.to)

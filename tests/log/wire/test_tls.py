@@ -13,9 +13,9 @@ from engram.errors import ConfigError
 from engram.log.consensus.types import ConfState, Message, MessageType, Snapshot, SnapshotMeta
 from engram.log.wire import transport
 from engram.log.wire.codec import SnapshotFrame, encode_batch, encode_frame
-from engram.log.wire.grpc_io import Answer, GrpcServer, Serve
+from engram.log.wire.grpc_io import Answer, GrpcServer, Serve, StreamError
 from engram.log.wire.handshake import Refusal
-from engram.log.wire.peer import PeerOptions, StreamError
+from engram.log.wire.peer import PeerOptions
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import CERTIFICATE, KEY, NodeTls, name_of
 from engram.tls.x509 import Authority, Issued

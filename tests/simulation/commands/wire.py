@@ -14,8 +14,8 @@ from unittest.mock import patch
 
 from engram.errors import ConfigError
 from engram.log.wire import transport
+from engram.log.wire.grpc_io import StreamError, UnansweredError
 from engram.log.wire.handshake import Refusal
-from engram.log.wire.peer import StreamError, UnansweredError
 from tests.simulation.dice import Dice
 
 KEEP_ALIVE_S = 7.0
@@ -50,7 +50,7 @@ class _Way:
 
 
 class Link:
-    """A stream between two processes; the client's end, as `engram.log.wire.peer.Stream` has it, is the link itself."""
+    """A stream between two processes; the client's end, as `engram.log.wire.grpc_io.Outgoing` has it, is the link itself."""
 
     def __init__(self, network: "Network", client: Host, address: str, method: str) -> None:
         self.client = client
