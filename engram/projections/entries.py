@@ -14,10 +14,10 @@ BATCH: Final = 1_024
 """Entries that are read at a time."""
 
 GAP_ENTRIES_MAX: Final = 8
-"""Unwanted entries that are read between two wanted ones: cheaper than another hop to the log's thread."""
+"""Unneeded entries that are read between two requested ones: cheaper than another call to the log's thread."""
 
 RUN_ENTRIES_MAX: Final = 256
-"""Entries from the first to the last wanted one of a read."""
+"""The longest span of entries that one read covers."""
 
 Entry_co = TypeVar("Entry_co", bound="LogEntry", covariant=True)
 
@@ -35,7 +35,7 @@ class LogEntry(Protocol):
 
     @property
     def kind(self) -> int:
-        """NORMAL when `data` holds events."""
+        """NORMAL_ENTRY_KIND when `data` holds events."""
 
     @property
     def data(self) -> bytes:

@@ -79,9 +79,9 @@ class Eraser:
             tasks.create_task(self._clean_long_term_until_cancelled())
 
     async def wait_erased(self, index: int) -> None:
-        """Return when what the deletion at `index` forgets is gone from the files of the log and the projections.
+        """Return when the data deleted by the entry at `index` is gone from the files of the log and the projections.
 
-        Returns at once when that deletion had nothing to forget. The entry must have been applied here.
+        Returns at once if there was nothing to erase. The entry must have been applied on this node.
         """
         while not await self._waited(index):  # an entry that deletes many messages is erased in several batches
             pass

@@ -1,7 +1,7 @@
-"""The projector: committed entries in, verdicts out. One task, one transaction a batch.
+"""The projector: applies committed entries to the primary store and delivers their verdicts. One task, one transaction for each batch.
 
-On a follower no request waits for a verdict, and a transaction for one entry costs as much as one for twenty. So it applies
-entries in batches and rests in between, until a request reads: then it folds what is committed before the answer.
+On a follower no request waits for a verdict, and a transaction for one entry costs as much as one for twenty. So a follower waits
+briefly between batches to collect more entries. A read ends that wait: committed entries are folded before it is answered.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ REST_S = 0.020
 """How long a follower gathers entries at most. This does not delay a new leader: an election takes longer."""
 
 REST_ENTRIES_MAX = 256
-"""A node with more entries to fold does not rest: it was down, or is slow."""
+"""A node with more entries than this to fold does not wait between batches: it was down, or is slow."""
 
 DUE_S = 0.100
 """How long a read without an index waits: it need not see the latest entry, and the leader may be gone."""
@@ -66,7 +66,7 @@ class Projector:
         self._store = store
         self._may_rest = may_rest
         self._wanted = asyncio.Event()
-        """Set when a request waits for an entry: it ends the rest."""
+        """Set when a request waits for an entry: it ends the delay between batches."""
         self._expected: dict[int, list[tuple[int, Waiter]]] = {}
         """Log index -> (term, future) of those who proposed an entry for it."""
         self._awaited: list[tuple[int, int, asyncio.Future[None]]] = []
@@ -114,7 +114,7 @@ class Projector:
                 if proposed <= term and not waiter.done():
                     waiter.set_exception(
                         TimedOutError(
-                            f"this node led when it took entry {log_index}, and leads no more; the entry may or may not "
+                            f"this node lost its leadership after it accepted entry {log_index}; the entry may or may not "
                             "be written: retry with the same ids"
                         )
                     )
@@ -126,7 +126,7 @@ class Projector:
         return coming_index if coming_index - self._store.applied_index <= REST_ENTRIES_MAX else 0
 
     async def catch_up(self) -> None:
-        """Wait until reads here see the entry at `due_index`, or for DUE_S: it may not be committed yet."""
+        """Wait until reads here see the entry at `due_index`, or for CATCH_UP_TIMEOUT_S: it may not be committed yet."""
         with suppress(NotReadyError):
             await self.wait_applied(self.due_index, DUE_S)
 
@@ -209,7 +209,7 @@ def _settle(waiter: Waiter, entry: LogEntry, term: int, verdicts: Sequence[Verdi
         waiter.set_result(verdicts)
     else:
         waiter.set_exception(
-            NoLeaderError(f"another leader's entry stands at {entry.index}; nothing was written, so retry")
+            NoLeaderError(f"another leader's entry took index {entry.index}; nothing was written, so retry")
         )
 
 

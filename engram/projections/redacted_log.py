@@ -60,7 +60,7 @@ class Forgetting:
     def __init__(self) -> None:
         self._sessions: set[tuple[str, str]] = set()
         self._is_about_all = False
-        """Whether a user was forgotten: only the fold knows which sessions that ended."""
+        """Whether a user was forgotten: only the fold knows which sessions that deleted."""
 
     def note(self, events: Collection[Event]) -> None:
         """Note the sessions that `events` delete something from. Pass all events after the log index to look back to."""

@@ -46,7 +46,7 @@ async def test_a_changed_byte_in_the_read_models_is_noticed_by_the_node_itself(
         await asyncio.wait([running])
 
     assert metrics.registry.get_sample_value("engram_verify_findings") == 1
-    (told,) = {getattr(record, "first", None) for record in caplog.records if record.message == "upkeep ended"}
+    (told,) = {getattr(record, "first", None) for record in caplog.records if record.message == "maintenance job ended"}
     assert told == "messages: session s, message m1, entry 2: text differs"
 
 

@@ -80,16 +80,16 @@ class Cut(NamedTuple):
 
 
 class PastReads(SessionReads):
-    """What the primary store's reads saw at one log index. Costs nothing to make."""
+    """The primary store's reads as of one log index. Creating one is free."""
 
     def __init__(self, reads: SessionReads, log: Log, log_index: int) -> None:
-        assert log_index <= reads.applied_index, "what is not applied yet is no past"
+        assert log_index <= reads.applied_index, "the horizon must be an applied entry"
         self.present = reads
         self.log = log
         self.horizon = log_index
 
     async def ask(self, question: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
-        """Return the result of `question`, a read-only query of another module."""
+        """Run a read-only `query` on the store's connection, and return its result."""
         return await self.present.ask(question, is_small=is_small)
 
     @property
@@ -175,7 +175,7 @@ class PastReads(SessionReads):
 
 
 def _embedding(doubt: UnresolvedEmbedding, told: Mapping[int, Sequence[Event]]) -> EmbeddingThen:
-    """Return the embedding of a message after the entries in `told_index`."""
+    """Return the embedding that a message had after the entries in its `entry_indexes`."""
     standing = EmbeddingThen("pending", None, ())
     for index in doubt.told_index:
         for event in told.get(index, ()):
@@ -197,7 +197,7 @@ def _embedding(doubt: UnresolvedEmbedding, told: Mapping[int, Sequence[Event]]) 
 
 
 def _doubts(connection: Connection, horizon: int, session_key: int, first: int, end: int) -> list[UnresolvedEmbedding]:
-    """Return the messages with ordinals from `first` up to, not including, `end` whose vectors may have been others, or none."""
+    """Return the messages with ordinals from `first` up to, not including, `end` whose embedding may have differed at the horizon."""
     with snapshot(connection):
         rows = connection.execute(_DOUBTS, (session_key, first, end, horizon)).fetchall()
         return [_doubt(connection, horizon, session_key, *row) for row in rows]

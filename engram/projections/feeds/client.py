@@ -107,7 +107,7 @@ class Feeds:
             self._waiting_erasures -= 1
 
     async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within NEAREST_S."""
+        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
         if self._channel is None or not self._status.lance.ready:
             return None
         try:
@@ -138,7 +138,7 @@ class Feeds:
         try:
             _take_over(job, await self._channel.ask(rpc_methods.VERIFY, job))
         except TimedOutError as error:
-            raise TimedOutError("the process that verified has ended; start it again") from error
+            raise TimedOutError("the process that ran the verification has ended; start it again") from error
         finally:
             self._job = None
 
@@ -176,9 +176,9 @@ class Feeds:
                 self._is_there.set()
                 await channel.ended.wait()
             except TimedOutError:
-                _log.debug("the feeds ended before they had begun")
+                _log.debug("the feeds process exited during startup")
             except EngramError as error:
-                _log.warning("the feeds cannot begin", extra={"error": str(error)})
+                _log.warning("the feeds process cannot start", extra={"error": str(error)})
             finally:
                 self._channel = None
                 self._is_there.clear()

@@ -40,7 +40,7 @@ _log = logging.getLogger(__name__)
 
 
 async def serve(sockets: Sequence[socket.socket], describe: Describe) -> None:
-    """Work for the node at the other end of the socket until that ends. `describe` returns what documents are found by."""
+    """Work for the node at the other end of the socket until that ends. `describe` returns the search data of documents."""
     os.nice(NICENESS)
     bound_memory()
     [end] = sockets
@@ -112,7 +112,7 @@ class _Feeds:
         self._refill = order
         self._feed.refill()
 
-    def _make_way(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - a note is one value
+    def _make_way(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - an RPC handler takes one positional value
         self._store.is_scrubbing = is_scrubbing
 
     async def _reopen(self) -> None:

@@ -1,4 +1,4 @@
-"""The messages between a node and its feeds process, which handles the topics up to REOPEN; the node handles those after it."""
+"""The RPC methods between a node and its feeds process. The process handles those up to REOPEN, the node those after it."""
 
 from types import NoneType
 from typing import Final, NamedTuple
@@ -28,9 +28,9 @@ class FeedsPlan(NamedTuple):
     wanted: Space | None = None
     """If set, LanceDB must hold vectors of this space, and is refilled if it has others."""
     refill: int = 0
-    """Number of the last order to write everything again."""
+    """Sequence number of the last refill request."""
     refilled: int = 0
-    """Number of the last such order that was completed."""
+    """Sequence number of the last refill that was completed."""
     log_last_index: int = 0
 
 
@@ -56,10 +56,10 @@ BEGIN: Final = RpcMethod("begin", FeedsPlan, NoneType)
 FORGET: Final = RpcMethod("forget", LanceErasure, NoneType)
 """Answered when it is done."""
 NEAREST: Final = RpcMethod("nearest", tuple[npt.NDArray[np.float32], Scope, int], optional(Nearest))
-"""What `LongTerm.nearest` takes and returns. Fronts send the node the same request."""
+"""The arguments and result of `LongTermStore.search_nearest`. Frontend processes send the same request to the main process."""
 BECOME: Final = RpcMethod("become", Space, NoneType)
 REFILL: Final = RpcMethod("refill", int, NoneType)
-"""Number of the order; `FeedsStatus.refilled` reports it when it is completed."""
+"""Sequence number of the refill; `FeedsStatus.refilled` reports it on completion."""
 VERIFY: Final = RpcMethod("verify", Job, Job)
 """Answered when the job has ended."""
 MAKE_WAY: Final = RpcMethod("make way", bool, NoneType)

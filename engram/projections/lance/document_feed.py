@@ -1,8 +1,8 @@
-"""The feed of documents: copies what has stood for a while into LanceDB, at the end of each round of the feed of messages.
+"""The feed of documents: copies documents that have stopped changing into LanceDB, at the end of each round of the message feed.
 
-A document may change all the time, and replacing a row writes all rows anew that lie beside it in a file. So a document is copied
-once it has stood for `STANDS_MS`, and looks at the documents are spaced by what they cost. One that never stands is copied once a day:
-else the table would have its old value for ever, although old versions are kept for a bounded time only.
+A document may change constantly, and replacing a row rewrites all other rows in its file. So a document is copied once it has been
+unchanged for `STABLE_AFTER_MS`, and polls are spaced according to their cost. A document that keeps changing is copied once a day.
+Otherwise the table would keep its old value forever, although old versions are retained only for a limited time.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,13 +21,13 @@ STANDS_MS: Final = 60 * 60 * 1000
 """A conversation is over by then: what an agent notes, and corrects with each message, is copied once and not with each change."""
 
 RENEWED_MS: Final = 24 * 60 * 60 * 1000
-"""A row that is older than this gets the present version also of a document that has not stood."""
+"""A row older than this is updated even if its document is still changing."""
 
 LOOK_S: Final = 60.0
-"""Time between two looks. Nobody notices a minute after an hour, and each write leaves a file."""
+"""Time between two polls. A minute hardly matters after an hour, and each write creates a file."""
 
 SHARE: Final = 0.05
-"""At most this part of the time goes into documents: with many of them, looks are rarer."""
+"""The largest share of time spent on documents: with many of them, polls are less frequent."""
 
 BATCH_ROWS: Final = 512
 """Documents of one write: each may have 256 KiB."""
@@ -37,7 +37,7 @@ ADDS_MAX: Final = 50
 
 
 class DocumentFeed:
-    """Copies documents from `source` into the table beside that of `lance`; without `describe` it only forgets."""
+    """Copies documents from `source` into the document table of `lance`. Without `describe` it only erases."""
 
     def __init__(self, lance: LanceStore, source: PrimaryReads, clock: Clock, describe: Describe | None) -> None:
         self._table = DocumentTable(lance, describe)
@@ -46,7 +46,7 @@ class DocumentFeed:
         self._after = 0
         """No document that was changed at or before this log index waits to be copied."""
         self._look_s = self._renewal_s = clock.monotonic_s()
-        """When the next look, and the next renewal, are due."""
+        """When the next poll, and the next refresh, are due."""
         self._adds = 0
         self.is_behind = False
         """Whether more documents may be ready to be copied at once."""
@@ -57,7 +57,7 @@ class DocumentFeed:
         self._begin()
 
     async def clear(self) -> None:
-        """Drop the table; the next writes make it anew."""
+        """Drop the table; the next writes recreate it."""
         await self._table.clear()
         self._begin()
 
@@ -66,7 +66,7 @@ class DocumentFeed:
         await self._table.forget(erasures)
 
     async def write(self) -> int:
-        """Copy a batch of what has stood for long enough, if a look is due; return the number of documents."""
+        """Copy a batch of stable documents if a poll is due; return the number of documents."""
         started_s = self._clock.monotonic_s()
         if self._table.describe is None or started_s < self._look_s:
             return 0
@@ -116,7 +116,7 @@ class DocumentFeed:
 
 
 def _standing(rows: Sequence[DocumentRow], now_ms: int) -> Sequence[DocumentRow]:
-    """Return the first entries of `rows`, up to the first with a document that has not stood for long enough."""
+    """Return the rows of the leading log entries, up to the first entry with a document that changed too recently."""
     # A time that is far ahead was given by a clock that was set back since: nothing waits for it.
     standing = list(takewhile(lambda row: abs(now_ms - row.record.at_ms) >= STANDS_MS, rows))
     if len(standing) == len(rows):

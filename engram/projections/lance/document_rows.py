@@ -15,17 +15,17 @@ from engram.session_ids import labels_of
 TABLE: Final = "documents"
 
 FORMAT: Final = "1"
-"""Raised when the columns change their names or meaning; a table of another format is built afresh."""
+"""Raised when the columns change their names or meaning; a table of another format is rebuilt."""
 
 KEY: Final = ("tenant", "session_id", "record")
 """The columns that tell documents apart."""
 
 SIMILARITY_MIN: Final = 0.999
-"""Of two vectors of the same text, as processors of different makes work them out."""
+"""The lowest similarity between two vectors of the same text that were computed on different processors."""
 
 
 class Searched(NamedTuple):
-    """What documents are found by, in their order."""
+    """The search text and vector of each of some documents, in their order."""
 
     space: Space
     texts: Sequence[str]
@@ -35,7 +35,7 @@ class Searched(NamedTuple):
 
 
 Describe = Callable[[Sequence[RecordRow]], Searched]
-"""Returns what some documents are found by. Any thread may call it."""
+"""Returns the search texts and vectors of documents. It may be called from any thread."""
 
 
 class StoredDocument(NamedTuple):

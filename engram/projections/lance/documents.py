@@ -16,13 +16,13 @@ from engram.projections.lance.store import VERSIONS_KEPT, LanceError, LanceStore
 from engram.projections.primary.rows import DocumentRow, Space
 
 UNCHANGED: Final = "version"
-"""A column to name when rows are written anew as they are."""
+"""A column to name when rows are rewritten as they are."""
 
 _log = logging.getLogger(__name__)
 
 
 class _Version(NamedTuple):
-    """What the table has of a document."""
+    """The stored version of a document."""
 
     row_id: int
     identity: tuple[str, str, str]
@@ -36,13 +36,13 @@ class DocumentTable:
     """
 
     def __init__(self, lance: LanceStore, describe: Describe | None) -> None:
-        """`describe` returns what documents are found by; without it none can be written."""
+        """`describe` returns the search data of documents; without it none can be written."""
         self._lance = lance
         self.describe = describe
         self._table: Any = None
         self._is_swept = False
         self.cursor = 0
-        """The table has every document that had stood for long enough at this log index."""
+        """The table has every document that was stable at this log index."""
 
     @property
     def is_there(self) -> bool:
@@ -99,7 +99,7 @@ class DocumentTable:
         if misfit is None and self.cursor > log_last_index:
             misfit = "belongs to another log"
         if misfit is not None:
-            _log.warning("the table of documents in the long-term store %s, building it afresh", misfit)
+            _log.warning("the table of documents in the long-term store %s, rebuilding it", misfit)
             self._drop(place)
 
     def _look(self, place: Place) -> str | None:
@@ -124,7 +124,7 @@ class DocumentTable:
         place.connection.drop_table(_name(place), ignore_missing=True)
 
     def _add(self, place: Place, rows: Sequence[DocumentRow], cursor: int) -> None:
-        assert self.describe is not None, "the feed of documents has it"
+        assert self.describe is not None, "writing documents requires `describe`"
         searched = self.describe([row.record for row in rows])
         if self._table is None:
             columns = document_rows.schema(place.arrow, searched.space, place.store_id)

@@ -91,7 +91,7 @@ class LongTerm(Protocol):
         """Erase what was logged of a message, or of a record, at or before `up_to_index`; return once it is gone from all files."""
 
     async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within NEAREST_S."""
+        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
 
     def become(self, space: Space) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
@@ -134,7 +134,7 @@ class LanceFeed:
         options: FeedOptions | None = None,
         describe: Describe | None = None,
     ) -> None:
-        """`describe` returns what documents are found by; without it they are not copied."""
+        """`describe` returns the search data of documents; without it they are not copied."""
         self._store = store
         self._documents = DocumentFeed(store, source, clock, describe)
         self._source = source
@@ -183,7 +183,7 @@ class LanceFeed:
             await done
 
     async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within NEAREST_S."""
+        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
         if not self._ready or self._is_stopping or len(vector) != self._store.space.dimension:
             return None
         cursor = self._store.cursor

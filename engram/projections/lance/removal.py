@@ -18,7 +18,7 @@ UNSWEPT: Final = "old versions of the long-term store cannot be removed; was the
 def remove(table: Any, row_ids: Sequence[int], column: str) -> None:
     """Delete rows so that no fragment keeps them under a deletion mark: LanceDB might never rewrite it.
 
-    `column` is any column of the table: it is set to what it is in all rows beside them, which writes these anew.
+    `column` is any column of the table: it is set to what it is in all rows beside them, which rewrites them.
     """
     doomed = of_rows(row_ids)
     others = f"({beside_rows(row_ids)}) AND NOT ({doomed})"

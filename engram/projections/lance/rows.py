@@ -11,7 +11,7 @@ import numpy as np
 from engram.projections.primary.rows import EmbeddedRow, Space
 
 FORMAT = "1"
-"""Raised when the columns change their names or meaning; a table of another format is built afresh."""
+"""Raised when the columns change their names or meaning; a table of another format is rebuilt."""
 
 STORE = "engram.store"
 """In a table's metadata: the store id of the log that it follows. Tables of 0.1.0 do not have it."""
@@ -62,7 +62,7 @@ class Scope(NamedTuple):
 
 
 class Place(NamedTuple):
-    """Where the tables of a node are."""
+    """The connection and naming through which a node's tables are reached."""
 
     connection: Any
     arrow: Any
@@ -71,7 +71,7 @@ class Place(NamedTuple):
     store_id: str | None
     """That of the log which feeds them; None: any."""
     is_local: bool
-    """Whether an unreadable table cannot be the network's fault."""
+    """Whether the tables are on a local disk, so that a read error cannot be a network failure."""
 
 
 class LanceErasure(NamedTuple):
@@ -87,9 +87,9 @@ class LanceErasure(NamedTuple):
 
 
 class Frontier:
-    """The highest ordinal in the table, for each session that was written lately.
+    """Caches the highest stored ordinal of each recently written session.
 
-    A row up to it may belong to a message that is in the table already; a later one cannot.
+    A row up to that ordinal may belong to a message that is already in the table; a later one cannot.
     """
 
     def __init__(self) -> None:
@@ -158,7 +158,7 @@ def misfit(arrow: Any, columns: Any) -> str | None:
         return f"is of format {metadata.get('engram.format')}, not {FORMAT}"
     model, dimension = metadata.get("engram.model"), metadata.get("engram.dimension", "")
     if model is None or not dimension.isdecimal():
-        return "does not say whose vectors it has"
+        return "does not name the model and dimension of its vectors"
     wanted = schema(arrow, Space(model, int(dimension)))
     if not columns.equals(wanted):
         names = sorted(set(wanted.names) ^ set(columns.names))
@@ -289,7 +289,7 @@ def one_of(column: str, values: Iterable[str]) -> str:
 
 
 def literal(value: str) -> str:
-    """Return a text as SQL has it."""
+    """Return a text as a quoted SQL string literal."""
     return "'" + value.replace("'", "''") + "'"
 
 

@@ -11,7 +11,7 @@ Measured behaviour of LanceDB 0.40, and how it is handled here:
 * It drops deleted rows from disk only where they are more than a tenth of a fragment, or the fragment has small
   neighbours. So an update first moves all other rows out of the fragments of what is deleted: then the delete removes
   whole files.
-* Its reads buffer up to 2 GiB, and its threads keep what they freed: bounded in `driver.py`.
+* Its reads buffer up to 2 GiB, and its threads keep what they freed: bounded in `lazy_import.py`.
 * Importing it takes more than a second and 120 MB, so that happens here, in the store's own thread, when it opens.
 """
 
@@ -77,7 +77,7 @@ class LanceHit(NamedTuple):
 
 
 class LanceStore:
-    """A table under any URI that LanceDB takes. It must have no other writer: see `place.py`.
+    """A table under any URI that LanceDB takes. It must have no other writer: see `table_name.py`.
 
     All calls run in one thread of its own, one after the other; none blocks the event loop. Every failure of
     LanceDB is a LanceError, after which the store must be opened again.
@@ -93,7 +93,7 @@ class LanceStore:
         table: Callable[[], str] = lambda: TABLE,
         store_id: str | None = None,
     ) -> None:
-        """`takes_other`: an existing table with vectors of another model is used as it is, until `become` changes it.
+        """`accepts_other_space`: an existing table with vectors of another model is used as it is, until `become` changes it.
 
         `table` returns the table's name; it is called in the store's thread. `store_id` is that of the log which feeds it; None: any.
         """
@@ -167,16 +167,16 @@ class LanceStore:
         return await self._run(lambda: int(self._table.count_rows()))
 
     async def beside(self, work: Callable[[Place], T]) -> T:
-        """Return what `work` makes of the place of this table, in the store's thread. The store must be open."""
+        """Call `work` with the location of this table, in the store's thread, and return its result. The store must be open."""
         return await self._run(lambda: work(self._place()))
 
     async def become(self, space: Space) -> None:
-        """Drop the table and make it anew for another model: the cursor is 0. It need not be open."""
+        """Drop the table and recreate it for another model: the cursor is 0. It need not be open."""
         self.space = space
         await self.clear()
 
     async def clear(self) -> None:
-        """Drop the table and make it anew for this store's model: the cursor is 0. It need not be open."""
+        """Drop the table and recreate it for this store's model: the cursor is 0. It need not be open."""
         await self._run(self._clear)
 
     async def close(self) -> None:
@@ -186,7 +186,7 @@ class LanceStore:
     async def stop(self) -> None:
         """Close it and end its thread, for good.
 
-        A call that takes longer than STOP_S is abandoned and ends with the process: each is one commit, which was
+        A call that takes longer than STOP_TIMEOUT_S is abandoned and ends with the process: each is one commit, which was
         either made or is made again. The import of the driver is not waited for: nothing is open before it ends.
         """
         self._is_stopped = True
@@ -213,11 +213,11 @@ class LanceStore:
         except Exception as error:
             if not self._is_local():
                 raise
-            _log.warning("long-term store unreadable, building it afresh", extra={"error": type(error).__name__})
+            _log.warning("long-term store unreadable, rebuilding it", extra={"error": type(error).__name__})
             self._recreate()
             return
         if misfit is not None:
-            _log.warning("the table of the long-term store %s, building it afresh", misfit)
+            _log.warning("the table of the long-term store %s, rebuilding it", misfit)
             self._recreate()
             return
         self._check(log_last_index)
@@ -243,7 +243,7 @@ class LanceStore:
     def _check(self, log_last_index: int) -> None:
         metadata = self._metadata()
         if self.cursor > log_last_index or not self._is_own(metadata):
-            _log.warning("long-term store belongs to another log, building it afresh", extra={"cursor": self.cursor})
+            _log.warning("long-term store belongs to another log, rebuilding it", extra={"cursor": self.cursor})
             self._recreate()
             return
         model, dimension = metadata["engram.model"], int(metadata["engram.dimension"])
@@ -301,7 +301,7 @@ class LanceStore:
         return Place(self._connection, self._arrow, suffix, self._store_id, self._is_local())
 
     def _is_local(self) -> bool:
-        """Whether an unreadable table cannot be the network's fault."""
+        """Return whether the table is on a local disk, so that a read error cannot be a network failure."""
         return "://" not in self._uri or self._uri.startswith("file:")
 
     def _highest_index(self) -> int:

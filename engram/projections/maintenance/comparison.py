@@ -51,7 +51,7 @@ KEYS: Final[Mapping[str, tuple[str, str]]] = {
 
 
 class StoreDifference(NamedTuple):
-    """The first key of a read model that is not what the log says."""
+    """The first key of a read model whose value differs from what the log implies."""
 
     projection: Literal["primary", "lancedb", "redis"]
     model: str
@@ -71,7 +71,7 @@ class StoreDifference(NamedTuple):
 
 
 def place_of(session_id: str) -> str:
-    """Return how people know a session, which may be one that engram created itself."""
+    """Return a readable name for a session, which may be one that engram created itself."""
     own, of, tenant = session_id.partition(" of tenant ")
     return f"session {session_id}" if is_of_client(own) else f"{title_of(own)}{of}{tenant}"
 

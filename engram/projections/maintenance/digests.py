@@ -24,26 +24,27 @@ if TYPE_CHECKING:  # it takes digests itself
     from engram.projections.primary.read_only_store import AnyStore
 
 POLL_S: Final = 1.0
-"""Time between two looks for new entries."""
+"""Time between two checks for new entries."""
 
 INTERVAL_S: Final = 30.0
 """Minimal time between two passes."""
 
 RESTS: Final = 50.0
-"""Rest after a pass, as a multiple of its working time: two per cent of one core on a node with writes."""
+"""Pause after a pass, as a multiple of its working time: two per cent of one core on a node with writes."""
 
 STEP_RESTS: Final = 1.0
-"""Rest after each step of a pass, as a multiple of its time: others want the disk, and the processor's caches."""
+"""Pause after each step of a pass, as a multiple of its time, to leave the disk and the processor's caches to others."""
 
 WAL_BYTES_MAX: Final = 64 * 1024 * 1024
-"""The write-ahead log cannot shrink during a pass. Once it is so long, the pass does not rest any more."""
+"""The write-ahead log cannot shrink during a pass. Once it has this size, the pass stops pausing."""
 
 GIVES_WAY: Final = 2
-"""Passes in a row that are broken off as soon as an erasure waits. The next one insists: under constant deletions
-no pass would be completed, and nobody would notice that nodes differ."""
+"""Consecutive passes that are aborted as soon as an erasure waits. The next one has priority: otherwise, under constant deletions, no
+pass would complete, and differences between nodes would go unnoticed.
+"""
 
 HELD_UP_S: Final = 4.0
-"""How long a pass that insists lets an erasure wait: an erasure waits longer than this for readers. Such a pass does not rest either."""
+"""How long a pass with priority may delay an erasure, which is less than an erasure waits for readers. Such a pass never pauses."""
 
 LOW_32_BITS: Final = 0xFFFF_FFFF
 
@@ -99,7 +100,7 @@ class Throttle:
         """Rest.
 
         Raises:
-            AbandonedError: An erasure, or the node that stops, waits for the end of the pass.
+            ReadAbortedError: An erasure, or the node that stops, waits for the end of the pass.
         """
         if self.is_over or self._must_give_way():
             raise AbandonedError
@@ -120,7 +121,7 @@ class Throttle:
 
 
 class DigestTaker:
-    """Takes digests of the file at `path`."""
+    """Computes digests of the file at `path` periodically."""
 
     def __init__(
         self,

@@ -24,7 +24,7 @@ async def look(table: DocumentTable, source: PrimaryReads, after: int) -> Stretc
     Raises:
         LanceError: LanceDB failed.
     """
-    assert table.describe is not None, "who compares knows how documents are described"
+    assert table.describe is not None, "comparing documents requires `describe`"
     cursor = table.cursor
     rows = await changed_after(source, after, ROWS)
     end = rows[-1].record.log_index if len(rows) >= ROWS else None

@@ -18,7 +18,7 @@ from engram.projections.state_machine.state import log_index_of
 from engram.util.clock import Clock
 
 OPERATIONS: Final = 10_000
-"""SQLite's virtual machine steps between two looks whether an erasure waits: about a millisecond."""
+"""Steps of SQLite's virtual machine between two checks for a waiting erasure: about a millisecond."""
 
 CONTENTS: Final = 2_000
 """Texts checked in one query: some milliseconds of the thread that answers readers."""
@@ -37,7 +37,9 @@ class Unchecked(NamedTuple):
     table: str
 
     def __str__(self) -> str:
-        return f"SQLite's indexes of the table {self.table} are not compared with it: what was deleted since went first"
+        return (
+            f"SQLite's indexes of the table {self.table} are not compared with it: erasures interrupted every attempt"
+        )
 
 
 Step = StoreDifference | Unchecked | int

@@ -37,7 +37,7 @@ class Job:
         yield self._advance
 
     def note(self, text: str) -> None:
-        """Say what was not compared, and why."""
+        """Add a note, such as what was not compared and why."""
         self.notes.append(text)
 
     def _advance(self, parts: int) -> None:

@@ -1,7 +1,7 @@
-"""Verifying and rebuilding on a running node: one job at a time, in steps with rests, so that requests are answered.
+"""Verifying and rebuilding on a running node: one job at a time, in steps with pauses, so that requests are still served.
 
-A rebuild folds the log into a scratch store, which then replaces the read models. Writes wait only for the last entries
-and for the exchange of the files.
+A rebuild folds the log into a scratch store, which then replaces the read models. Writes wait only for the last entries and for the
+swap of the files.
 """
 
 import asyncio
@@ -139,7 +139,7 @@ class MaintenanceRunner:
         }
         if job.findings:
             extra["first"] = str(job.findings[0])
-        _log.log(level, "upkeep ended", extra=extra)
+        _log.log(level, "maintenance job ended", extra=extra)
 
     async def _work(self, job: Job) -> None:
         match job.what:
@@ -189,7 +189,7 @@ class MaintenanceRunner:
         waited_s = self._clock.monotonic_s() - waited_s
         job.done = job.total = job.log_index = fresh.applied_index
         self._on_replaced()
-        job.note(f"writes waited {waited_s * 1000:.0f} ms while the files changed places")
+        job.note(f"writes waited {waited_s * 1000:.0f} ms while the files were swapped")
 
     async def _follow(self, fresh: PrimaryStore, job: Job, *, left_max: int) -> None:
         await follow(self._read, fresh, self._store, job, clock=self._clock, sleep=self._sleep, left_max=left_max)

@@ -36,7 +36,7 @@ FEED_S: Final = 1.0
 """Time for the feed of LanceDB to write what is new."""
 
 FOUND_MAX: Final = 100
-"""Differences of Redis that are kept: more tell nothing new."""
+"""Differences in Redis that are reported: more would add no information."""
 
 
 class Verification:
@@ -101,7 +101,7 @@ class Verification:
     async def compare_lancedb(self, lance: LanceStore, describe: Describe) -> None:
         """Compare LanceDB with the read models, as far as it was fed; `lance` is closed afterwards.
 
-        `describe` returns what documents are found by.
+        `describe` returns the search data of documents.
 
         Raises:
             LanceError: LanceDB failed.
@@ -166,7 +166,7 @@ async def verify(
 ) -> None:
     """Compare the read models of a running node with its log and, where nothing differs, `lance` with them.
 
-    `describe` returns what documents are found by.
+    `describe` returns the search data of documents.
 
     Raises:
         CorruptionError: The file of the read models cannot be read, or an entry of the log.

@@ -1,7 +1,7 @@
-"""A cache of messages that were read lately: the next context of a session has mostly the same messages as the last one.
+"""A cache of recently read messages: the next context of a session has mostly the same messages as the last one.
 
-The content of a message never changes, so a cached one is valid until it is deleted. Deleted ones are not looked up: places come
-from indexes that have dropped them. Not thread-safe: used on the event loop only.
+The content of a message never changes, so a cached one is valid until it is deleted. Deleted ones are not looked up, because locations
+come from indexes that have dropped them. Not thread-safe: used on the event loop only.
 """
 
 import sys
@@ -13,7 +13,7 @@ from engram.projections.primary.rows import MessageRow, RecordRow, SessionRow
 from engram.util.lru import LRU
 
 BYTES_MAX: Final = 8 * 1024 * 1024
-"""Of single messages, and as much of conversations: some 8 000 messages of a few sentences."""
+"""The limit of each cache: some 8 000 messages of a few sentences."""
 
 MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
@@ -25,7 +25,7 @@ Place = tuple[int, int]
 
 
 class ConversationAsked(NamedTuple):
-    """Which conversation it is, and how many messages of it."""
+    """A session, and the number of its messages that was requested."""
 
     session_id: str
     tenant: str
@@ -33,7 +33,7 @@ class ConversationAsked(NamedTuple):
 
 
 class Found(NamedTuple, Generic[Worked]):
-    """What was got out of the messages before `next_ordinal`."""
+    """The values extracted from a session's messages before `next_ordinal`."""
 
     next_ordinal: int
     things: Sequence[tuple[int, Worked]]
@@ -47,10 +47,10 @@ class ReadCache:
         self._messages: LRU[Place, MessageRow] = LRU(bytes_max)
         self._conversations: LRU[ConversationAsked, Conversation] = LRU(bytes_max)
         self._worked: LRU[tuple[int, Callable[..., Any]], tuple[int, Any]] = LRU(bytes_max)
-        """What was worked out from all records of a session, with the log index of its last change."""
+        """Values derived from all records of a session, with the log index of its last change."""
         self._found: LRU[tuple[int, Callable[..., Any]], Found[Any]] = LRU(bytes_max)
         self.forgotten = 0
-        """How often something was deleted: what was read before that must not be cached after it."""
+        """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
     def messages(self, places: Iterable[Place]) -> dict[Place, MessageRow]:
         """Return those of the messages that are cached."""
@@ -59,7 +59,7 @@ class ReadCache:
     def keep(self, messages: Iterable[MessageRow]) -> None:
         """Cache messages."""
         for message in messages:
-            if message.embedding == "done":  # else that will change
+            if message.embedding == "done":  # otherwise its status will still change
                 self._messages.put(message[:2], message, _size_bytes([message]))
 
     def conversation(self, asked: ConversationAsked) -> Conversation | None:
@@ -72,7 +72,7 @@ class ReadCache:
             self._conversations.put(asked, known, _size_bytes(known.recent))
 
     def worked_out(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Worked]) -> Worked | None:
-        """Return what `work` made of the records of a session, if that has not changed since."""
+        """Return the cached result of `derive` for a session's records; None if there is none, or the session has changed."""
         updated_index, worked = self._worked.get((session.session_key, work)) or (0, None)
         return worked if updated_index == session.updated_index else None
 
@@ -83,22 +83,22 @@ class ReadCache:
         worked: Worked,
         rows: Sequence[RecordRow],
     ) -> None:
-        """Cache what such work made of `rows`."""
+        """Cache the result of `derive` for `rows`."""
         size_bytes = sum(MESSAGE_BYTES + len(row.value) for row in rows)
         self._worked.put((session.session_key, work), (session.updated_index, worked), size_bytes)
 
     def found(self, session_key: int, find: Callable[[MessageRow], Sequence[Worked]]) -> Found[Worked]:
-        """Return what `find` got out of the first messages of a session."""
+        """Return what `extract` has returned so far for the first messages of a session."""
         return self._found.get((session_key, find)) or Found(0, [])
 
     def keep_found(
         self, session_key: int, find: Callable[[MessageRow], Sequence[Worked]], found: Found[Worked]
     ) -> None:
-        """Cache the same of more messages."""
+        """Cache what `extract` returned for the first messages of a session."""
         self._found.put((session_key, find), found, MESSAGE_BYTES * (1 + len(found.things)))
 
     def forget(self) -> None:
-        """Drop all of it: something was deleted, or another file is read."""
+        """Drop everything, after a deletion or a switch to another file."""
         self.forgotten += 1
         self._found.clear()
         self._worked.clear()

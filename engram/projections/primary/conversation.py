@@ -19,7 +19,7 @@ ASKED_MESSAGES_MAX: Final = 4
 """A question may take several consecutive messages."""
 
 ASKED_REACH: Final = 4_096
-"""How many messages before the latest ones are searched for one of a user: two milliseconds at most."""
+"""How many messages before the recent ones are searched for a user's message: two milliseconds at most."""
 
 
 class Conversation(NamedTuple):
@@ -29,7 +29,7 @@ class Conversation(NamedTuple):
     recent: list[MessageRow]
     facts: list[FactRow]
     asked: Sequence[MessageRow] = ()
-    """If no user speaks in `recent`: the last message before it in which one does, and some messages before that, oldest first."""
+    """If `recent` has no user text: the last earlier message that has some, with a few messages before it, oldest first."""
 
 
 def conversation(connection: Connection, horizon: int, session_id: str, tenant: str, limit: int) -> Conversation | None:
@@ -40,7 +40,7 @@ def conversation(connection: Connection, horizon: int, session_id: str, tenant: 
 def conversation_now(
     connection: Connection, horizon: int, session_id: str, tenant: str, limit: int, earlier: Conversation | None
 ) -> Conversation | None:
-    """Return the same, without reading messages again that are in `earlier`, the previous result for the same arguments."""
+    """Like `read_conversation`, but reuse the messages of `previous`, the last result for the same arguments."""
     with snapshot(connection):
         found = session(connection, horizon, session_id, tenant)
         if found is None:
@@ -51,7 +51,7 @@ def conversation_now(
 
 
 def _latest(connection: Connection, row: SessionRow, limit: int, earlier: Conversation | None) -> list[MessageRow]:
-    """Return the last `limit` messages of a session: those that `earlier` has, as long as none was deleted, and the rest."""
+    """Return the last `limit` messages of a session. Those in `previous` are reused unless a message was deleted since."""
     known: list[MessageRow] = []
     first = 0
     if earlier is not None and _only_grew(earlier.session, row):
@@ -68,7 +68,7 @@ def _only_grew(earlier: SessionRow, now: SessionRow) -> bool:
 
 
 def asked_before(connection: Connection, recent: Sequence[MessageRow]) -> Sequence[MessageRow]:
-    """Return `Conversation.asked` for `recent`: nothing if a user speaks there."""
+    """Return `Conversation.earlier_question` for `recent`: empty if that has user text."""
     if not recent or any(map(user_speaks, recent)):
         return ()
     session_key, first = recent[0].session_key, recent[0].ordinal

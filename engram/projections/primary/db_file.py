@@ -21,7 +21,7 @@ from engram.projections.primary.schema import APPLICATION_ID, BLANKED_MAX, COMPA
 _logger = logging.getLogger(__name__)
 
 BUSY_TIMEOUT_S: Final = 5.0
-"""How long a checkpoint waits for the reader, whose hops take milliseconds."""
+"""How long a checkpoint waits for the reader, whose queries take milliseconds."""
 
 _SETTINGS: Final = (
     Pragma("journal_mode", "wal"),
@@ -168,13 +168,13 @@ def _mark(connection: Connection, opened_under: str) -> None:
 
 
 def _has_room_for_another(connection: Connection) -> bool:
-    """Return whether the disk has room for a second copy of the file: without it a start on a full disk would fail each time."""
+    """Return whether the disk has space for a copy of the file. Without this check every start on a full disk would fail."""
     (_, _, path) = connection.execute("PRAGMA database_list").fetchone()
     return disk.free_bytes(Path(path).parent) > disk.size_bytes(Path(path))
 
 
 def _compact(connection: Connection) -> None:
-    """Write the file anew when more of it is blanked than not."""
+    """Rewrite the file if it has more blanked messages than live ones."""
     blanked, messages = connection.execute("SELECT blanked, messages FROM state").fetchone()
     if blanked > max(BLANKED_MAX, messages):
         connection.executescript(COMPACT)

@@ -1,7 +1,7 @@
-"""Which messages have vectors of which space, and which wait for some.
+"""Queries about embeddings: which messages have vectors of which space, and which are pending.
 
-No column has a vector's dimension. All vectors of a log entry were made by one embedder, so any of them gives the dimension of
-all: reading each message's own would read the whole table.
+No column stores a vector's dimension. All vectors of a log entry come from one embedder, so one of them gives the dimension of all;
+reading it for each message would scan the whole table.
 """
 
 # ruff: noqa: S608 - statements are put together from this module's own constants; values are always bound
@@ -18,22 +18,22 @@ _ENTRY: Final = first_slot(1)
 """Slots of an entry."""
 
 _STRETCH: Final = f"""
-WITH stretch AS (
+WITH page AS (
   SELECT slot, session_key, message_id, model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2
-), told AS (
+), sized AS (
   SELECT *, coalesce((
     SELECT length(vector) / 2 FROM vectors v
     WHERE v.slot >= vectors_index * {_ENTRY} AND v.slot < (vectors_index + 1) * {_ENTRY} AND v.session_key > 0 LIMIT 1
-  ), 0) AS dimension FROM stretch
+  ), 0) AS dimension FROM page
 )
 """
-_COUNT: Final = _STRETCH + "SELECT max(slot), model, dimension, count(*) FROM told GROUP BY model, dimension"
+_COUNT: Final = _STRETCH + "SELECT max(slot), model, dimension, count(*) FROM sized GROUP BY model, dimension"
 _OTHERS: Final = (
     _STRETCH
     + """
-SELECT told.slot, s.tenant, s.session_id, told.message_id, c.text
-FROM told CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)
-WHERE model <> ?3 OR (dimension <> ?4 AND dimension <> 0) ORDER BY told.slot
+SELECT sized.slot, s.tenant, s.session_id, sized.message_id, c.text
+FROM sized CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)
+WHERE model <> ?3 OR (dimension <> ?4 AND dimension <> 0) ORDER BY sized.slot
 """
 )
 _WAITING_TENANTS: Final = (
@@ -87,7 +87,7 @@ def pending_embeddings(connection: Connection, *, after: int = 0, limit: int) ->
 
 
 def next_embeddings(connection: Connection, *, limit: int) -> list[PendingEmbedding]:
-    """Return messages that wait for vectors: the oldest, or of each tenant equally many where more wait than `limit`."""
+    """Return pending messages: the oldest, or an equal share of each tenant if at least `limit` are pending."""
     oldest = pending_embeddings(connection, limit=limit)
     tenants = connection.execute(_WAITING_TENANTS).fetchall() if len(oldest) >= limit else []
     if len(tenants) <= 1:

@@ -46,9 +46,9 @@ LIMIT ?
 
 
 def forget_messages(connection: Connection, sessions: Iterable[tuple[int, int]]) -> list[int]:
-    """Delete the messages of ended sessions, given by key and number of messages, but no more than one part.
+    """Delete the messages of deleted sessions, given by key and number of messages, but no more than one part.
 
-    Returns the slots of their contents, which are to be blanked. Part of the caller's transaction.
+    Returns the slots of their contents, which must then be blanked. Runs in the caller's transaction.
     """
     slots: list[int] = []
     for session_key, count in sessions:
@@ -58,7 +58,7 @@ def forget_messages(connection: Connection, sessions: Iterable[tuple[int, int]])
 
 
 def forget_part(connection: Connection, session_keys: Sequence[int]) -> Sequence[int]:
-    """Erase the first messages of ended sessions, with their vectors; return the sessions of which some may be left."""
+    """Erase the next part of the messages and vectors of deleted sessions; return the sessions that may have more."""
     slots: list[int] = []
     done = 0
     while done < len(session_keys) and len(slots) < STEP_ROWS:
@@ -81,7 +81,7 @@ def _forget(connection: Connection, session_key: int, rows_max: int) -> tuple[li
 
 
 def with_messages(connection: Connection, session_keys: Iterable[int]) -> Sequence[int]:
-    """Return those of some ended sessions of which messages or vectors are left."""
+    """Return those of the deleted sessions that still have messages or vectors."""
     return [
         key
         for key in session_keys
@@ -90,7 +90,7 @@ def with_messages(connection: Connection, session_keys: Iterable[int]) -> Sequen
 
 
 def blank(connection: Connection, slots: Sequence[int]) -> None:
-    """Blank the contents at the first of `slots`, one part; part of the caller's transaction."""
+    """Blank the contents at the leading `slots`, up to one part, in the caller's transaction."""
     free_before, done, rows = _free_pages(connection), 0, _ROWS_MIN
     while done < min(len(slots), PART_ROWS):
         some = slots[done : done + rows]
@@ -103,7 +103,7 @@ def blank(connection: Connection, slots: Sequence[int]) -> None:
 
 
 def left(connection: Connection, log_indexes: Collection[int]) -> list[int]:
-    """Return slots of contents in the entries at `log_indexes` whose messages are gone, for one part."""
+    """Return up to one part of the slots in the entries at `log_indexes` that have content but no message."""
     entries = msgspec.json.encode(sorted(log_indexes)).decode()
     return [slot for (slot,) in connection.execute(_LEFT, (entries, PART_ROWS))]
 

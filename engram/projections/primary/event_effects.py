@@ -1,8 +1,7 @@
-"""The effects of log entries: which events have one, and what exists of the things they name.
+"""Queries for which events of the log have an effect, and for the current state of what they refer to.
 
-Nothing is stored for this: the ledger's decisions are read back from the read models. An entry that had an effect is in the
-timeline of its session; a message or fact that counts is the row that its entry made. So the answer holds for a log that
-was rewritten, too.
+Nothing is stored for this: the state machine's decisions are inferred from the read models. An entry that had an effect is in the
+timeline of its session, and an accepted message or fact has a row with its entry's index. So the results also hold for a rewritten log.
 """
 
 from collections.abc import Sequence

@@ -24,7 +24,7 @@ SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM prof
 
 
 class UnusedSession(NamedTuple):
-    """A session that nobody uses."""
+    """A session without recent writes."""
 
     tenant: str
     session_id: str
@@ -33,17 +33,17 @@ class UnusedSession(NamedTuple):
 
 
 class IdleScan(NamedTuple):
-    """What was found among some sessions."""
+    """One page of a scan for idle sessions."""
 
     unused: Sequence[UnusedSession]
     after: int | None
-    """The last of them: the next ones come after this session key. None: there are no more."""
+    """The session key after which the next page begins; None if this is the last page."""
 
 
 def unused(connection: Connection, *, after: int, before_ms: int, limit: int) -> IdleScan:
-    """Look at up to `limit` sessions after the session key `after` for those that were last written to before a time.
+    """Scan up to `limit` sessions after the session key `after` for those last written before `before_ms`.
 
-    Namespaces of documents and homes of users are never among them.
+    Document namespaces and users' home sessions are never included.
     """
     rows = connection.execute(_USED, (after, limit)).fetchall()
     found = [UnusedSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]

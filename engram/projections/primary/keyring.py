@@ -49,9 +49,9 @@ class Keyring(NamedTuple):
     keys: dict[str, Key]
     tenants: dict[str, Tenant]
     keys_index: int
-    """The last entry that changed any of it; 0: none has; NOT_KNOWN."""
+    """The last entry that changed any of it; 0: none has; KEYS_INDEX_UNKNOWN."""
     held: dict[str, TenantUsage]
-    """What each tenant has, unless that is nothing."""
+    """The usage of each tenant that has any data."""
 
     @property
     def has_tenants(self) -> bool:
@@ -84,7 +84,7 @@ class Keyring(NamedTuple):
         return frozenset(nlargest(count, names, key=lambda name: self.held.get(name, NOTHING).messages))
 
     def hold(self, changes: Mapping[str, TenantUsage]) -> None:
-        """Add changes to what tenants have."""
+        """Add `changes` to the usage of tenants."""
         for tenant, change in changes.items():
             held = TenantUsage(*map(add, self.held.pop(tenant, NOTHING), change))
             if held.sessions:
@@ -92,7 +92,7 @@ class Keyring(NamedTuple):
 
 
 def read(connection: Connection, *, good_at_ms: int | None = None) -> Keyring:
-    """Return all keys and tenants; with `good_at_ms` only the keys that have not ended by then."""
+    """Return all keys and tenants; with `valid_at_ms`, only the keys that are valid at that time."""
     if good_at_ms is None:
         rows = connection.execute(f"SELECT {_COLUMNS} FROM keys")  # noqa: S608
     else:
@@ -105,19 +105,19 @@ def read(connection: Connection, *, good_at_ms: int | None = None) -> Keyring:
 
 
 def find_held(connection: Connection, tenants: Iterable[str]) -> dict[str, TenantUsage]:
-    """Return what tenants have; those that have nothing are left out."""
+    """Return the usage of tenants; those without data are omitted."""
     return {row[0]: TenantUsage(*row[1:]) for row in look_up(connection, _HELD, [(tenant,) for tenant in tenants])}
 
 
 def hold(connection: Connection, changes: Mapping[str, TenantUsage]) -> None:
-    """Add changes to what tenants have; part of the caller's transaction."""
+    """Add `changes` to the stored usage of tenants, in the caller's transaction."""
     connection.executemany(_HOLD, [(tenant, *change) for tenant, change in changes.items()])
     if smaller := [(tenant,) for tenant, change in changes.items() if change.sessions < 0]:
         connection.executemany("DELETE FROM holdings WHERE tenant = ? AND sessions = 0", smaller)
 
 
 def find(connection: Connection, key_ids: Collection[str]) -> dict[str, Key]:
-    """Return those of `key_ids` that are there."""
+    """Return the existing keys among `key_ids`."""
     return {row[0]: _key(row) for row in look_up(connection, _KEY, [(key_id,) for key_id in key_ids])}
 
 
@@ -139,13 +139,13 @@ def some_sessions(connection: Connection, tenant: str, limit: int) -> list[str]:
 
 
 def find_tenants(connection: Connection, names: Collection[str]) -> dict[str, Tenant]:
-    """Return those tenants of `names` that are there."""
+    """Return the existing tenants among `names`."""
     rows = (connection.execute(f"{_TENANTS} WHERE tenant = ?", (name,)).fetchone() for name in names)
     return {row[0]: _tenant(row) for row in rows if row is not None}
 
 
 def write(connection: Connection, view: BatchState) -> None:
-    """Write what a batch did to keys and tenants; part of the caller's transaction."""
+    """Write what a batch did to keys and tenants, in the caller's transaction."""
     if not (view.keys.changed or view.keys.changed_tenants):
         return
     connection.executemany(

@@ -30,7 +30,7 @@ _TOMBSTONE = "SELECT 1 FROM tombstones WHERE session_key = ? AND message_id = ?"
 def load(
     connection: Connection, needed: Mapping[tuple[str, str], Needs], stamps: tuple[int, int] | None = None
 ) -> BatchState:
-    """Return a view with what is needed, as far as it exists; `stamps` are its `last_at_ms` and `now_ms`, if they are known."""
+    """Return a `BatchState` with the needed data that exists. `times` are its `last_at_ms` and `now_ms`, if the caller has them."""
     view = BatchState(*(stamps or connection.execute("SELECT last_at_ms, now_ms FROM state").fetchone()))
     if any(needs.user_hashes for needs in needed.values()):
         needed = {**_owned(connection, needed), **needed}

@@ -1,6 +1,6 @@
-"""Things of every kind in projections.db, as a fold loads and changes them; `tables` says how each kind is kept."""
+"""Loading and writing named items (facts and records) for a fold. `tables` declares how each kind is stored."""
 
-# ruff: noqa: S608 - statements are put together from constants of the ledger and of `tables`; values are always bound
+# ruff: noqa: S608 - statements are put together from constants of the state machine and of `tables`; values are always bound
 
 from collections.abc import Iterable, Sequence
 
@@ -13,7 +13,7 @@ from engram.projections.state_machine.state import BatchState, SessionState
 
 
 def load(connection: Connection, life: SessionState, needs: Needs) -> None:
-    """Load the things of a session that a batch needs."""
+    """Load the items of a session that a batch needs."""
     for (kind, field), values in needs.things.items():
         kept, things = THING_TABLES[kind], life.of(kind)
         # Conditions that always hold let SQLite use partial indexes.
@@ -24,7 +24,7 @@ def load(connection: Connection, life: SessionState, needs: Needs) -> None:
 
 
 def take_out(connection: Connection, ended: Sequence[SessionState], lives: Sequence[SessionState]) -> None:
-    """Take out what a batch deleted or replaced; before the rows of the sessions that it ended are deleted."""
+    """Remove the items that a batch deleted or replaced. Call it before the rows of deleted sessions are removed."""
     for kind, kept in THING_TABLES.items():
         name = kept.table.name
         out = f"UPDATE {name} SET session_key = 0" if kept.lingers_for else kept.table.forget
@@ -35,7 +35,7 @@ def take_out(connection: Connection, ended: Sequence[SessionState], lives: Seque
 
 
 def insert(connection: Connection, view: BatchState, lives: Sequence[SessionState]) -> None:
-    """Write what a batch added, and count; after the rows of the sessions that it began are written."""
+    """Insert the items that a batch added, and update the counts. Call it after the rows of new sessions are written."""
     for kind, kept in THING_TABLES.items():
         changed = [(life.key, life.things[kind]) for life in lives if kind in life.things]
         new = [(key, thing) for key, things in changed for thing in things.new.values()]
@@ -58,7 +58,7 @@ def _count(connection: Connection, kept: ThingTable, changes: Sequence[tuple[int
 
 
 def drop_texts(connection: Connection, erasures: Iterable[Erasure]) -> None:
-    """Blank the deleted things that the log is clean of; part of the caller's transaction."""
+    """Blank deleted items that are now erased from the log, in the caller's transaction."""
     tables = {kept.lingers_for: kept.table for kept in THING_TABLES.values()}
     for erasure in erasures:
         if erasure.kind in tables:

@@ -32,12 +32,12 @@ class SessionMark(NamedTuple):
 
     kind: Literal["fact", "summary", "deletion"]
     next_ordinal: int
-    """That of the first message after it."""
+    """The ordinal of the first message after it."""
     log_index: int
 
 
 class Point(NamedTuple):
-    """A message of a session."""
+    """A sampled message of a session."""
 
     ordinal: int
     when_ms: int

@@ -15,7 +15,7 @@ LOOK_S: Final = 1.0
 
 
 class ReadOnlyStore(PrimaryReads):
-    """Answers readers. The writer says when the file is replaced, and when long reads are in its way."""
+    """Serves reads. The writer notifies it when the file is replaced, and when long reads block a scrub."""
 
     def __init__(self, path: Path, reader: Reader) -> None:
         super().__init__(reader)
@@ -23,7 +23,7 @@ class ReadOnlyStore(PrimaryReads):
         self.opening = asyncio.Lock()
         """Held by code that opens the file, and while it is replaced."""
         self.is_scrubbing = False
-        """Whether the writer waits for readers that are in its way."""
+        """Whether the writer is waiting for readers to finish."""
         self._applied_index = 0
 
     @classmethod
@@ -47,13 +47,13 @@ class ReadOnlyStore(PrimaryReads):
         self._applied_index = await self.ask(_applied_index)
 
     async def follow(self) -> None:
-        """Call `look` every LOOK_S, until cancelled."""
+        """Call `look` every POLL_S, until cancelled."""
         while True:
             await asyncio.sleep(LOOK_S)
             await self.look()
 
     async def reopen(self) -> None:
-        """Read the file that has taken the place of the old one, which is closed once it has answered."""
+        """Switch to the file that replaced the old one, which is closed once its queries have finished."""
         await self._turn_to(await open_reader(self.path)).close()
 
 

@@ -1,4 +1,4 @@
-"""What happened last: conversations by their latest message, how each begins and ends, and the facts that were kept last."""
+"""Recent activity: sessions ordered by their latest message, their first and last messages, and the most recently pinned facts."""
 
 from collections.abc import Iterable, Sequence
 from heapq import nlargest
@@ -34,7 +34,7 @@ EXCERPT_CHARACTERS: Final = 4_000
 """Of the messages in `Ends`: more than a title or a preview reads."""
 
 ENDS: Final = 3
-"""Messages at the beginning and at the end of a conversation among which one has words: calls of tools have none."""
+"""Messages read at each end of a conversation, so that one of them has text: tool calls have none."""
 
 
 class ActiveSession(NamedTuple):
@@ -52,7 +52,7 @@ class Ends(NamedTuple):
 
 
 class OwnedFact(NamedTuple):
-    """A pinned fact, and whose it is."""
+    """A pinned fact with its session, user and agent."""
 
     session_id: str
     user_id: str | None

@@ -1,4 +1,4 @@
-"""Questions to projections.db about records. It has the present version of each; earlier ones are in the log (`as_of/records.py`)."""
+"""Queries about records. projections.db has the current version of each; earlier ones are in the log (`as_of/records.py`)."""
 
 from collections.abc import Collection, Sequence
 from typing import Any, Final
@@ -57,7 +57,7 @@ def records(
 
 
 def record_changes(connection: Connection, session_key: int, after: int, known: Collection[str]) -> RecordChanges:
-    """Return how the records of a session differ from those `known` by name at the slot `after`."""
+    """Return how the records of a session have changed since the slot `after`, when it had `previous_names`."""
     with snapshot(connection):
         added = records(connection, PRESENT, session_key, after=after, limit=EVERY)
         row = connection.execute("SELECT record_count FROM sessions WHERE session_key = ?", (session_key,)).fetchone()
@@ -95,7 +95,7 @@ def documents_after(connection: Connection, cursor: int, limit: int) -> list[Doc
 
 
 def expired_records(connection: Connection, now_ms: int, limit: int) -> list[ExpiredRecord]:
-    """Return records whose time is over, the first ones first."""
+    """Return expired records, the earliest expiry first."""
     return [ExpiredRecord(*row) for row in connection.execute(_EXPIRED, (now_ms, limit)).fetchall()]
 
 

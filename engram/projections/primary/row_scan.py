@@ -169,7 +169,7 @@ class Slice(NamedTuple):
 
 
 class Names(NamedTuple):
-    """The ids that clients use for what a row is about; None where nothing has that key."""
+    """The ids by which clients know a row's session and message; None for those that do not exist."""
 
     tenant: str | None
     session_id: str | None
@@ -177,7 +177,7 @@ class Names(NamedTuple):
 
 
 class Forgotten(NamedTuple):
-    """The result of searching some texts for those of deleted messages."""
+    """One page of a scan for content of deleted messages."""
 
     slot: int | None
     """Slot of the first text whose message was deleted; None: there is none."""

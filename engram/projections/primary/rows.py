@@ -1,8 +1,8 @@
-"""What a reader gets out of the projections: one frozen row type a read model.
+"""The row types that reads return: one immutable type for each read model.
 
-`session_key` is the log index that created the session: a session that is deleted and made again under the same
-id has another key, so nothing that was cached for the first life can be taken for the second.
-`ordinal` counts a session's messages from 0 in log order; a deleted message leaves a gap.
+`session_key` is the log index that created the session. A session that is deleted and created again under the same id has another key,
+so nothing cached for the first can be mistaken for the second. `ordinal` counts a session's messages from 0 in log order; a deleted
+message leaves a gap.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -35,10 +35,10 @@ class SessionRow(NamedTuple):
     updated_at_ms: int
     updated_index: int
     message_count: int
-    """Messages that are there now."""
+    """Messages that currently exist."""
     fact_count: int
     token_count: int
-    """Sum of the tokens of the messages that are there now."""
+    """Sum of the tokens of those messages."""
     pending_embeddings: int
     abandoned_embeddings: int
     next_ordinal: int
@@ -46,9 +46,9 @@ class SessionRow(NamedTuple):
     vectors_index: int
     """Log index of the last entry that gave one of its messages vectors."""
     deletions: int
-    """Messages deleted so far: when it grows, a cached recall index must be built afresh."""
+    """Messages deleted so far: when it grows, a cached recall index must be rebuilt."""
     summary_count: int = 0
-    """Summaries that are there now."""
+    """Summaries that currently exist."""
     summarized_count: int = 0
     """Messages that one of them covers."""
     conversation_ordinal: int = 0
@@ -56,7 +56,7 @@ class SessionRow(NamedTuple):
     given_up_ordinal: int = 0
     """Ordinal of the next message when a worker last gave up on summarizing what no summary covers; 0: it did not."""
     record_count: int = 0
-    """Documents and other records that are there now."""
+    """Documents and other records that currently exist."""
 
     @property
     def summary_given_up(self) -> bool:
@@ -82,7 +82,7 @@ class MessageRow(NamedTuple):
     data: str | None = None
     """JSON that the client attached."""
     original: str | None = None
-    """A JSON object: the fields of the client's message that say more than `role` and `text`."""
+    """A JSON object: the fields of the client's message that `role` and `text` do not represent."""
     utc_offset_min: int | None = None
     """Minutes that `occurred_at_ms` was ahead of UTC where the client wrote it; None: not known."""
 
@@ -154,7 +154,7 @@ class RecordRow(NamedTuple):
 
 
 class RecordPosition(NamedTuple):
-    """Where a record stands in the order of changes, and how to read it."""
+    """A record's position in the order of changes, and the keys to read it by."""
 
     changed_slot: int
     slot: int
@@ -171,7 +171,7 @@ class DocumentRow(NamedTuple):
 
 
 class RecordChanges(NamedTuple):
-    """What happened to the records of a session since an earlier look."""
+    """The changes to a session's records since an earlier read."""
 
     added: Sequence[RecordRow]
     """New versions, in order."""
@@ -180,7 +180,7 @@ class RecordChanges(NamedTuple):
 
 
 class ExpiredRecord(NamedTuple):
-    """A record whose time is over, and that is to be deleted if it still has this version."""
+    """An expired record, which is to be deleted if it still has this version."""
 
     tenant: str
     session_id: str

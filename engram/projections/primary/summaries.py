@@ -1,4 +1,4 @@
-"""Summaries in projections.db: what a fold loads and writes, what they say, and what is left to be summarized."""
+"""Summaries in projections.db: loading and writing them for a fold, reading them, and finding messages to summarize."""
 
 from collections.abc import Sequence
 from itertools import pairwise
@@ -87,7 +87,7 @@ def _unnamed_ordinals(connection: Connection, life: SessionState, first: int) ->
 
 
 def write(connection: Connection, summarized: Sequence[tuple[SessionState, SummaryState]]) -> None:
-    """Write summaries and setbacks, and what a session's row says of them."""
+    """Write summaries and summary failures, and update the summary columns of their sessions."""
     change_rows(connection, _FORGET, [(each.slot,) for _, state in summarized for each in state.gone])
     rows = [
         (each.slot, life.key, *each[1:], new.summary_id, new.text, new.tokens, new.at_ms, new.model, new.prompt_version)

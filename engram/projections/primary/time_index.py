@@ -19,10 +19,10 @@ from engram.projections.primary.reads import SessionReads
 from engram.projections.state_machine.fold import Decoded
 
 RUN_ENTRIES: Final = 64
-"""Entries of a run: as many are read, in about a millisecond, to find a place between two marks."""
+"""Entries of a run: reading that many, to find a position between two marks, takes about a millisecond."""
 
 HELD_MS: Final = 1_000
-"""Clocks of a cluster differ by this much, and are set back by it: then the log's time waits until it is reached again."""
+"""Tolerated clock skew. When a clock goes back by no more than this, the log's time stands still until the clock catches up."""
 
 _INSERT: Final = "INSERT OR IGNORE INTO stamps VALUES (?, ?, ?)"
 _INSERT_TURN: Final = "INSERT OR IGNORE INTO turns VALUES (?, ?)"
@@ -184,7 +184,7 @@ async def index_at(reads: SessionReads, log: Log, at_ms: int, now_ms: int) -> in
     """Return the last log index before the first entry that is later than `at_ms`; 0 when all are.
 
     An entry that is later than `now_ms` was stamped by a clock that was ahead. If `at_ms` is now, give or
-    take NOW_MS, such an entry is included.
+    take NOW_TOLERANCE_MS, such an entry is included.
     """
     latest_ms = now_ms if at_ms > now_ms - NOW_MS else FOREVER_MS
     applied_index = reads.applied_index

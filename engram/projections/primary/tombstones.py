@@ -1,8 +1,8 @@
-"""When sessions and the things in them were deleted, so that the import of an older export does not restore them.
+"""Deletion times of sessions and their items, so that importing an older export does not restore them.
 
-A deleted message leaves a tombstone in its session. A session leaves nothing, and a thing's name may be taken again, so what
-counts is the time: all that is older than the deletion was deleted by it. Names are stored as hashes. A forgotten user has a grave,
-too: an export can have sessions of that user which this store never had.
+A deleted message leaves a tombstone in its session. But a deleted session leaves nothing, and an item's name may be reused, so these need
+the time: everything older than the deletion was deleted by it. Names are stored as hashes, in the table `graves`. A forgotten user has a
+tombstone too, because an export can have sessions of that user which this store never had.
 """
 
 from collections.abc import Iterable, Mapping
@@ -18,13 +18,13 @@ ON CONFLICT DO UPDATE SET at_ms = iif(?3, excluded.at_ms, max(at_ms, excluded.at
 
 
 def write(connection: Connection, graves: Iterable[Tombstone]) -> None:
-    """Keep when things were deleted; part of the caller's transaction."""
+    """Store the deletion times, in the caller's transaction."""
     for subject, at_ms, clock_back in graves:
         connection.execute(_DIG, (_key(subject), at_ms, clock_back))
 
 
 def read(connection: Connection, subjects: Iterable[Subject], now_ms: int) -> Mapping[Subject, int]:
-    """Return the time of the last deletion of those of `subjects` that were deleted; times after `now_ms` are ignored."""
+    """Return when each subject was last deleted. Omit those never deleted, or deleted after `now_ms`."""
     found: dict[Subject, int] = {}
     for subject in subjects:
         row = connection.execute("SELECT at_ms FROM graves WHERE grave = ?", (_key(subject),)).fetchone()

@@ -1,4 +1,4 @@
-"""Questions to projections.db about users. Indexes hold hashes of their ids, so users are listed in the order of these."""
+"""Queries about users. The indexes hold hashes of user ids, so users are listed in the order of those hashes."""
 
 from array import array
 from typing import Final, NamedTuple
@@ -28,7 +28,7 @@ class Listed(NamedTuple):
     """A user in a list."""
 
     user_hash: int
-    """The place in the list."""
+    """The sort key of the list, and its cursor."""
     user_id: str
 
 

@@ -35,7 +35,7 @@ REBUILD_ROWS_MAX: Final = 2_000
 
 
 class Written(NamedTuple):
-    """What is to be written of some sessions."""
+    """The writes and removals of one Redis transaction."""
 
     puts: Sequence[Put]
     removals: Sequence[SessionName]
@@ -95,7 +95,7 @@ def _known(short_term: ShortTerm, before: Known | None, window: int) -> Known:
 
 
 class Backfill:
-    """One pass through everything. Its steps are called one after the other until it is done."""
+    """One pass that compares and repairs the whole key space. Call `step` until `is_done`."""
 
     def __init__(
         self, source: PrimaryStore, redis: RedisStore, *, store: str, write: Write, rows_max: int = ROWS_MAX
@@ -153,7 +153,7 @@ class Backfill:
         scanned = await self._redis.scan(cursor)
         gone = await self._source.ask(partial(missing, names=list(scanned.names))) if scanned.names else []
         if gone:
-            await self._write(Written((), gone, {}), True)  # noqa: FBT003  a callable has no names
+            await self._write(Written((), gone, {}), True)  # noqa: FBT003  called through a Callable
         if scanned.strays:
             await self._redis.remove_strays(scanned.strays)
         self._cursor = scanned.cursor
@@ -209,7 +209,7 @@ async def rebuild(redis: RedisStore, source: PrimaryStore, progress: Callable[[i
     state = RedisState(store=log_store, epoch="rebuild", number=0, applied=0, complete=False, unscrubbed=True)
     await redis.begin(state)
 
-    async def write(written: Written, _: bool) -> None:  # noqa: FBT001  a callable has no names
+    async def write(written: Written, _: bool) -> None:  # noqa: FBT001  called through a Callable
         nonlocal state
         before, state = state, msgspec.structs.replace(state, number=state.number + 1)
         await redis.write(before, state, written.puts, written.removals)

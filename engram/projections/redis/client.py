@@ -34,7 +34,7 @@ OPTION_PREFIX: Final = "ssl_"
 
 
 class RedisFailedError(Exception):
-    """The server is away, slow, or refused; repeating the call later is safe."""
+    """The server is unreachable, slow, or refused a command; it is safe to retry later."""
 
 
 class RedisAwayError(RedisFailedError):
@@ -223,7 +223,7 @@ class RedisStore:
         )
 
     async def rewrite_files(self, persistence: Persistence) -> None:
-        """Let the server write its files anew, without what was removed; `persistence` tells when it is done."""
+        """Let the server rewrite its files, without what was removed; `persistence` tells when it is done."""
         try:
             if persistence.appends:
                 async with self._guarded():

@@ -222,7 +222,7 @@ class RedisFeed:
     async def _round(self) -> None:
         self._wake.clear()
         if self._changes.has_overflowed:
-            raise RedisChangedError("more sessions changed than are kept in mind")
+            raise RedisChangedError("more sessions changed than can be tracked")
         if self._written is None or not self._serves:
             await self._check()
         started_s = self._clock.monotonic_s()
@@ -241,7 +241,7 @@ class RedisFeed:
         """Make sure that the server has the state that was written last."""
         self._operation = "open"
         if await self._store.state() != self._expected():
-            raise RedisChangedError("another state is there than the one that was written last")
+            raise RedisChangedError("the state of Redis is not the one that was written last")
         self._serve()
 
     async def _write_changes(self) -> None:
@@ -254,7 +254,7 @@ class RedisFeed:
             self._removed.difference_update(name for name in done if name not in self._changes)
             names = [name for name in names if name not in set(done)]
 
-    async def _write_filling(self, written: Written, removes: bool) -> None:  # noqa: FBT001  a callable has no names
+    async def _write_filling(self, written: Written, removes: bool) -> None:  # noqa: FBT001  called through a Callable
         await self._write(written, removes=removes)
 
     async def _write(self, written: Written, *, removes: bool) -> None:

@@ -24,7 +24,7 @@ _COLONS: Final = 4
 """In the key of a session's part."""
 
 FORMAT: Final = 2
-"""Raise it when an object's fields change what they mean: keys of another format are written anew."""
+"""Raise it when an object's fields change what they mean: keys of another format are rewritten."""
 
 
 class SessionKeys(NamedTuple):
@@ -101,7 +101,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ShortTerm(NamedTuple):
-    """A session as it belongs into Redis: its latest messages, oldest first, and its facts in order of pinning."""
+    """The part of a session that Redis stores: its latest messages, oldest first, and its facts in order of pinning."""
 
     session: SessionRow
     recent: Sequence[MessageRow]
@@ -114,7 +114,7 @@ class ShortTerm(NamedTuple):
 
 
 class Stored(NamedTuple):
-    """What Redis answered for one session, in the order of the commands."""
+    """The undecoded responses of Redis for one session, in the order of the commands."""
 
     state: bytes | None
     header: bytes | None

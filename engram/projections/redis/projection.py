@@ -47,7 +47,7 @@ class _Incomplete(NamedTuple):
 
 
 class ShortTermMemory:
-    """Answers as the primary store does, field by field."""
+    """Serves reads from Redis where possible, with the same results as the primary store."""
 
     def __init__(
         self, redis: RedisStore, feed: RedisFeed, primary: PrimaryStore, *, deadline_s: float = DEADLINE_S
@@ -71,7 +71,7 @@ class ShortTermMemory:
         return await self._primary.session(session_id, tenant)
 
     async def of_records(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Answer]) -> Answer:
-        """Return what `work` makes of all records of a session; Redis has none of them."""
+        """Return the result of `derive` for all records of a session; Redis does not store records."""
         return await self._primary.of_records(session, work)
 
     async def facts_of(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
@@ -138,7 +138,7 @@ def _conversation(stored: Stored, name: SessionName, limit: int) -> Conversation
 
 
 def _lacks_question(known: Conversation) -> bool:
-    """Return whether what a user said last is further back than what is kept in Redis."""
+    """Return whether the user's last message is older than the messages that were read from Redis."""
     return 0 < len(known.recent) < known.session.message_count and not any(map(user_speaks, known.recent))
 
 
@@ -194,7 +194,7 @@ class RedisErasureWaiter:
         self._feed = feed
 
     async def wait_erased(self, index: int) -> None:
-        """Return when what the deletion at `index` forgets is gone from the files, and from Redis: for that it waits FORGET_S at most."""
+        """Return when the data deleted at `index` is gone from the files, and from Redis, which gets ERASURE_WAIT_S at most."""
         await self._eraser.wait_erased(index)
         await self._feed.wait_past(index, FORGET_S)
 

@@ -13,7 +13,7 @@ from engram.projections.redis.layout import ShortTerm
 from engram.projections.state_machine.state import PRESENT
 
 ROWS_MAX: Final = 200
-"""Messages read in one hop: about a millisecond."""
+"""Messages read in one call: about a millisecond."""
 
 TEXT_CHARACTERS_MAX: Final = 1_000_000
 """Of one session's window, the newest message aside: messages may have 1 MiB, and a context shows few of that size."""
@@ -23,7 +23,7 @@ _PART: Final = 32
 
 
 class Stamp(NamedTuple):
-    """Shows whether a session in Redis is current."""
+    """Identifies the state of a session, to check whether its copy in Redis is current."""
 
     session_key: int
     name: SessionName
@@ -80,7 +80,7 @@ def missing(connection: Connection, names: Sequence[SessionName]) -> list[Sessio
 def short_terms(
     connection: Connection, wanted: Sequence[SessionAsked], window: int, rows_max: int = ROWS_MAX
 ) -> list[SessionFound]:
-    """Return what belongs into Redis of the first of `wanted`: of one at least, and more until they have `rows_max`."""
+    """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows."""
     found: list[SessionFound] = []
     rows = 0
     with queries.snapshot(connection):

@@ -1,14 +1,14 @@
-"""What must be erased."""
+"""Erasures: requests to remove deleted data from the log and the stores, and the trace subjects that locate that data in the log."""
 
 from enum import StrEnum
 from typing import NamedTuple
 
 ERASED = b""
-"""The payload of an entry of which nothing is left."""
+"""The payload of an entry that was erased completely."""
 
 
 class ErasureKind(StrEnum):
-    """What is forgotten."""
+    """The kind of data that an erasure removes."""
 
     SESSION = "session"
     MESSAGE = "message"
@@ -33,14 +33,14 @@ WITHOUT_SESSION = frozenset({ErasureKind.ENTRY, ErasureKind.KEY, ErasureKind.DEL
 """Kinds that are found in the log without a session."""
 
 WITH_MESSAGES = frozenset({ErasureKind.SESSION, ErasureKind.MESSAGE})
-"""Kinds that forget messages."""
+"""Kinds that erase messages."""
 
 LONG_TERM = WITH_MESSAGES | {ErasureKind.RECORD}
 """Kinds that must be erased from the long-term store, too."""
 
 
 class Erasure(NamedTuple):
-    """One thing to erase; its row stays until it is gone from the log, the projections and the long-term store."""
+    """A pending erasure. Its row stays until the data is gone from the log, the projections and the long-term store."""
 
     log_index: int
     """The entry of the deletion. What it deletes is in entries up to this one."""
@@ -48,28 +48,29 @@ class Erasure(NamedTuple):
     subject: str
     """Id of the message or fact; empty for a session or an entry."""
     session_key: int
-    """Key of the session's life; 0 when the session does not exist."""
+    """Key of the session; 0 when the session does not exist."""
     tenant: str
     session_id: str
     source_index: int = 0
-    """For stale vectors: log index of the message they were made from. For a fact: its slot. For a key: the entry that names the user.
-    For deletions: the time before which they were, 0 for all."""
+    """For stale vectors: log index of their message. For a fact: its slot. For a key: the entry that names the user.
+    For deletions: only those before this time are erased; 0 for all.
+    """
     text: str | None = None
-    """For a fact: its text, which identifies copies of it; not a column of the row. None once the log is clean of it."""
+    """For a fact: its text, which identifies copies of it; not a column of the row. None once it is erased from the log."""
 
 
 def message_subject(message_id: str) -> str:
-    """Return the name under which entries that carry a message are traced."""
+    """Return the trace subject of the entries that contain a message."""
     return "m" + message_id
 
 
 def fact_subject(fact_id: str) -> str:
-    """Return the name under which entries that carry a fact are traced."""
+    """Return the trace subject of the entries that contain a fact."""
     return "f" + fact_id
 
 
 def record_subject(name: str) -> str:
-    """Return the name under which entries that carry a record are traced. As a grave it differs from all ids of facts."""
+    """Return the trace subject of the entries that contain a record. It never equals a fact id, so it can name a tombstone, too."""
     return "r\x1f" + name
 
 
@@ -78,9 +79,9 @@ SUBJECTS = {
     ErasureKind.FACT: fact_subject,
     ErasureKind.RECORD: record_subject,
 }
-"""How entries are traced, for the kinds that forget one thing of a session."""
+"""The function that builds the trace subject, for each kind that erases one item of a session."""
 
 
 def subject_of(erasure: Erasure) -> str:
-    """Return the name under which the entries are traced that carry the message, fact or record of an erasure."""
+    """Return the trace subject of the message, fact or record that an erasure removes."""
     return SUBJECTS[erasure.kind](erasure.subject)

@@ -1,4 +1,4 @@
-"""Facts: a text is pinned once, whatever its id."""
+"""Rules for facts. A text is pinned at most once in a session, whatever its id."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
@@ -85,9 +85,9 @@ class _Pinned(Rules[FactPinned]):
         return event.fact_id in life.of(FACT) or same_text(life, event.text) is not None
 
     def fold(self, view: BatchState, event: FactPinned) -> Verdict:
-        """Pin a fact into a session, which begins here when it is unknown.
+        """Pin a fact to a session, which is created if it is unknown.
 
-        The same text again is a duplicate. Another text under a pinned fact's id was refused before.
+        The same text again is a duplicate. Another text under a pinned fact's id was already refused by `check`.
         """
         life = view.open(event)
         first = same_text(life, event.text)
@@ -101,7 +101,7 @@ class _Pinned(Rules[FactPinned]):
 
 
 class _Unpinned(Deletes[FactUnpinned]):
-    """A fact was taken out."""
+    """A fact was unpinned."""
 
     forgets = ErasureKind.FACT
     comes_again = True
@@ -138,7 +138,7 @@ class _Unpinned(Deletes[FactUnpinned]):
         return Outcome.ACCEPTED if forgets else Outcome.UNKNOWN
 
     def fold(self, view: BatchState, event: FactUnpinned) -> Verdict:
-        """Remove a fact from its session. An unknown one is noted in the timeline, too: of an erased fact the log has only this."""
+        """Remove a fact from its session. An unknown fact also gets a timeline row: after an erasure the log has only this event."""
         life = view.find(event)
         if life is None:
             return Verdict(Outcome.UNKNOWN, 0)

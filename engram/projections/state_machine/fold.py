@@ -1,8 +1,8 @@
-"""The ledger: decides the effect of each event of the log, in log order and identically on every node.
+"""The fold: decides the effect of each event, in log order and identically on every node.
 
-Pure. The state that a batch needs is named by `needs`, loaded into a `BatchState`, and changed there entry by entry; what
-must be written is collected in the view's lives. An entry is folded as a whole or refused as a whole: if one of its events
-conflicts with what is there, or names a deleted message, nothing of it counts.
+It is pure. `collect_needs` lists the state that a batch needs, which is loaded into a `BatchState` and changed there entry by entry. The
+changes to write are collected in its sessions. An entry is folded or refused as a whole: if one of its events conflicts with the
+existing state, or names a deleted message, none of them has an effect.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,14 +26,14 @@ RULES: Final[Mapping[type[Event], Rules[Any]]] = {
 
 
 class Decoded(NamedTuple):
-    """An entry whose payload is decoded; without events when it is empty, erased, or one of the log's own."""
+    """A log entry with its decoded events. It has none if it is empty, erased, or internal to the log."""
 
     log_index: int
     events: Sequence[Event]
 
 
 def needs(entries: Iterable[Decoded]) -> dict[tuple[str, str], Needs]:
-    """Return what must be known of each session, by tenant and session id, to fold `entries`."""
+    """Return what must be loaded of each session, by tenant and session id, to fold `entries`."""
     wanted: dict[tuple[str, str], Needs] = {}
     for entry in entries:
         if not entry.events:
@@ -50,7 +50,7 @@ def needs(entries: Iterable[Decoded]) -> dict[tuple[str, str], Needs]:
 
 
 def fold(view: BatchState, entries: Iterable[Decoded]) -> list[list[Verdict]]:
-    """Fold entries into the view, in order; return the verdicts on each one's events."""
+    """Fold entries into `batch`, in order; return the verdicts on each entry's events."""
     return [_fold_entry(view, entry) for entry in entries]
 
 
@@ -76,10 +76,10 @@ def _fold_entry(view: BatchState, entry: Decoded) -> list[Verdict]:
 
 
 def _refusal(life: SessionState | None, events: Sequence[Event]) -> list[Verdict] | None:
-    """Return the verdicts on the events of an entry that is refused as a whole; None when it is not.
+    """Return the verdicts on the events of an entry that is refused as a whole; None if it is not refused.
 
-    The events that are the reason have CONFLICT or DELETED; the others have the verdict they would have got without
-    them, with 0 as their first index where they would have been new.
+    The events that cause the refusal get CONFLICT or DELETED. The others get the verdict that they would have had otherwise, with 0 as
+    their first index if they would have been new.
     """
     if len(events) == 1 or (len(events) == 2 and isinstance(events[1], MessageEmbedded)):  # noqa: PLR2004
         rules = RULES[type(events[0])]
@@ -94,7 +94,7 @@ def _refusal(life: SessionState | None, events: Sequence[Event]) -> list[Verdict
 def _keep_erasable(
     view: BatchState, life: SessionState | None, events: Sequence[Event], refused: Sequence[Verdict]
 ) -> None:
-    """Arrange that the text of a refused entry is erased: with what it is about, or at once if that is deleted already."""
+    """Make sure that a refused entry gets erased: together with the data that it refers to, or now if that is already deleted."""
     is_kept = DELETED not in refused and all(RULES[type(event)].keeps_refused for event in events)
     if life is None or not is_kept or not any(RULES[type(event)].is_about(life, event) for event in events):
         view.erase(events[0], ErasureKind.ENTRY, "", life)

@@ -1,4 +1,4 @@
-"""API keys and tenants, as the log has them."""
+"""The state of API keys and tenants that results from the log."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -10,7 +10,7 @@ NO_LIMITS: Final = TenantLimits()
 
 
 class TenantUsage(NamedTuple):
-    """How much a tenant has of what can be limited, or by how much that changes; the names are those in `TenantLimits`."""
+    """A tenant's usage of limited resources, or a change to it. The field names are those of `TenantLimits`."""
 
     sessions: int = 0
     messages: int = 0
@@ -29,7 +29,7 @@ class Tenant(NamedTuple):
 
 
 class Key(NamedTuple):
-    """A key as the log has it, without its secret. A row of the read models has these columns."""
+    """An API key without its secret. The fields are the columns of the table `keys`."""
 
     key_id: str
     tenant: str
@@ -53,11 +53,11 @@ class Key(NamedTuple):
         return Reach(user_id=self.user_id, agent_id=self.agent_id, session_prefix=self.session_prefix)
 
     def is_for(self, tenant: str) -> bool:
-        """Return whether it can be used in a tenant's memory."""
+        """Return whether the key can access a tenant's memory."""
         return tenant == self.tenant or "operator" in self.rights
 
     def is_good(self, at_ms: int) -> bool:
-        """Return whether it is valid at a time."""
+        """Return whether the key is neither revoked nor expired at `at_ms`."""
         return not self.revoked_index and (self.expires_at_ms is None or at_ms < self.expires_at_ms)
 
 

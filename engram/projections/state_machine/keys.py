@@ -96,7 +96,7 @@ class _Access(Rules[AccessEvent]):
     """An event about a key or a tenant."""
 
     def check_limits(self, event: AccessEvent) -> None:
-        raise InvalidError(f"{type(event).__name__} is not about memory: keys and tenants are made where they are used")
+        raise InvalidError(f"{type(event).__name__} cannot be imported: keys and tenants must be created on the target")
 
     def arrives(self, life: SessionState | None, event: AccessEvent, buried_ms: int) -> Outcome:  # noqa: ARG002
         return Outcome.UNKNOWN  # never imported: keys and tenants are created where they are used
@@ -134,7 +134,7 @@ def _set_tenant(view: BatchState, event: TenantSet) -> Verdict:
 
 
 def _delete_tenant(view: BatchState, event: TenantDeleted) -> Verdict:
-    """Close a tenant and end its keys."""
+    """Mark a tenant as deleted, and revoke its keys."""
     known = view.keys.tenants.get(event.tenant)
     if known is None or event.tenant == TENANT_DEFAULT:
         return Verdict(Outcome.UNKNOWN, 0)
@@ -177,7 +177,7 @@ def _end_key(view: BatchState, event: KeyRevoked) -> Verdict:
 
 
 def _note_use(view: BatchState, event: KeysUsed) -> Verdict:
-    """Note when keys were used last."""
+    """Record when keys were last used."""
     for key_id in event.key_ids:
         known = view.keys.known.get(key_id)
         if known is not None and known.tenant == event.tenant:

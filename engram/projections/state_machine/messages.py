@@ -1,6 +1,6 @@
-"""Messages, their vectors, and work on them that was given up.
+"""Rules for messages, their vectors, and abandoned work on them.
 
-A message id is taken for good: deleting the message leaves a tombstone.
+A message id cannot be reused within its session: deleting the message leaves a tombstone.
 """
 
 from collections.abc import Iterable, Mapping
@@ -35,15 +35,15 @@ from engram.projections.state_machine.state import (
 
 
 def bytes_of(text: str) -> int:
-    """Return how long a text is in UTF-8."""
+    """Return the size of a text in UTF-8, in bytes."""
     return len(text) if text.isascii() else len(text.encode())
 
 
 def is_same_message(known: MessageState | MessageAppended, event: MessageAppended) -> bool:
     """Return whether `event` repeats the message that has its id.
 
-    An event without `data` or `original` matches whatever the message has there. Nodes of the first version write neither, and
-    what they take for a repetition must be one on every node.
+    An event without `data` or `original` matches any value of that field. Nodes of the first version write neither, and all nodes must
+    agree on what is a duplicate.
     """
     return (
         known.text == event.text
@@ -123,10 +123,10 @@ class _Appended(OfMessage[MessageAppended]):
         return verdict
 
     def fold(self, view: BatchState, event: MessageAppended) -> Verdict:
-        """Add a message to its session, which begins here when it is unknown.
+        """Add a message to its session, which is created if it is unknown.
 
-        A message with the same id was checked before to be the same. A message is pending until it gets its vectors, which
-        may be in the same entry; one without a text gets none.
+        `check` has verified that an existing message with the same id is identical. A message is pending until it gets its vectors, which may
+        be in the same entry. One without a text gets none.
         """
         life = view.open(event)
         message_id = event.message_id
@@ -174,10 +174,9 @@ class _Embedded(OfMessage[MessageEmbedded]):
         return super().carries(event, erasure)
 
     def fold(self, view: BatchState, event: MessageEmbedded) -> Verdict:
-        """Give a message its vectors, in place of those it had.
+        """Set or replace the vectors of a message.
 
-        They must have been made from the message that has the id now. Others are vectors of a deleted text, so they are
-        erased at once.
+        They must have been computed from the message that has the id now. Otherwise they belong to a deleted text, and are erased at once.
         """
         life = view.find(event)
         message = None if life is None else life.messages.get(event.message_id)
@@ -270,10 +269,10 @@ class _Deleted(Deletes[MessageDeleted]):
         return event.message_id in life.messages
 
     def fold(self, view: BatchState, event: MessageDeleted) -> Verdict:
-        """Forget a message and leave a tombstone, so that its id is not taken again.
+        """Delete a message and leave a tombstone, so that its id is not reused.
 
-        An unknown message of a known session leaves one as well, and takes an ordinal: where a message was erased from
-        the log, its deletion is in its place, and later messages must keep their ordinals.
+        An unknown message of a known session also leaves one, and uses up an ordinal: when a message is erased from the log, its deletion
+        replaces it, and later messages must keep their ordinals.
         """
         life = view.find(event)
         if life is None:
@@ -315,7 +314,7 @@ def _refuse_vectors(
 ) -> Verdict:
     again = life is not None and life.repeated.get(event.message_id) == view.log_index
     if again and message is not None and event.source_index == 0:
-        # A client sent the message again: the vectors are of the text that is there.
+        # A client sent the message again: the vectors belong to the stored text.
         return Verdict(Outcome.DUPLICATE, message.log_index)
     view.erase(event, ErasureKind.STALE, event.message_id, life, event.source_index)
     return Verdict(Outcome.UNKNOWN, 0)

@@ -1,10 +1,10 @@
-"""Things that a session holds by name, beside its messages, and what a batch does to them. Each kind has a module of rules."""
+"""Named items of a session (facts and records), and a batch's changes to them. Each kind has its own module of rules."""
 
 from typing import Generic, Protocol, TypeVar
 
 
 class Slotted(Protocol):
-    """A thing whose row in the store has a slot."""
+    """An item whose row in the store is keyed by a slot."""
 
     @property
     def slot(self) -> int:
@@ -15,29 +15,29 @@ Thing = TypeVar("Thing", bound=Slotted)
 
 
 class ItemKind(Generic[Thing]):
-    """Stands for one kind of things, in a life, in what a batch needs, and among the tables of the store."""
+    """Identifies one kind of item: a key into a session's items, a batch's needs, and the store's tables."""
 
     __slots__ = ()
 
 
 class NamedItems(dict[str, Thing]):
-    """The things of one kind in a life, by id, as far as the batch names them; and what the batch did to them."""
+    """The items of one kind in a session that the batch refers to, by name, and the batch's changes to them."""
 
     __slots__ = ("gone", "new")
 
     def __init__(self) -> None:
         super().__init__()
         self.new: dict[str, Thing] = {}
-        """Those that the batch added, and that are still there."""
+        """Items that the batch added and has not removed."""
         self.gone: list[int] = []
-        """Slots of stored ones that it took out."""
+        """Slots of stored items that the batch removed."""
 
     def add(self, name: str, thing: Thing) -> None:
-        """Add a thing that the store does not have."""
+        """Add an item that is not in the store."""
         self[name] = self.new[name] = thing
 
     def take(self, name: str) -> Thing | None:
-        """Take a thing out, and return it; None if there is none."""
+        """Remove an item and return it; None if there is none."""
         thing = self.pop(name, None)
         if thing is not None and self.new.pop(name, None) is None:
             self.gone.append(thing.slot)

@@ -1,9 +1,9 @@
-"""Records: JSON values that change in place.
+"""Rules for records: JSON values that are updated in place.
 
-A record has a life, from the first put of its key to the deletion of the record, of its message or of its session. Erasures take
-whole lives, so no version depends on an erased one: `expected_index` and the message that a record was derived from are compared
-within a life only, and values are never compared. A refused entry is erased at once: the reason may be that something is *not*
-there, so no later deletion would take the entry along.
+A record's lifetime runs from the first put of its key to the deletion of the record, its message or its session. An erasure removes all
+versions of one lifetime, so no remaining version depends on an erased one: `expected_index` and the source message are compared only
+within a lifetime, and values are never compared. A refused entry is erased at once: it may have been refused because something does
+*not* exist, and then no later deletion would erase it.
 """
 
 from collections.abc import Mapping
@@ -106,7 +106,7 @@ class _Put(Rules[RecordPut]):
         return record_subject(event.name)
 
     def fold(self, view: BatchState, event: RecordPut) -> Verdict:
-        """Give a record its value. One that was derived from a message that is gone is forgotten already."""
+        """Set a record's value. A record derived from a deleted message is erased at once."""
         life = view.open(event) if event.message_id is None else _source(view, event)
         if life is None:
             view.erase(event, ErasureKind.STALE, event.message_id or "", view.find(event), event.source_index)
@@ -163,7 +163,7 @@ class _Deleted(Deletes[RecordDeleted]):
         return Outcome.DUPLICATE if event.at_ms <= buried_ms else Outcome.ACCEPTED
 
     def fold(self, view: BatchState, event: RecordDeleted) -> Verdict:
-        """Forget a record. An unknown one is noted in the timeline, too: of an erased record the log has only this."""
+        """Delete a record. An unknown record also gets a timeline row: after an erasure the log has only this event."""
         life = view.find(event)
         if life is None:
             return Verdict(Outcome.UNKNOWN, 0)
@@ -178,7 +178,7 @@ class _Deleted(Deletes[RecordDeleted]):
 
 
 def need_of(needs: Needs, message_id: str) -> None:
-    """Name what `forget_of` must know."""
+    """Declare the records that `remove_derived_records` needs."""
     needs.find(RECORD, "message_id", message_id)
 
 
@@ -189,7 +189,7 @@ def forget_of(view: BatchState, life: SessionState, message_id: str) -> None:
 
 
 def _source(view: BatchState, event: RecordPut) -> SessionState | None:
-    """Return the session of the message that a record is derived from; None if the message is not there any more."""
+    """Return the session of the message that a record is derived from; None if that message no longer exists."""
     life = view.find(event)
     message = None if life is None else life.messages.get(event.message_id or "")
     if life is None or message is None or message.log_index != (event.source_index or view.log_index):
@@ -208,7 +208,7 @@ def _check_next(
 
 
 def _take_out(view: BatchState, life: SessionState, name: str) -> RecordState | None:
-    """Remove the present version, and note its entry for the eraser; return it, if there was one."""
+    """Remove the current version of a record and trace its entry for the eraser. Return that version, or None."""
     record = life.of(RECORD).take(name)
     if record is not None:
         life.text_bytes -= record.size_bytes

@@ -1,14 +1,14 @@
 """Rewriting the payload of an entry after something in it was deleted.
 
-An erased history folds to the same state as the full one. That holds because of two rules:
+A redacted log folds to the same state as the original one, because of two rules:
 
 * An entry without any effect (a conflict, a duplicate, work that came too late) may become empty.
-* In an entry that had effects, an event of a forgotten message (a summary of it, too) becomes a `MessageDeleted` of it, and a forgotten
-  fact a `FactUnpinned`: the session's life, its ordinals and its timeline stay as they were. If the session began
-  with that event, a `SessionCreated` takes its place.
+* In an entry that had effects, an event of an erased message (including a summary of it) becomes a `MessageDeleted` of that message, and
+  an erased fact becomes a `FactUnpinned`. So the session keeps its key, its ordinals and its timeline. If the event created the session,
+  a `SessionCreated` is inserted for it.
 
-A key that was restricted to a forgotten user stays in the log, with a digest in place of the user's id. A deletion stays without the
-user that its writer was restricted to. That of a session goes when the session's user is forgotten.
+A key that was restricted to a forgotten user stays in the log, with a digest instead of the user's id. A deletion stays, but loses the
+user that its writer was restricted to. The deletion of a session is erased when the session's user is forgotten.
 """
 
 from collections.abc import Mapping, Sequence
@@ -73,9 +73,9 @@ def _left(events: Sequence[Event], erasure: Erasure, log_index: int) -> list[Eve
 
 
 def _reach(events: Sequence[Event], erasure: Erasure) -> int:
-    """Return how many events of the deletion's own entry can contain what it deletes.
+    """Return how many leading events of the deletion's own entry can contain the deleted data.
 
-    What is created again under the same id after the deletion is something new, and stays.
+    An item that is created again under the same id after the deletion is new, and stays.
     """
     if not _DELETIONS[erasure.kind].comes_again:
         return len(events)

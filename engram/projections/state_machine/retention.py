@@ -1,18 +1,17 @@
-"""Which parts of an old entry are still needed: the rest is history that no later state depends on.
+"""Retention: prunes the parts of old entries that no later state depends on.
 
-From an entry at or below the horizon this removes
+From an entry at or below the horizon it removes
 
 * everything, if the entry never had an effect: it was refused, a duplicate, or came too late;
-* in one that had effects, the events that had none;
-* the values of records that were replaced: that a version was there stays, since a later one may name it as expected;
-* vectors that were replaced, and the errors of abandoned work that was done since. The events themselves stay, and with
-  them the session's timeline.
+* otherwise the events that had no effect;
+* the values of replaced record versions. The versions themselves stay, because a later put may name one as expected;
+* replaced vectors, and the errors of abandoned work that has succeeded since. These events stay, so the timeline does not change.
 
-Everything else stays: all current data, and every deletion, whatever it deleted, because a store that is restored from an
-older state needs it. Erasing what was deleted is the eraser's work, not this module's.
+Everything else stays: all current data, and every deletion, because a store that is restored from an older state needs it. Deleted data
+is left to the eraser.
 
-A history with any of its entries reduced folds to the same state as the full one, at the horizon and at every index
-after it. At earlier indexes it may differ in the vectors that a message had at the time.
+A log with any of its entries pruned folds to the same state as the full one, at the horizon and at every later index. At earlier
+indexes the vectors that a message had at the time may differ.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,12 +34,12 @@ from engram.projections.state_machine.state import DONE, SessionState
 
 
 class PresentEffects(NamedTuple):
-    """The present effects of some entries, according to a store that has folded them all."""
+    """The current effects of some entries, according to a store that has folded them all."""
 
     lives: Mapping[tuple[str, str], SessionState]
     """The existing sessions that the entries name, each with the existing messages and facts that they name."""
     effective: frozenset[tuple[int, int]]
-    """(session key, log index) of those that had an effect on such a session."""
+    """(session key, log index) of the entries that had an effect on one of these sessions."""
     next_versions: Mapping[tuple[int, int, str], int] = {}
     """(session key, log index, record) -> the entry that gave the record its next value."""
 
@@ -52,7 +51,7 @@ def reductions(entries: Sequence[Decoded], standing: PresentEffects, horizon_ind
     """
     changed: dict[int, bytes] = {}
     for entry in entries:
-        assert entry.log_index <= horizon_index, "what is younger than the horizon is not touched"
+        assert entry.log_index <= horizon_index, "entries after the horizon must not be pruned"
         left = _left(entry, standing, horizon_index)
         if left != list(entry.events):
             changed[entry.log_index] = encode(left) if left else ERASED
@@ -60,7 +59,7 @@ def reductions(entries: Sequence[Decoded], standing: PresentEffects, horizon_ind
 
 
 def old_versions(entries: Sequence[Decoded], standing: PresentEffects, horizon_index: int) -> dict[int, bytes]:
-    """Return the payloads of those of `entries` that have values of records which others replaced; all else in them stays."""
+    """Return new payloads for the entries that contain replaced record values, with only those values removed."""
     changed: dict[int, bytes] = {}
     for entry in entries:
         life = standing.lives.get((entry.events[0].tenant, entry.events[0].session_id)) if entry.events else None
@@ -86,7 +85,7 @@ def _left(entry: Decoded, standing: PresentEffects, horizon_index: int) -> list[
 
 
 def _emptied(event: Event, life: SessionState, log_index: int, standing: PresentEffects, horizon_index: int) -> Event:
-    """Return the version of a record without its value if another one has replaced it at the horizon."""
+    """Return a record's put without its value if it was replaced at or before the horizon; other events unchanged."""
     if not isinstance(event, RecordPut):
         return event
     next_index = standing.next_versions.get((life.key, log_index, event.name), horizon_index + 1)
@@ -94,7 +93,7 @@ def _emptied(event: Event, life: SessionState, log_index: int, standing: Present
 
 
 def _reduced(event: Event, life: SessionState, log_index: int, horizon_index: int) -> Event:
-    """Return the event without what another one has replaced at the horizon."""
+    """Return the event without its vectors or its error if newer vectors replaced them at or before the horizon."""
     if not isinstance(event, MessageEmbedded | WorkAbandoned):
         return event
     message = life.messages.get(event.message_id)

@@ -1,4 +1,4 @@
-"""Interface of the ledger's rules for a kind of event. The rules are in the module of the thing that the event is about."""
+"""The interface that the rules of each event type implement. The implementations are in the modules `messages`, `facts`, and so on."""
 
 from collections.abc import Iterable
 from typing import Any, ClassVar, Final, Generic, TypeVar
@@ -22,7 +22,7 @@ def in_place_of(event: Event) -> dict[str, Any]:
 
 
 class Needs:
-    """What must be known of one session to fold a batch."""
+    """What must be loaded of one session to fold a batch."""
 
     __slots__ = ("all_keys", "deleted_ids", "key_ids", "message_ids", "summarized_ids", "things", "user_hashes")
 
@@ -32,7 +32,7 @@ class Needs:
         self.summarized_ids: set[str] | None = None
         """These and `deleted_ids` are also in `message_ids`; the summaries that cover them are needed, too."""
         self.things: dict[tuple[ItemKind[Any], str], set[str]] = {}
-        """By kind and field: the values that the needed things have in that field."""
+        """(kind, field) -> the values of that field by which items must be loaded."""
         self.user_hashes: set[int] = set()
         """Hashes of users all of whose sessions are needed."""
         self.key_ids: set[str] = set()
@@ -41,7 +41,7 @@ class Needs:
         """Whether all keys of the tenant are needed, because it or a user is deleted."""
 
     def find(self, kind: ItemKind[Any], field: str, value: str) -> None:
-        """Ask for the things of a kind that have `value` in a field."""
+        """Require the items of a kind that have `value` in a field."""
         self.things.setdefault((kind, field), set()).add(value)
 
 
@@ -51,81 +51,81 @@ class EntrySoFar:
     def __init__(self, life: SessionState | None) -> None:
         self.life = life
         self.created: SessionCreated | None = None
-        """The session as an event of the entry creates it; None: none does."""
+        """The event of this entry that creates the session; None if there is none."""
         self.things: dict[str, Any] = {}
         """What the entry adds so far, by subject; None: it deletes the subject."""
 
     def begin(self, event: Event, made: SessionCreated | None = None) -> None:
-        """Note that an event creates the session, if it does not exist."""
+        """Record that an event creates the session, unless it exists."""
         if self.life is None and self.created is None:
             self.created = made or SessionCreated(session_id=event.session_id, at_ms=event.at_ms)
 
 
 class Rules(Generic[Kind]):
-    """The rules of one kind of event, with defaults."""
+    """The rules of one event type, with defaults."""
 
     keeps_refused: ClassVar[bool] = True
-    """Whether a refused entry stays in the log as long as the thing that it is about."""
+    """Whether a refused entry stays in the log until the data that it refers to is deleted."""
 
     has_tokens: ClassVar[bool] = False
     """Whether the event has a `text` with its `tokens`, which an import counts again."""
 
     called: ClassVar[str] = ""
-    """What clients call the thing that the event makes, in the error for one that is there with other content; empty: none is."""
+    """What clients call the object that the event creates, for use in conflict errors; empty if there is no such error."""
 
     def id_of(self, event: Kind) -> str:  # noqa: ARG002
-        """Return the id that clients know the message or thing by that the event is about; empty: it is about none."""
+        """Return the id by which clients know the message or item of the event; empty if it has none."""
         return ""
 
     def check_limits(self, event: Kind) -> None:
-        """Raise a RequestError if a value of its own is outside the limits of the commands: for what another engram recorded."""
+        """Raise a RequestError if a field exceeds the limits that commands enforce. Used for events from another installation."""
 
     def need(self, event: Kind, needs: Needs) -> None:
-        """Name what must be known to fold it."""
+        """Add to `needs` what must be loaded to fold the event."""
 
     def check_first(self, event: Kind) -> Verdict:  # noqa: ARG002
-        """Do the same as `check` where the session does not exist."""
+        """Return the verdict of `check` for a session that does not exist."""
         return UNTOUCHED
 
     def check(self, life: SessionState, event: Kind) -> Verdict:  # noqa: ARG002
-        """Return the verdict on it alone; CONFLICT or DELETED refuse its whole entry."""
+        """Return the verdict on the event alone. CONFLICT or DELETED refuses its whole entry."""
         return UNTOUCHED
 
     def check_next(self, staged: EntrySoFar, event: Kind) -> Verdict:  # noqa: ARG002
-        """Do the same after other events of the entry, and note in `staged` what this one changes."""
+        """Like `check`, but after the earlier events of the entry. Record in `staged` what this event changes."""
         return UNTOUCHED
 
     def fold(self, view: BatchState, event: Kind) -> Verdict:
-        """Apply its effect to `view`; return the verdict on it."""
+        """Apply the event to `batch`, and return its verdict."""
         raise NotImplementedError
 
     def counts(self, life: SessionState, event: Kind, log_index: int) -> bool | None:  # noqa: ARG002
-        """Return whether it had an effect, in an entry that had some.
+        """Return whether the event had an effect, given that its entry had one.
 
-        None: unknown, because what it is about was deleted.
+        None means unknown, because the data that it refers to was deleted.
         """
         return True
 
     def makes(self, event: Kind) -> str:  # noqa: ARG002
-        """Return the subject that it makes, which a second event of its entry cannot make again; empty: none."""
+        """Return the trace subject that the event creates, which its entry cannot create twice; empty if none."""
         return ""
 
     def ends(self, event: Kind) -> str:  # noqa: ARG002
-        """Return the subject that it deletes; empty: none."""
+        """Return the trace subject that the event deletes; empty if none."""
         return ""
 
     def grave(self, event: Kind) -> str:  # noqa: ARG002
-        """Return the thing, as in its grave, whose last deletion an import must know; empty: only that of the session."""
+        """Return the item name of the tombstone that an import must check; empty if only that of the session matters."""
         return ""
 
     def carries(self, event: Kind, erasure: Erasure) -> bool:  # noqa: ARG002
-        """Return whether it contains data that `erasure` must remove."""
+        """Return whether the event contains data that `erasure` must remove."""
         return False
 
     def arrives(self, life: SessionState | None, event: Kind, buried_ms: int) -> Outcome:  # noqa: ARG002
-        """Return how an import treats it: ACCEPTED as new, DUPLICATE, DELETED since, or UNKNOWN if it is of no use here.
+        """Return how an import treats the event: ACCEPTED as new, DUPLICATE, DELETED since, or UNKNOWN if it does not apply here.
 
-        `life` is its session, and `buried_ms` when the thing that it names was deleted here last.
+        `session` is its session, and `deleted_at_ms` the time at which its item was last deleted here.
         """
         outcome = Outcome.ACCEPTED if life is None else self.check(life, event).outcome
         return outcome if outcome in {Outcome.DUPLICATE, Outcome.DELETED} else Outcome.ACCEPTED
@@ -135,12 +135,12 @@ class Rules(Generic[Kind]):
         return ()
 
     def is_about(self, life: SessionState, event: Kind) -> bool:  # noqa: ARG002
-        """Return whether it is about something that exists, and may be deleted later."""
+        """Return whether the event refers to something that exists, and may be deleted later."""
         return False
 
 
 class Deletes(Rules[Kind]):
-    """The rules of an event that forgets one thing."""
+    """The rules of an event that deletes one message or item."""
 
     forgets: ErasureKind
     comes_again = False

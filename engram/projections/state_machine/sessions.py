@@ -11,12 +11,12 @@ from engram.projections.state_machine.state import BatchState, Outcome, SessionD
 
 
 def is_same_session(life: SessionState, event: SessionCreated) -> bool:
-    """Return whether `event` describes the session as it was made."""
+    """Return whether `event` has the agent, user and metadata that the session was created with."""
     return (life.agent_id, life.user_id, life.metadata) == (event.agent_id, event.user_id, event.labels)
 
 
 class _Created(Rules[SessionCreated]):
-    """A session was made."""
+    """A session was created."""
 
     called = "session"
 
@@ -88,16 +88,15 @@ class _Ended(Rules[SessionDeleted]):
         return Outcome.DUPLICATE if event.at_ms <= buried_ms else Outcome.ACCEPTED
 
     def fold(self, view: BatchState, event: SessionDeleted) -> Verdict:
-        """End a session.
+        """Delete a session.
 
-        An unknown one is erased too: the long-term store may still hold it when this store was rebuilt from a log that
-        the session is gone from.
+        An unknown one is erased too: the long-term store may still have it if this store was rebuilt from a log that no longer does.
         """
         return _end(view, event)
 
 
 class _Expired(Rules[SessionExpired]):
-    """A session that nobody uses was deleted."""
+    """An idle session was deleted."""
 
     def check_next(self, staged: EntrySoFar, event: SessionExpired) -> Verdict:  # noqa: ARG002
         return CONFLICT  # it has an entry of its own
@@ -106,7 +105,7 @@ class _Expired(Rules[SessionExpired]):
         return Outcome.UNKNOWN  # the days that sessions are kept are a setting of each installation
 
     def fold(self, view: BatchState, event: SessionExpired) -> Verdict:
-        """End a session if nothing has changed it since it was found to be unused."""
+        """Delete a session, unless it has changed since it was found to be idle."""
         life = view.find(event)
         if life is not None and life.updated_index > event.last_index:
             return Verdict(Outcome.UNKNOWN, 0)

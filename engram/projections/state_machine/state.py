@@ -1,11 +1,11 @@
-"""The state that a fold works on: the sessions that a batch of entries is about, with the batch's own effects.
+"""The state that a fold works on: the sessions that a batch of entries refers to, and the batch's changes.
 
-A slot is the key of a row: the log index and a place within the entry in one integer. So a table keyed by it only grows at
-its end, and a range of log indexes is a range of keys.
+A slot is the key of a row: the log index and a position within the entry, packed into one integer. So a table keyed by slots only grows
+at its end, and a range of log indexes is a range of keys.
 
-A `SessionState` is a session from the entry that made it to the entry that deletes it; a session made again under the same id
-is another life. A life has only the messages and other things that the batch names: if one of those is missing
-here, it does not exist. Effects are collected in the life itself, so that deleting a session drops the effects it had in this batch.
+A `SessionState` represents a session from its creation to its deletion; a session that is created again under the same id gets a new
+one. It has only the messages and items that the batch refers to: if one of those is missing, it does not exist. Changes are collected in
+the `SessionState` itself, so deleting a session also drops its changes in this batch.
 """
 
 from collections.abc import Iterator, Mapping
@@ -36,7 +36,7 @@ def log_index_of(slot: int) -> int:
 
 
 class Outcome(StrEnum):
-    """Whether an event counts."""
+    """Whether an event had an effect, and if not, why."""
 
     ACCEPTED = "accepted"
     DUPLICATE = "duplicate"
@@ -48,15 +48,15 @@ class Outcome(StrEnum):
     FORBIDDEN = "forbidden"
     """The key of the entry was not valid any more, or gives no access, or the tenant was deleted; nothing changes."""
     UNKNOWN = "unknown"
-    """It is about a session, or something in it, that is not there (any more); nothing changes."""
+    """The session, or the message or item in it, does not exist; nothing changes."""
 
 
 class Verdict(NamedTuple):
-    """The ledger's decision on one event."""
+    """The state machine's decision on one event."""
 
     outcome: Outcome
     first_index: int
-    """The entry that counts: this one when accepted, the first one when duplicate; 0 when nothing counts."""
+    """The entry that had the effect: this one if accepted, the original if duplicate; 0 if there is none."""
 
 
 Embedding = Literal[0, 1, 2]
@@ -134,7 +134,7 @@ class VectorWrite(NamedTuple):
 
 
 class Counters(NamedTuple):
-    """What a life adds to the totals of the store."""
+    """What a session contributes to the totals of the store."""
 
     sessions: int = 0
     messages: int = 0
@@ -145,7 +145,7 @@ class Counters(NamedTuple):
 
 
 class SessionState:
-    """One life of a session, and what the batch did to it."""
+    """A session, and the batch's changes to it."""
 
     __slots__ = (
         "abandoned",
@@ -210,7 +210,7 @@ class SessionState:
         self.deletions = 0
 
         self.loaded: Counters | None = None
-        """Its counters before the batch; None for a life that the batch began."""
+        """Its counters before the batch; None if the batch created it."""
         self.touched_index = 0
         """The last entry of this batch that had an effect on it."""
         self.messages: dict[str, MessageState] = {}
@@ -227,17 +227,17 @@ class SessionState:
         """(ordinal, log index that gave them) of stored vectors that are replaced or deleted."""
         self.new_tombstones: list[str] = []
         self.summaries: SummaryState | None = None
-        """None while there are neither summaries nor setbacks."""
+        """None while there are neither summaries nor summary failures."""
 
     def of(self, kind: ItemKind[Thing]) -> NamedItems[Thing]:
-        """Return its things of a kind."""
+        """Return its items of one kind."""
         if kind not in self.things:
             self.things[kind] = NamedItems()
         return self.things[kind]
 
     @property
     def has_lost(self) -> bool:
-        """Whether the batch took something out of it that the store has."""
+        """Whether the batch removed a stored message or item from it."""
         return bool(self.gone_messages) or any(things.gone for things in self.things.values())
 
     def counters(self) -> Counters:
@@ -257,11 +257,11 @@ class TimelineRow(NamedTuple):
     message_count: int
     token_count: int
     deletions: int
-    """As long as the session has the same number, no message was deleted since, and the counts above still hold."""
+    """While the session still has this number, no message was deleted since, and the counts above are still valid."""
 
 
 class Subject(NamedTuple):
-    """A session, or a thing in it; without a session a user, by the digest of the id in place of a thing."""
+    """What a tombstone is for: a session, or an item in it. For a user, `session_id` is empty and `item` is the digest of the id."""
 
     tenant: str
     session_id: str
@@ -272,7 +272,7 @@ class Tombstone(NamedTuple):
     """What an event deleted, and when."""
 
     subject: Subject | int
-    """A hash where the name is not known any more."""
+    """A hash if the name is no longer known."""
     at_ms: int
     clock_back: bool
     """A clock was ahead before: `at_ms` is right, even if an earlier deletion has a later time."""
@@ -288,28 +288,28 @@ class SessionDeletion(NamedTuple):
 
 
 class BatchState:
-    """The lives that a batch is about, by session, and the effects of the batch outside of them."""
+    """The sessions that a batch refers to, and those of its effects that are not part of a session."""
 
     def __init__(self, last_at_ms: int = 0, now_ms: int = 0) -> None:
         self.lives: dict[tuple[str, str], SessionState] = {}
-        """The current life of each session that the batch names and that is there."""
+        """The existing sessions that the batch refers to, by tenant and session id."""
         self.ended: list[SessionState] = []
-        """Lives that the batch ended and that are in the store."""
+        """Stored sessions that the batch deleted."""
         self.timeline: list[TimelineRow] = []
-        """The state of each affected life, after each entry that had an effect."""
+        """The state of each affected session after each entry that had an effect."""
         self._touched: list[SessionState] = []
-        """Those that the present entry had an effect on: one, unless a session ended and began again."""
+        """Sessions that the current entry changed: one, unless a session was deleted and created again."""
         self.traces: list[tuple[int, str, int]] = []
         """(session key, subject, log index) of entries with data of the subject that the eraser cannot find otherwise."""
         self.erasures: list[Erasure] = []
         self.graves: list[Tombstone] = []
-        """When the batch deleted sessions and things, in order."""
+        """The deletion times of sessions and items, in order."""
         self.session_deletions: list[SessionDeletion] = []
         self.brief: list[tuple[ItemKind[Any], Slotted]] = []
-        """Things that the batch added and deleted, and that the eraser must still look at."""
+        """Items that the batch both added and deleted, and that the eraser still needs."""
         self.keys = KeyState()
         self.last_at_ms = last_at_ms
-        """The latest stamp of any event so far."""
+        """The latest timestamp of any event so far."""
         self.now_ms = now_ms
         """The current time of the log: the same, unless a clock was ahead."""
         self.log_index = 0
@@ -322,7 +322,7 @@ class BatchState:
         self._slot = first_slot(log_index)
 
     def end_entry(self) -> None:
-        """Add the state of the lives that the entry changed to the timeline."""
+        """Add a timeline row for each session that the entry changed."""
         for life in self._touched:
             counts = (life.next_ordinal, life.message_count, life.token_count, life.deletions)
             is_shared = life.visibility == "shared"
@@ -336,11 +336,11 @@ class BatchState:
         return slot
 
     def find(self, event: Event) -> SessionState | None:
-        """Return the current life of the session that `event` is about."""
+        """Return the session of `event`; None if it does not exist."""
         return self.lives.get((event.tenant, event.session_id))
 
     def open(self, event: Event) -> SessionState:
-        """Return the current life of the session that `event` is about; it begins here when there is none."""
+        """Return the session of `event`, creating it if it does not exist."""
         life = self.lives.get((event.tenant, event.session_id))
         if life is None:
             life = SessionState(self.log_index, event.tenant, event.session_id, event.at_ms)
@@ -348,10 +348,10 @@ class BatchState:
         return life
 
     def touch(self, life: SessionState, event: Event) -> None:
-        """Note that `event` had an effect on `life`.
+        """Record that `event` changed `session`.
 
-        Imported events keep their times, so an event may be older than those before it. `updated_at_ms` is the latest of these
-        times, whatever order the events came in. It goes back only after a clock was ahead.
+        Imported events keep their times, so an event may be older than those before it. `updated_at_ms` is the latest of these times,
+        whatever the order of the events. It goes back only after a clock was ahead.
         """
         life.updated_at_ms = event.at_ms if event.clock_back else max(life.updated_at_ms, event.at_ms)
         if life.touched_index != self.log_index:
@@ -365,17 +365,17 @@ class BatchState:
     def erase(
         self, event: Event, kind: ErasureKind, subject: str, life: SessionState | None, source_index: int = 0
     ) -> None:
-        """Ask for an erasure because of `event`."""
+        """Request an erasure because of `event`."""
         key = 0 if life is None else life.key
         self.erasures.append(Erasure(self.log_index, kind, subject, key, event.tenant, event.session_id, source_index))
 
     def erase_reach(self, event: Event) -> None:
-        """Ask for the erasure of the user that the writer of `event`, a deletion that stays in the log, was restricted to."""
+        """Request that the user to whom the writer was restricted is erased from `event`, a deletion that stays in the log."""
         if event.reach is not None and event.reach.user_id is not None:
             self.erase(event, ErasureKind.KEY, "", None, self.log_index)
 
     def bury(self, event: Event, thing: str = "") -> None:
-        """Note when `event` deleted its session, or a thing in it."""
+        """Record when `event` deleted its session, or an item in it."""
         self.graves.append(Tombstone(Subject(event.tenant, event.session_id, thing), event.at_ms, event.clock_back))
 
     def sessions_of(self, tenant: str) -> int:
@@ -384,5 +384,5 @@ class BatchState:
         return self.keys.sessions.get(tenant, 0) + begun - sum(life.tenant == tenant for life in self.ended)
 
     def written(self) -> Iterator[SessionState]:
-        """Yield the lives that the batch had an effect on and that are still there."""
+        """Yield the sessions that the batch changed and did not delete."""
         return (life for life in self.lives.values() if life.touched_index)

@@ -1,7 +1,7 @@
-"""Summaries: one covers every message from one ordinal to another, so appending a message does not touch them.
+"""Rules for summaries. A summary covers a range of ordinals, so appending a message does not affect it.
 
-Deleting one of its messages deletes the summary. A refused summary is erased from the log at once: the summary that it lost to
-may be forgotten one day, and the log would no longer say why the refused one did not count.
+Deleting one of its messages deletes the summary. A refused summary is erased from the log at once: the summary that it conflicted with
+may be erased later, and then the log would no longer show why it was refused.
 """
 
 from collections.abc import Iterable, Mapping
@@ -83,7 +83,7 @@ class _Summarized(Rules[MessagesSummarized]):
 
 
 def coverage(life: SessionState, event: MessagesSummarized, source_index: int) -> Coverage | None:
-    """Return what a summary covers, without a slot; None when it was made from other messages than those that are there.
+    """Return the range that a summary covers, without a slot; None if its messages are not exactly the existing ones of that range.
 
     `source_index` is the log index that the last of them must have.
     """
@@ -116,7 +116,7 @@ def give_up(view: BatchState, life: SessionState, message: MessageState) -> None
 
 
 def forget_of(view: BatchState, life: SessionState, message_id: str, message: MessageState) -> None:
-    """Remove the summary that covers a deleted message, since it may quote it, and setbacks at that message."""
+    """Remove the summary that covers a deleted message, since it may quote it, and the summary failures at that message."""
     summaries = life.summaries
     if summaries is None:
         return

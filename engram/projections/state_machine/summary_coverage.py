@@ -44,7 +44,7 @@ class SummaryState:
         """Messages that one of them covers."""
         self.covers: list[Coverage] = []
         self.unnamed_ordinals: list[int] = []
-        """Ordinals of messages that the batch does not name: at least one from each gap between messages that it names, if it has any."""
+        """Ordinals of messages that are not loaded: at least one from each non-empty gap between the loaded ones."""
         self.new: dict[Coverage, MessagesSummarized] = {}
         self.gone: list[Coverage] = []
         self.new_setbacks: list[SummaryFailure] = []

@@ -1,7 +1,7 @@
-"""Forgetting a user: every session that the user has at this position of the log, and none that is created later.
+"""Forgetting a user: deletes every session that the user has at this position of the log, and none that is created later.
 
-Keys that are restricted to the user end, too. The log keeps them with a digest in place of the user's id, by which the same event finds
-them in an erased history.
+Keys that are restricted to the user are revoked. The log keeps them with a digest instead of the user's id, so that the same event
+still finds them in a redacted log.
 """
 
 from collections.abc import Mapping
@@ -16,7 +16,7 @@ from engram.projections.state_machine.state import BatchState, Outcome, SessionS
 from engram.session_ids import MARK
 
 KEY_NAME: Final = "key of a forgotten user"
-"""The name that such a key gets: its own may be that of the user."""
+"""Replaces the name of such a key, which may be the user's name."""
 
 
 class _Forgotten(Rules[UserForgotten]):
@@ -26,10 +26,10 @@ class _Forgotten(Rules[UserForgotten]):
         needs.user_hashes.add(event.user_hash)
 
     def arrives(self, life: SessionState | None, event: UserForgotten, buried_ms: int) -> Outcome:  # noqa: ARG002
-        return Outcome.UNKNOWN  # whose sessions are here is known to `import_sorting.sort_user`
+        return Outcome.UNKNOWN  # the import itself decides which sessions this deletes
 
     def fold(self, view: BatchState, event: UserForgotten) -> Verdict:
-        """End all sessions of the user, each with an erasure and a grave of its own."""
+        """Delete all sessions of the user, each with its own erasure and tombstone."""
         lives = [life for life in view.lives.values() if is_owned(life, event)]
         for life in lives:
             del view.lives[life.tenant, life.session_id]
@@ -49,7 +49,7 @@ class _Forgotten(Rules[UserForgotten]):
 
 
 def is_owned(life: SessionState, event: UserForgotten) -> bool:
-    """Return whether a session is among those that `event` ends."""
+    """Return whether `event` deletes the session."""
     return (
         life.tenant == event.tenant
         and life.user_id is not None
@@ -59,12 +59,12 @@ def is_owned(life: SessionState, event: UserForgotten) -> bool:
 
 
 def grave_of(subject: Subject) -> int:
-    """Return the hash that a grave has in place of a name."""
+    """Return the hash under which a tombstone is stored."""
     return owner_hash(subject.tenant, f"{subject.session_id}\0{subject.thing}")
 
 
 def grave_of_user(event: UserForgotten) -> Subject:
-    """Return the subject of a forgotten user's grave."""
+    """Return the subject of a forgotten user's tombstone."""
     return Subject(event.tenant, "", event.user_digest.hex())
 
 
@@ -86,9 +86,9 @@ def _end_keys(view: BatchState, event: UserForgotten) -> bool:
 
 
 def without_user(event: Event, key_id: str) -> Event:
-    """Return the creation of a key without the id of its user and without its name; other events stay as they are.
+    """Return the event that created the key `key_id` without its user id and name; other events unchanged.
 
-    With an empty `key_id`: any event without the reach of its writer. It had its effect, and needs no check again.
+    With an empty `key_id`, return any event without its writer's `reach`: it has had its effect, and need not be checked again.
     """
     if not key_id:
         return msgspec.structs.replace(event, reach=None)

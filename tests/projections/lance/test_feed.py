@@ -223,7 +223,7 @@ async def test_a_table_that_vanishes_under_way_is_built_again(tmp_path: Path) ->
 
 
 async def test_after_a_failure_what_is_there_is_gone_on_with(tmp_path: Path) -> None:
-    """Also what came since the node started, when the log was shorter: on a full disk, building it afresh took the last room."""
+    """Also what came since the node started, when the log was shorter: on a full disk, rebuilding it took the last room."""
     rows = Rows([row(index) for index in range(1, 6)])
     async with running(tmp_path / "lance", rows, log_last_index=0) as bench:
         await bench.until_fed()

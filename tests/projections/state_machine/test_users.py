@@ -1,4 +1,4 @@
-"""Forgetting a user: sessions, keys and graves, in the order of the log."""
+"""Forgetting a user: sessions, keys and tombstones, in the order of the log."""
 
 from collections.abc import Sequence
 from pathlib import Path
