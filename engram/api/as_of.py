@@ -1,4 +1,4 @@
-"""The log index that a moment stands for: that of `as_of`, or of one of the two moments that are compared."""
+"""Resolves a moment (a log index or a time), as given in `as_of`, `from` or `to`, to a log index."""
 
 from engram.api.http.times import parse_time
 from engram.api.http.validation_errors import shown

@@ -1,4 +1,4 @@
-"""The audit of reads: who read what, and when, as a line of JSON in a file for each day. Writes stand in the log.
+"""The audit of reads: who read what, and when, as a line of JSON in a file for each day. Writes are already in the event log.
 
 No line has an id or a text of memory. A session is identified by the log index of its creation, which cannot be traced to a person once
 the session is deleted.
@@ -32,7 +32,7 @@ _log = logging.getLogger(__name__)
 
 
 class AuditLine(msgspec.Struct, frozen=True):
-    """A read."""
+    """One read in the audit log."""
 
     at: str
     key: str | None
@@ -41,10 +41,10 @@ class AuditLine(msgspec.Struct, frozen=True):
     """None: it is not known who asked."""
     route: str
     session: int | None
-    """The log index at which it was made; None: the read is of no single one, or was refused."""
+    """The log index at which the session was created; None: the read was not of a single session, or was refused."""
     status: int
     index: int
-    """The log index that the answer is as of."""
+    """The log index that the response is as of."""
     request_id: str
 
 
@@ -77,7 +77,7 @@ class Audit:
         self._count += 1
 
     async def run(self) -> None:
-        """Write what was noted, until cancelled; then the rest."""
+        """Flush the buffer periodically until cancelled, and once more at the end."""
         try:
             while True:
                 await asyncio.sleep(WRITE_S)

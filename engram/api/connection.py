@@ -17,10 +17,10 @@ from engram.api.http.open_streams import ENDLESS
 _log = logging.getLogger(__name__)
 
 LINGER_S = 2.0
-"""How long the rest of a refused body is read, so that its sender receives the answer."""
+"""How long the rest of a refused body is read, so that its sender receives the response."""
 
 LINE_BYTES_MAX = 8190
-"""The request line: room for two ids in percent-encoding."""
+"""The request line: enough for two ids in percent-encoding."""
 
 HEADER_BYTES_MAX = 16 * 1024
 """Each header. A token of Microsoft Entra ID names up to 200 groups, which takes 13 000 bytes."""
@@ -44,7 +44,7 @@ class Connection(HttpProtocol):
         is_secure: bool,
     ) -> None:
         """`is_secure`: another process terminates TLS for this connection."""
-        self._event_loop = asyncio.get_running_loop()  # to ask for it with each request takes longer
+        self._event_loop = asyncio.get_running_loop()  # cached: looking it up for each request is slower
         super().__init__(
             server,
             loop=self._event_loop,
@@ -64,7 +64,7 @@ class Connection(HttpProtocol):
         """Whether receiving is paused until more of a body is read."""
         self._closes_next = False
         self._has_ended = False
-        """Whether the client has closed its side, and waits for answers."""
+        """Whether the client has closed its side, and waits for responses."""
         self._latest: web.BaseRequest | None = None
         self._is_in_head = False
         self._standstill = StallTimer()
@@ -78,7 +78,7 @@ class Connection(HttpProtocol):
         return self.is_waiting and not self._is_in_head and self._latest is not None
 
     def close_next(self) -> None:
-        """Close the connection after the next answer, which has `Connection: close`: the client then opens another one."""
+        """Close the connection after the next response, which has `Connection: close`: the client then opens another one."""
         self._closes_next = True
 
     def cut(self) -> None:
@@ -124,21 +124,21 @@ class Connection(HttpProtocol):
     def connection_lost(self, exc: BaseException | None) -> None:  # noqa: ARG002
         """Release a closed connection.
 
-        The reason is dropped: its traceback would keep the whole answer in memory until the next garbage collection.
+        The reason is dropped: its traceback would keep the whole response in memory until the next garbage collection.
         """
         super().connection_lost(None)
         self._latest = self._line = None
 
     def holds_up(self, limits: ConnectionLimits, now_s: float) -> str | None:
-        """Return why the client is too slow; None: it is not."""
+        """Return why the client counts as stalled; None if it does not."""
         unsent = 0 if self._line is None else unsent_bytes(self._line)
         written = self._written + (0 if self._latest is None else self._latest.writer.output_size)
         if unsent:
             is_over = self._standstill.seconds(("taken", written - unsent), now_s) >= limits.stalled_s
-            return "it takes nothing of its answer" if is_over else None
+            return "it does not read its response" if is_over else None
         is_in_head = self.is_waiting and (self._is_in_head or self._latest is None)
-        mark = ("asked", written) if is_in_head else None  # it grows with every answer
-        return "its request does not end" if self._standstill.seconds(mark, now_s) >= limits.head_s else None
+        mark = ("asked", written) if is_in_head else None  # it grows with every response
+        return "its request is incomplete" if self._standstill.seconds(mark, now_s) >= limits.head_s else None
 
     def make_request(
         self, message: RawRequestMessage, payload: StreamReader, writer: AbstractStreamWriter, task: asyncio.Task[None]
@@ -153,7 +153,7 @@ class Connection(HttpProtocol):
         return self._latest
 
     def eof_received(self) -> bool:  # type: ignore[override]  # asyncio takes a bool, aiohttp says None
-        """Keep the connection for the answers when the client has only closed its own side.
+        """Keep the connection for the responses when the client has only closed its own side.
 
         A body that will never be complete is an error of its request, not a connection lost.
         """
@@ -166,7 +166,7 @@ class Connection(HttpProtocol):
             return False  # the client of an endless stream closes its side only when it disconnects
         self._has_ended = True
         if not queued:
-            self.close()  # after the answer
+            self.close()  # after the response
         if latest is not None:
             _end(latest.content, is_read=latest.writer.output_size == 0)
         for body in queued:

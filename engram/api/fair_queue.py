@@ -1,9 +1,9 @@
 """Fair queueing of requests: a limited number are processed at a time, and tenants take turns when there are more.
 
-A request that finds a free place begins at once. Others wait in a queue for each tenant, and the queues are served in turn. A turn is
-worth 16 KiB of text: after a longer one, its tenant skips as many turns as it was worth. Long texts have places of their own, so that
-no short request waits for one to finish. While other tenants are active, a tenant rests (gets no place) between its long texts. Only a few
-long bodies of a tenant are read at a time: the others are not received yet, so they cost no memory.
+A request that finds a free slot begins at once. Others wait in a queue for each tenant, and the queues are served round-robin. A turn is
+worth 16 KiB of text: after a longer text, its tenant skips as many turns as the text was worth. Long texts have their own slots, so that
+no short request waits for one to finish. While other tenants are active, a tenant has a cooldown between its long texts, during which it
+gets no slot. Only a few long bodies of a tenant are read at a time: the others are not received yet, so they cost no memory.
 """
 
 import asyncio
@@ -27,25 +27,25 @@ COMING_MAX: Final = 4
 """Long bodies of a tenant that are being read, or wait in memory for their turn: enough that the next is ready when one is done."""
 
 SHORT_BYTES: Final = 64 * 1024
-"""A body is read up to this size without waiting for a place."""
+"""A body is read up to this size without waiting for a slot."""
 
 COMING_S: Final = 0.25
-"""A body that is not complete after this time loses its place, so that slow clients do not block others."""
+"""A body that is not complete after this time loses its slot, so that slow clients do not block others."""
 
 WAITING_MAX: Final = 256
 """Requests of one tenant that wait."""
 
 WAIT_S: Final = 2.0
 LONG_WAIT_S: Final = 10.0
-"""How long requests wait for a place. A batch of 2 MiB takes a good part of a second, so a queue of them needs longer."""
+"""How long requests wait for a slot. A batch of 2 MiB takes a good part of a second, so a queue of them needs longer."""
 
 RESTS: Final = 8
 REST_S_MAX: Final = 2.0
-"""How long a tenant rests after a long text: a multiple of the time that it took, up to a maximum. Without rests, a long text would
+"""The cooldown after a long text: a multiple of the time that it took, up to a maximum. Without cooldowns, a long text would
 always be in progress, and compete with the requests of other tenants for the interpreter, the log and the disk."""
 
 ALONE_S: Final = 1.0
-"""A tenant is alone, and need not rest, when no other one has sent a request for this long."""
+"""A tenant is alone, and has no cooldown, when no other one has sent a request for this long."""
 
 TURN_BYTES: Final = 16 * 1024
 
@@ -76,7 +76,7 @@ class _Line:
 
 
 class Slots:
-    """A fixed number of places, and each tenant's queue for them."""
+    """A fixed number of slots, and each tenant's queue for them."""
 
     def __init__(self, count: int, wait_s: float) -> None:
         self.taken = 0
@@ -88,20 +88,20 @@ class Slots:
         self._turn = 0
         self._numbers = itertools.count()
         self._rested_s: dict[str, float] = {}
-        """By tenant: when its rest ends, or has ended."""
+        """By tenant: when its cooldown ends, or has ended."""
 
     def take(self, tenant: str = "") -> bool:
-        """Take a place; return False if none is free, or the tenant rests. `leave` releases it."""
+        """Take a slot; return False if none is free, or the tenant is in its cooldown. `release` frees it."""
         if self.taken >= self._count or self._rest_s(tenant) > 0:
             return False
         self.taken += 1
         return True
 
     async def wait(self, tenant: str, size_bytes: int) -> None:
-        """Take a place when the tenant's turn comes.
+        """Take a slot when the tenant's turn comes.
 
         Raises:
-            CrowdedError: It did not come in time, or too many requests of the tenant wait already.
+            QueueRejectedError: The wait timed out, or too many requests of the tenant are queued already.
         """
         line = self._line_of(tenant)
         if len(line.waiting) >= WAITING_MAX:
@@ -125,14 +125,14 @@ class Slots:
             deadline.cancel()
 
     def leave(self, tenant: str = "", rest_s: float = 0.0) -> None:
-        """Release a place, and start the next request. `tenant` gets no other place before `rest_s` have passed."""
+        """Release a slot, and start the next request. `tenant` gets no other slot for `cooldown_s`."""
         if rest_s > 0:
             self._rested_s[tenant] = asyncio.get_running_loop().time() + rest_s
         self.taken -= 1
         self._give()
 
     def _give(self) -> None:
-        """Give the free places to the next requests."""
+        """Give the free slots to the next requests."""
         resting: list[tuple[int, int, _Line]] = []
         while self._order and self.taken < self._count:
             turn, _, line = self._order[0]
@@ -148,7 +148,7 @@ class Slots:
             asyncio.get_running_loop().call_later(rest_s, self._give)
 
     def _give_first(self, turn: int, line: _Line) -> bool:
-        """Give a place to the first request in a queue; return whether there was one."""
+        """Give a slot to the first request in a queue; return whether there was one."""
         self._turn = turn
         while line.waiting:
             place, turns = line.waiting.popleft()
@@ -160,7 +160,7 @@ class Slots:
         return False
 
     def _rest_s(self, tenant: str) -> float:
-        """Return how long a tenant still has to rest; 0 or less: it does not."""
+        """Return the rest of a tenant's cooldown; 0 or less if it has none."""
         if not self._rested_s or (until_s := self._rested_s.get(tenant)) is None:
             return 0.0
         rest_s = until_s - asyncio.get_running_loop().time()
@@ -184,7 +184,7 @@ class Slots:
 
 
 class FairQueue:
-    """The places of a process: for short texts, for long ones, and for long bodies that are being read."""
+    """The slots of a process: for short texts, for long ones, and for long bodies that are being read."""
 
     def __init__(self, *, wait_s: float = WAIT_S, long_wait_s: float = LONG_WAIT_S) -> None:
         self.short = Slots(AT_WORK_MAX - LONG_MAX, wait_s)
@@ -192,9 +192,9 @@ class FairQueue:
         self._coming: dict[str, Slots] = {}
         self._long_wait_s = long_wait_s
         self.begun = 0
-        """How many requests have asked for a place."""
+        """How many requests have asked for a slot."""
         self._latest = ""
-        """The tenant that asked for something last."""
+        """The tenant of the latest request."""
         self._others_s = -inf
         """When requests last changed from one tenant to another; -inf: never."""
 
@@ -206,17 +206,17 @@ class FairQueue:
             self._latest = tenant
 
     def places_for(self, size_bytes: int) -> Slots:
-        """Return the places for texts of that size."""
+        """Return the slots for texts of that size."""
         return self.short if size_bytes <= TURN_BYTES else self.long
 
     def coming(self, tenant: str) -> Slots:
-        """Return the places for long bodies of `tenant` that are read or wait for their turn: not shared, as the tenant may rest."""
+        """Return the slots for long bodies of `tenant` that are being read or queued. Not shared, as a tenant may be in its cooldown."""
         if tenant not in self._coming:
             self._coming[tenant] = Slots(COMING_MAX, self._long_wait_s)
         return self._coming[tenant]
 
     def leave(self, places: Slots, tenant: str, began_s: float) -> None:
-        """Release a place that the tenant has had since `began_s`."""
+        """Release a slot that the tenant has held since `acquired_s`."""
         if places is not self.long:
             places.leave()
             return
@@ -226,12 +226,12 @@ class FairQueue:
 
     @property
     def at_work(self) -> int:
-        """How many requests have a place."""
+        """How many requests have a slot."""
         return self.short.taken + self.long.taken
 
 
 class UploadSlot:
-    """The place of a long body, from when the rest of it is read until its text is prepared."""
+    """The slot of a long body, from when the rest of it is read until its text is prepared."""
 
     def __init__(self, turns: FairQueue, tenant: str) -> None:
         self._turns = turns
@@ -240,7 +240,7 @@ class UploadSlot:
         self._has_place = False
 
     async def begin(self, size_bytes: int) -> None:
-        """Return when the rest may be read; raises what `Slots.wait` does."""
+        """Wait until the rest of the body may be read; raises like `SlotPool.acquire`."""
         places = self._turns.coming(self._tenant)
         if not places.take():
             await places.wait(self._tenant, size_bytes)
@@ -248,12 +248,12 @@ class UploadSlot:
         self._patience = asyncio.get_running_loop().call_later(COMING_S, self.end)
 
     def arrived(self) -> None:
-        """Note that the body is complete: it keeps its place, however long it waits for its turn."""
+        """Note that the body is complete: it keeps its slot, however long it waits for its turn."""
         if self._patience is not None:
             self._patience.cancel()
 
     def end(self) -> None:
-        """Release the place, so that another body is read."""
+        """Release the slot, so that another body is read."""
         self.arrived()
         if self._has_place:
             self._has_place = False

@@ -55,7 +55,7 @@ class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True):
-    """What the leader answered; status 0: it did not answer, and the outcome is unknown."""
+    """The leader's response; status 0: it did not respond, and the outcome is unknown."""
 
     status: int = 0
     reason: str = ""
@@ -84,7 +84,7 @@ async def forward(
 
 
 async def pass_on(cluster: Cluster, asked: ForwardedRequest) -> Relayed:
-    """Return what the leader answers; raise as `forward` does."""
+    """Send a request to the leader and return its response; raises like `forward_request`."""
     answer = _answered.decode(await cluster.ask_leader(_encoder.encode(asked), ANSWER_S))
     if not answer.status:
         raise TimedOutError("the request was forwarded to the leader, which did not answer")
@@ -92,13 +92,13 @@ async def pass_on(cluster: Cluster, asked: ForwardedRequest) -> Relayed:
 
 
 class LocalHttp:
-    """Answers requests that other nodes forward, by sending them to this node at `url`."""
+    """Handles requests that other nodes forward, by sending them to this node at `url`."""
 
     def __init__(self, url: str) -> None:
         self._url = url
 
     async def __call__(self, data: bytes) -> bytes:
-        """Return the encoded answer to an encoded request."""
+        """Return the encoded response to an encoded request."""
         timeout = aiohttp.ClientTimeout(total=ANSWER_S)
         try:
             asked = _asked.decode(data)

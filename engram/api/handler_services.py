@@ -47,7 +47,7 @@ LEADER = "leader"
 
 
 class Dependency(NamedTuple):
-    """Something that the node depends on."""
+    """The state of something that the node depends on."""
 
     name: str
     ready: bool
@@ -58,7 +58,7 @@ class Dependency(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class HandlerServices:
-    """The parts of a node that answer for the node itself."""
+    """The services of a node that handlers may use directly."""
 
     applied: Applied
     ingest: Ingest

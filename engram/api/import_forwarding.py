@@ -59,7 +59,7 @@ async def forward_import(
 
 
 class _Leader:
-    """Takes the parts, and adds up what became of them."""
+    """Sends the parts of an import to the leader, and adds up their results."""
 
     def __init__(self, cluster: Cluster, request: web.BaseRequest, target: str, request_id: str) -> None:
         self._cluster = cluster
@@ -74,7 +74,7 @@ class _Leader:
         """The first line that is not known to be imported."""
 
     async def take(self, part: ExportPart) -> Relayed | None:
-        """Import a part; return the answer if it is an error."""
+        """Import a part; return the response if it is an error."""
         query = urlencode({**self._query, _FIRST_LINE: str(part.first_line)})
         asked = ForwardedRequest("POST", f"{self._path}?{query}", self._headers, part.data)
         self._last = await pass_on(self._cluster, asked)
@@ -85,7 +85,7 @@ class _Leader:
         return None
 
     def summary(self) -> Relayed:
-        """Return the answer to all parts."""
+        """Return one response for all parts together."""
         return self._last._replace(body=msgspec.json.encode(_together(self._done)))
 
 

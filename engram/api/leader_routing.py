@@ -1,4 +1,4 @@
-"""Requests that only the leader answers: redirected, forwarded, or told that there is none."""
+"""Routes requests that only the leader handles: redirects them, forwards them, or reports that there is no leader."""
 
 from typing import Any
 from urllib.parse import quote

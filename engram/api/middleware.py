@@ -1,4 +1,4 @@
-"""Middleware: the steps before the handler of a request, in order. Each passes the request on, or ends it by an answer or an error."""
+"""Middleware: the steps before the handler of a request, in order. Each passes the request on, or ends it with a response or an error."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
@@ -24,7 +24,7 @@ _CONDITIONS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFIED_SINCE,
 
 
 class MiddlewareChain:
-    """The way to the handler of a route: the steps that it needs, and the values that they would else compute for each request."""
+    """The steps that a route needs before its handler, and route properties that are computed once instead of for each request."""
 
     __slots__ = ("is_about_memory", "placeholders", "queries", "route", "steps", "weight", "writes")
 
@@ -38,7 +38,7 @@ class MiddlewareChain:
         self.steps = [step for step, is_needed in STEPS.items() if is_needed(route)]
 
     async def pass_through(self, call: QueryContext[Any]) -> Answer:
-        """Return the answer of the handler, or of the step that ended the request."""
+        """Return the response of the handler, or of the step that ended the request."""
         try:
             for step in self.steps:
                 waiting = step(call, self)
@@ -62,7 +62,7 @@ Step = Callable[[QueryContext[Any], MiddlewareChain], Awaitable[Answer | None] |
 
 
 def admit(call: QueryContext[Any], gate: MiddlewareChain) -> None:
-    """Check that the visitor may use the route, and give the call the memory of the tenant. Without this step it has none."""
+    """Check that the principal may use the route, and give the context the tenant's memory. Without this step it has none."""
     if gate.writes and call.visitor.has_key and call.is_led_elsewhere:
         return  # the leader may know a key that is new, and decides
     call.enter(gate.route.needs)
@@ -84,7 +84,7 @@ def lead_or_forward(call: QueryContext[Any], gate: MiddlewareChain) -> Awaitable
 
 
 def read_parameters(call: QueryContext[Any], gate: MiddlewareChain) -> None:
-    """Read the ids in the path, and the query."""
+    """Validate the ids in the path, and parse the query."""
     for name, segment in zip(gate.placeholders, call.segments, strict=True):
         if not (segment.isprintable() and 0 < len(segment) <= ID_CHARACTERS_MAX):  # a fast check first
             check_id(name, segment)
@@ -110,7 +110,7 @@ async def refuse_filters(call: QueryContext[Any], gate: MiddlewareChain) -> None
 def wait_fresh(call: QueryContext[Any], gate: MiddlewareChain) -> Awaitable[None] | None:
     """Wait until reads here see what the request asks for.
 
-    After a start, acknowledged entries may not be applied yet: an early answer would lack them. On a standalone node a write is
+    After a start, acknowledged entries may not be applied yet: an early response would lack them. On a standalone node a write is
     applied before it is acknowledged, so a local read is linearizable.
     """
     node, is_about_memory = call.node, gate.is_about_memory
@@ -138,7 +138,7 @@ async def _wait_fresh(call: QueryContext[Any], gate: MiddlewareChain) -> None:
 def take_turn(call: QueryContext[Any], gate: MiddlewareChain) -> Awaitable[None] | None:
     """Wait for the tenant's turn."""
     if gate.route.request:
-        call.weight = gate.weight  # it queues once its body is complete, so that a slow client occupies no place
+        call.weight = gate.weight  # it queues once its body is complete, so that a slow client occupies no slot
         return None
     size = gate.weight * len(call.raw_query)
     return None if _asks_for_stream(gate.route, call.request) or call.begins(size) else call.wait_turn(size)
@@ -166,7 +166,7 @@ async def _check_owner(call: QueryContext[Any], session_id: str) -> None:
 
 
 def look_back(call: QueryContext[Any], _: MiddlewareChain) -> Awaitable[None] | None:
-    """Replace the call's memory by its state at the moment `as_of`, if the query has one; raises what `index_of` does."""
+    """Replace the context's memory by its state at the moment `as_of`, if the query has one; raises like `resolve_moment`."""
     moment = call.query.as_of
     return None if moment is None else _look_back(call, moment)
 

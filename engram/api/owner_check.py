@@ -16,7 +16,7 @@ from engram.session_ids import is_of_client, title_of
 
 
 class OwnerQuery(Struct, frozen=True, kw_only=True):
-    """The owner that the request expects. What it leaves out is not compared."""
+    """The owner that the request expects. Omitted fields are not compared."""
 
     user_id: Annotated[Identifier, Meta(description="Refuse with 409 if it does not belong to this user.")] | None = (
         None

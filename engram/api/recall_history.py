@@ -20,7 +20,7 @@ CHARACTERS_MAX: Final = 2_000_000
 """Length of all kept queries together."""
 
 DELETIONS_MAX: Final = 10_000
-"""Limit on remembered deletions: a front may report an older recall afterwards."""
+"""Limit on remembered deletions: a frontend process may report an older recall afterwards."""
 
 RecallKind = Literal["context", "search"]
 
@@ -35,35 +35,35 @@ class Recall(Struct, frozen=True, kw_only=True):
     session_id: str | None
     """None: it was asked of all sessions of a user or an agent."""
     has_session: bool = True
-    """False: no existing session tells whose query it is, so any deletion in the tenant drops it."""
+    """False: no existing session identifies its owner, so any deletion in the tenant drops it."""
     query: str | None
     """None: the last message of the user was searched for."""
     parameters: Mapping[str, Scalar]
     """The other parameters of the request, by their names there."""
     index: int
-    """The log index that the answer is as of."""
+    """The log index that the response is as of."""
     now_ms: int
     tokens: int | None = None
     results: int = 0
-    """Pieces or messages in the answer."""
+    """Pieces or messages in the response."""
     took_ms: float = 0.0
     trace_id: str | None = None
 
 
 class Recalls:
-    """The last recalls of a node."""
+    """A bounded history of the latest recalls of a node."""
 
     def __init__(self, count_max: int, watched: PrimaryStore | None = None) -> None:
-        """`watched` reports deletions; None: nothing is kept that could be deleted."""
+        """`store` reports deletions; None if nothing can be deleted."""
         if watched is not None:
             watched.watch(self.follow)
         self._count_max = count_max
         self._kept: deque[Recall] = deque()
         self._characters = 0
         self._shrunk: OrderedDict[SessionName, int] = OrderedDict()
-        """Sessions that lost something, with the log index of the latest loss."""
+        """By session: the log index of its latest deletion."""
         self._tenants: dict[str, int] = {}
-        """By tenant: the log index of the latest loss in any of its sessions."""
+        """By tenant: the log index of the latest deletion in any of its sessions."""
 
     def note(self, recall: Recall) -> None:
         """Keep a recall, unless something that it can quote was deleted since."""
@@ -75,7 +75,7 @@ class Recalls:
             self._characters -= len(self._kept.popleft().query or "")
 
     def follow(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
-        """Drop the recalls of sessions that lost something. The store calls this as its `Watcher`."""
+        """Drop the recalls of sessions in which something was deleted. The store calls this as its `Watcher`."""
         if not shrunk:
             return
         for name in shrunk:
@@ -90,7 +90,7 @@ class Recalls:
     def latest(
         self, tenant: str, *, session_id: str | None, request_id: str | None, before: int | None = None
     ) -> Iterator[Recall]:
-        """Yield the recalls of a tenant, newest first; with `before` only those that saw less of the log."""
+        """Yield the recalls of a tenant, newest first; with `before` only those answered at a lower log index."""
         for recall in reversed(self._kept):
             if (
                 recall.tenant == tenant

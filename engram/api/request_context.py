@@ -1,4 +1,4 @@
-"""One request on its way through a handler."""
+"""The state of one request, as middleware and handlers see it."""
 
 import asyncio
 import re
@@ -34,7 +34,7 @@ _wants_representation = re.compile(r"(^|[,;\s])return\s*=\s*\"?representation\"?
 
 
 class RequestContext:
-    """A request with a known route: its checked parts, and what to answer it with."""
+    """A routed request: its validated parts, and the services needed to handle it."""
 
     __slots__ = (
         "_began_s", "_coming", "_places", "_services", "access", "memory", "moment_index", "node", "owner", "raw_query", "read_index", "request",
@@ -62,7 +62,7 @@ class RequestContext:
         self.raw_query = raw_query
         self.access = OPEN
         self.read_index = services.reads.applied_index
-        """The log index that the answer reports; taken before the read, so that the read saw at least this."""
+        """The log index that the response reports; taken before the read, so that the read saw at least this."""
         self.moment_index: int | None = None
         """The log index of `as_of`; None: the request reads the present."""
         self.owner = ANY_OWNER
@@ -73,11 +73,11 @@ class RequestContext:
         """Weight of each byte of its body in the fair queue, which it joins when the body is complete; 0: it does not."""
         self._places: Slots | None = None
         self._began_s = 0.0
-        """When it took that place."""
+        """When it took that slot."""
         self._coming: UploadSlot | None = None
 
     def enter(self, needs: Needs) -> None:
-        """Authorize the request for a route with these needs; raises what `Entrance.admit` does."""
+        """Authorize the request for a route that requires `needs`; raises like `Authenticator.authorize`."""
         entrance = self.node.entrance
         self.access = entrance.admit(self.visitor, self.request.headers, needs)
         if needs not in OF_NODE:
@@ -85,7 +85,7 @@ class RequestContext:
         self.memory = Memory(self._services, self.access)
 
     def begins(self, size_bytes: int = 0) -> bool:
-        """Take a place in the fair queue, for a text of that size; return whether one was free. `end` releases it."""
+        """Take a slot in the fair queue for a text of that size; return whether one was free. `release_slots` frees it."""
         self.node.turns.note(self.access.tenant)
         places = self.node.turns.places_for(size_bytes)
         if places.take(self.access.tenant):
@@ -94,18 +94,18 @@ class RequestContext:
         return False
 
     async def wait_turn(self, size_bytes: int = 0) -> None:
-        """Take such a place when the tenant's turn comes; raises what `Slots.wait` does."""
+        """Take a slot in the fair queue when the tenant's turn comes; raises like `SlotPool.acquire`."""
         places = self.node.turns.places_for(size_bytes)
         await places.wait(self.access.tenant, size_bytes)
         self._places, self._began_s = places, asyncio.get_running_loop().time()
 
     def end_long(self) -> None:
-        """Release the place of a long text: it is prepared, and only waits for the log from now on."""
+        """Release the slot of a long text: it is prepared, and only waits for the log from now on."""
         if self._places is self.node.turns.long:
             self.end()
 
     def end(self) -> None:
-        """Release the place of the request: from now on it only waits, or is answered."""
+        """Release the slot of the request: from now on it only waits, or is answered."""
         if self._places is not None:
             self.node.turns.leave(self._places, self.access.tenant, self._began_s)
             self._places = None
@@ -113,19 +113,19 @@ class RequestContext:
             self._coming.end()
 
     def _comes(self) -> UploadSlot | None:
-        """Return the place for reading its body; None: the body needs none, as one that has arrived already."""
+        """Return the slot for reading the body; None if it needs none, for example because it has arrived already."""
         if self.weight and not self.request.content.is_eof():
             self._coming = UploadSlot(self.node.turns, self.access.tenant)
         return self._coming
 
     @property
     def is_over(self) -> bool:
-        """Whether an answer that takes long has to end: the node stops, or the key ended."""
+        """Whether a long-running response has to end: the node is stopping, or the key expired or was revoked."""
         return self.node.streams.is_ending or not self.node.entrance.is_good(self.access)
 
     @property
     def is_led_elsewhere(self) -> bool:
-        """Whether writes are for another node."""
+        """Whether this node is in a cluster and is not its leader."""
         return self.node.cluster is not None and not self.node.cluster.is_leader
 
     @property
@@ -166,7 +166,7 @@ class RequestContext:
         return decode_json(data, decoder)
 
     async def json_bytes(self, bytes_max: int = BODY_BYTES_MAX) -> bytes:
-        """Return the JSON body, not decoded; it may have `bytes_max`."""
+        """Return the JSON body undecoded; its size is limited to `bytes_max`."""
         data = await read_json_bytes(self.request, self.node.body_deadline_s, bytes_max, self._comes())
         if self.weight and not self.begins(size := self.weight * len(data)):
             await self.wait_turn(size)
@@ -197,7 +197,7 @@ class RequestContext:
         return None if key is None else self._id_of(key)
 
     def ids_of_key(self, *scope: str) -> Callable[[], str]:
-        """Return a function that makes the next id for an item without one: from the request's key within `scope`, or a new one.
+        """Return a generator of ids for items without one: derived from the idempotency key and `scope`, or random without a key.
 
         Raises:
             InvalidError: The key is malformed, whether or not an item needs it.
@@ -213,7 +213,7 @@ class RequestContext:
         return None if key is None else check_id(IDEMPOTENCY_KEY, key)
 
     def _id_of(self, key: str, *scope: str) -> str:
-        # No keys are stored: the id is a function of the key, and the ledger knows the id.
+        # No keys are stored: the id is a function of the key, and the state machine knows the id.
         named = "\0".join((self.memory.tenant, key, *scope))
         return str(UUID(bytes=sha256(named.encode()).digest()[:16], version=5))
 
@@ -236,7 +236,7 @@ class RequestContext:
 
 
 class QueryContext(RequestContext, Generic[Query_co]):
-    """A call with its query parameters. A handler that takes one has the parameters of that struct."""
+    """A request context with parsed query parameters. The type argument declares the parameters of the handler."""
 
     __slots__ = ("query",)
 

@@ -24,7 +24,7 @@ from engram.api.http.tls import HANDSHAKE_S, TlsAddress, TlsSite
 _log = logging.getLogger(__name__)
 
 CROWD_MAX = 100
-"""Connections beyond the limit that still get an answer saying so; further ones are closed."""
+"""Connections beyond the limit that still get a response saying so; further ones are closed."""
 
 
 class ConnectionServer(web.Server):
@@ -37,7 +37,7 @@ class ConnectionServer(web.Server):
         self._on_closed = on_closed
         self._inflow = BodyRateLimiter()
         self._crowded: set[web.RequestHandler] = set()
-        """Connections beyond the limit, which get an answer saying so."""
+        """Connections beyond the limit, which get a response saying so."""
         self._looking: asyncio.TimerHandle | None = None
         self.look()
 
@@ -65,7 +65,7 @@ class ConnectionServer(web.Server):
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         """Answer a request.
 
-        An error that ended the answer or the body would form a reference cycle with the frames of its traceback: the whole answer
+        An error that ended the response or the body would form a reference cycle with the frames of its traceback: the whole response
         would stay in memory until the next garbage collection.
         """
         try:
@@ -83,7 +83,7 @@ class ConnectionServer(web.Server):
         """Hand over all connections that are between two requests to `take`, until it returns False.
 
         A TLS connection cannot be handed over: only this process has its session keys. With `ends_secure` it is closed after its
-        next answer.
+        next response.
         """
         for connection in self.connections:
             if not (isinstance(connection, Connection) and connection.is_between_requests):
@@ -153,7 +153,7 @@ def _make_request(
 
 
 class HttpConnections:
-    """The application on connections that were accepted elsewhere."""
+    """Serves the application on connections that were accepted elsewhere."""
 
     def __init__(
         self,
@@ -180,7 +180,7 @@ class HttpConnections:
         return 0 if server is None else len(server.connections)
 
     async def run(self) -> None:
-        """Run background work while the server is up. There is none here; a server with fronts overrides this."""
+        """Run background work while the server is up. There is none here; a server with frontend processes overrides this."""
 
     async def open(self) -> web.ServerRunner:
         """Begin to accept connections."""
@@ -212,7 +212,7 @@ class HttpConnections:
             server.give_away(take, ends_secure=ends_secure)
 
     async def drain(self, seconds: float) -> None:
-        """Send `Connection: close` with each answer for that long; return at once without connections.
+        """Send `Connection: close` with each response for that long; return at once without connections.
 
         So clients move to other nodes before this one closes their connections.
         """
@@ -253,7 +253,7 @@ class MakeSite(Protocol):
 
 
 class HttpServer(HttpConnections):
-    """The application on one address."""
+    """Serves the application on one address, and optionally over TLS on a second one."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""What a conversation is about, in a few words: pure."""
+"""Pure functions that derive a session's title and preview from its messages."""
 
 import re
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ TITLE_CHARACTERS_MAX: Final = 90
 LAST_CHARACTERS_MAX: Final = 200
 
 READ_CHARACTERS: Final = 2_000
-"""Of a message: no title needs more."""
+"""How much of a message is read: no title needs more."""
 
 _BLANK = re.compile(r"\s+")
 _GREETING = re.compile(r"(hi|hello|hey|good morning|ok|okay|thanks)\b[^.!?:,]{0,12}[.!?:,]\s+(?=\S)", re.IGNORECASE)
@@ -21,7 +21,7 @@ _SENTENCE = re.compile(r".{12,90}?[.!?](?=\s|$)")
 
 
 def title_of(session: SessionRow, ends: Ends) -> str | None:
-    """Return the title that a client gave, else the first sentence of the user; None: nothing was said."""
+    """Return the title that a client set, else the user's first sentence; None if no message has text."""
     opening = next((each for each in ends.first if each.role == "user" and each.text), None)
     opening = opening or next((each for each in ends.first if each.text), None)
     given = _given(session.metadata.get("title")) or (opening and _given(opening.metadata.get("title")))
@@ -29,7 +29,7 @@ def title_of(session: SessionRow, ends: Ends) -> str | None:
 
 
 def last_said(ends: Ends) -> MessageRow | None:
-    """Return the latest message that has words; a call of a tool has none."""
+    """Return the latest message that has text; a tool call has none."""
     return next((each for each in ends.last if each.text), None)
 
 

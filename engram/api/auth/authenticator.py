@@ -126,12 +126,12 @@ class Authenticator:
 
     @property
     def keyring(self) -> Keyring:
-        """All keys and tenants that there are now."""
+        """The current keys and tenants."""
         return self._read_keyring()
 
     @property
     def mode(self) -> Literal["open", "keyed", "optional", "off"]:
-        """Whether keys are asked for."""
+        """Whether keys are required."""
         if self._asks == "off":
             return "off"
         if not self._read_keyring().keys and self._operator_key() is None and self._issuer is None:
@@ -151,7 +151,7 @@ class Authenticator:
         return is_known and not keyring.has_tenants and self.mode in {"open", "off"}
 
     def visitor(self, headers: Mapping[str, str], method: str = hdrs.METH_GET) -> Principal:
-        """Authenticate a request. A node that requires no keys ignores them."""
+        """Authenticate a request without I/O, from the keys in memory. A node that requires no keys ignores them."""
         if self.mode in {"open", "off"}:
             return NOBODY
         problem: str | None = None
@@ -163,7 +163,7 @@ class Authenticator:
         return NOBODY if problem is None else Principal(problem=problem)
 
     async def meet(self, headers: Mapping[str, str], method: str) -> Principal:
-        """Authenticate a request like `visitor`, but read the issuer's key set again if a token names an unknown key."""
+        """Authenticate a request like `authenticate_cached`, but reload the issuer's key set if a token names an unknown key."""
         visitor = self.visitor(headers, method)
         if visitor.problem is None or self._issuer is None:
             return visitor
@@ -213,7 +213,7 @@ class Authenticator:
             return self._of_token(said, signer, keyring, operator_key)
         credential = signer_of(said)
         if credential is None:
-            raise UnauthenticatedError("this is no key of engram, or it has a typo")
+            raise UnauthenticatedError("this is not an engram key, or it has a typo")
         key = keyring.keys.get(credential.key_id)
         if key is None or key.public_key != credential.public_key:
             raise UnauthenticatedError("this node does not know the key")
@@ -279,7 +279,7 @@ class Authenticator:
         return access
 
     def take_used(self) -> Collection[Key]:
-        """Return the keys whose use today is not in the log yet, and forget them."""
+        """Return and clear the keys whose use today is not in the log yet."""
         used, self._used = self._used, {}
         return used.values()
 
@@ -289,7 +289,7 @@ class Authenticator:
         self._used.update((key_id, keys[key_id]) for key_id in key_ids if key_id in keys)
 
     def is_good(self, access: Access) -> bool:
-        """Return whether the key or token of an admitted request is still valid: checked during long answers."""
+        """Return whether the key or token of an admitted request is still valid: checked during long responses."""
         now_ms = self._clock.now_ms()
         if access.ends_at_ms is not None and access.ends_at_ms <= now_ms:
             return False

@@ -1,6 +1,6 @@
 """The claims of an external issuer's token, in the forms that different issuers use: audience, rights and user.
 
-Rights stand in `scope` (RFC 9068, Amazon Cognito), `scp` (Okta, Microsoft Entra ID) or `roles` (Entra ID for programs), each a string
+Rights are in `scope` (RFC 9068, Amazon Cognito), `scp` (Okta, Microsoft Entra ID) or `roles` (Entra ID for programs), each a string
 or a list, as `engram:read`; Cognito joins a resource server and its scope as `engram/read`.
 """
 
@@ -100,7 +100,7 @@ def _user(said: Mapping[str, Any], claim: str) -> str | None:
         raise UnauthenticatedError(f"the token has no {claim!r}, which ENGRAM_JWT_USER_CLAIM names")
     user = said[claim]
     if not isinstance(user, str):
-        raise UnauthenticatedError(f"the claims of the token are invalid: {claim!r} is no string")
+        raise UnauthenticatedError(f"the claims of the token are invalid: {claim!r} is not a string")
     if claim == "email" and str(said.get("email_verified", True)).lower() == "false":
         raise UnauthenticatedError("the email address in the token is not verified")
     try:

@@ -16,7 +16,7 @@ from engram.util.clock import Clock
 from engram.util.lru import LRU
 
 LIFE_S: Final = 43_200
-"""Half a day: who comes back the next morning logs in again."""
+"""Half a day: a user who comes back the next morning logs in again."""
 
 COOKIE: Final = "engram-"
 """Beginning of the cookie's name. The rest identifies the cluster: a browser sends the cookies of a host to all of its ports."""

@@ -124,7 +124,7 @@ class Issuer:
                 trouble = _told(error)
             if trouble and trouble != self.trouble:
                 _log.warning(
-                    "the keys of ENGRAM_JWT_KEYS cannot be read; those that are known serve on for a day",
+                    "the keys of ENGRAM_JWT_KEYS cannot be read; the cached ones stay valid for a day",
                     extra={"reason": trouble},
                 )
             self.trouble = trouble
@@ -158,7 +158,7 @@ class Issuer:
             try:
                 published = _key_set.decode(written).keys
             except (msgspec.MsgspecError, RecursionError) as error:
-                raise ValueError(f"it is no key set (JWKS): {error}") from None
+                raise ValueError(f"it is not a key set (JWKS): {error}") from None
             keys = {str(each.get("kid", "")): key for each in published if (key := _usable(each))}
             if not keys:
                 raise ValueError(f"there is no key in it for {', '.join(ALGORITHMS)}")
@@ -174,7 +174,7 @@ class Issuer:
         if self._tried_at_s is None or isinstance(self._source, Path):
             return told
         since_s = self._clock.monotonic_s() - self._tried_at_s
-        return f"{told}; its issuer was asked {since_s:.0f} s ago, and is again after {AGAIN_S:g} s"
+        return f"{told}; its issuer was asked {since_s:.0f} s ago, and will be asked again after {AGAIN_S:g} s"
 
 
 def _told(error: Exception) -> str:

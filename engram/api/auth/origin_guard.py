@@ -32,7 +32,7 @@ PRIVATE_NETWORK: Final = "Access-Control-Request-Private-Network"
 """Sent by some browsers when a public page sends a request to a private address."""
 
 PREFLIGHT_S: Final = 600
-"""How long a browser may cache the answer to a preflight."""
+"""How long a browser may cache the response to a preflight."""
 
 ALLOWED_METHODS: Final = "GET, HEAD, POST, PUT, DELETE"
 EXPOSED_HEADERS: Final = "Engram-Index, Engram-Message-Id, Engram-Fact-Id, Engram-Deleted, Engram-Leader, Location, Retry-After, X-Request-ID"
@@ -83,7 +83,7 @@ class OriginGuard:
         return self._hosts.names
 
     def permission(self, headers: Mapping[str, str]) -> Mapping[str, str]:
-        """Return the CORS headers that let the requesting page read the answer; none if its origin is not allowed."""
+        """Return the CORS headers that let the requesting page read the response; none if its origin is not allowed."""
         if not self._cors_origins or (origin := headers.get(hdrs.ORIGIN)) not in self._cors_origins:
             return NOTHING
         return {
@@ -93,7 +93,7 @@ class OriginGuard:
         }
 
     def additions(self, request: web.BaseRequest) -> Mapping[str, str]:
-        """Return the headers that every answer to `request` gets."""
+        """Return the headers that every response to `request` gets."""
         permission = self.permission(request.headers)
         if not (self.is_tls_only and request.secure):
             return permission

@@ -47,7 +47,7 @@ EVERYWHERE: Final = Reach()
 
 
 class Access(NamedTuple):
-    """The tenant of a request, and what it may do there. Determined once per request; only writes are checked again, by the ledger."""
+    """The tenant of a request, and its rights there. Determined once per request; only writes are checked again, by the state machine."""
 
     tenant: str = TENANT_DEFAULT
     rights: AbstractSet[Right] = ALL
@@ -60,7 +60,7 @@ class Access(NamedTuple):
 
     @classmethod
     def of(cls, key: Key) -> Self:
-        """Return what a key may do."""
+        """Return the access that a key grants."""
         return cls(key.tenant, granted(key.rights), key, key.reach, key.expires_at_ms)
 
     @property
@@ -91,14 +91,14 @@ class Access(NamedTuple):
         """Check that the id of a session has the prefix that the key is limited to.
 
         Raises:
-            NotFoundError: It has not, whether there is such a session or not.
+            NotFoundError: It lacks the prefix, whether or not the session exists.
         """
         prefix = self.reach.session_prefix
         if prefix is not None and not session_id.startswith(prefix):
             raise NotFoundError("session", session_id)
 
     def new_name(self, made: str) -> str:
-        """Return the generated id `made` for a new session, after the prefix that the key is limited to."""
+        """Return the id for a new session: `generated_id`, after the prefix that the key is limited to."""
         prefix = self.reach.session_prefix
         return made if prefix is None else prefix + made
 

@@ -1,4 +1,4 @@
-"""Work on a running node: verify or rebuild its read models, change the embedder. A POST begins it, a GET reports it."""
+"""Maintenance of a running node: verify or rebuild its read models, change the embedder. A POST starts a job, a GET reports on it."""
 
 from collections.abc import Sequence
 from typing import Annotated, Literal
@@ -21,7 +21,7 @@ from engram.workers.embedding.reembed_requests import ReembedRequests
 
 
 class RebuildWanted(Struct, kw_only=True):
-    """What to drop and write again."""
+    """Which projection to drop and rebuild."""
 
     what: Annotated[Target, Meta(description="`all`: one after the other, redis only where there is one")]
 
@@ -32,8 +32,8 @@ class FindingView(Struct, kw_only=True):
     projection: Literal["primary", "lancedb", "redis"]
     model: Annotated[str, Meta(description="the read model")]
     session_id: str | None
-    key: Annotated[str, Meta(description="what within the session; empty: the session itself")]
-    index: Annotated[int, Meta(ge=0, description="the log entry that made it what it should be; 0: none alone")]
+    key: Annotated[str, Meta(description="the key within the session; empty: the session itself")]
+    index: Annotated[int, Meta(ge=0, description="the log entry that set the expected value; 0: no single one")]
     what: str
 
 
@@ -48,8 +48,8 @@ class JobView(Struct, kw_only=True):
     started_at: str | None
     ended_at: str | None
     index: Annotated[int, Meta(ge=0, description="the log entry that the comparison reached")]
-    findings: Annotated[list[FindingView], Meta(description="what differs; of `done` and none: all is as it should be")]
-    notes: Annotated[list[str], Meta(description="what was not compared, and why; what a store says that is away")]
+    findings: Annotated[list[FindingView], Meta(description="the differences; empty with `done`: everything matches")]
+    notes: Annotated[list[str], Meta(description="what was not compared, and why; errors of unavailable stores")]
     error: Annotated[str, Meta(description="why it failed")] | None
 
 
@@ -81,7 +81,7 @@ async def get_rebuild(call: RequestContext) -> Reply:
 def _upkeep(call: RequestContext) -> MaintenanceRunner:
     upkeep = call.node.upkeep
     if upkeep is None:
-        raise NotReadyError("this node verifies and rebuilds nothing")
+        raise NotReadyError("this node does not support verification or rebuilds")
     return upkeep
 
 
@@ -127,12 +127,12 @@ Name = Annotated[str, Meta(min_length=1, max_length=200)]
 
 
 class ReembedWanted(Struct, kw_only=True, forbid_unknown_fields=True):
-    """The embedder to move to. The key of its server stands in the settings of the nodes, never here."""
+    """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
     embedder: EmbedderKind
     model: Annotated[Name, Meta(description="for `openai`: a model of the server")] | None = None
     dimension: (
-        Annotated[int, Meta(ge=1, le=65_536, description="numbers in a vector; known of OpenAI's own models")] | None
+        Annotated[int, Meta(ge=1, le=65_536, description="length of a vector; optional for OpenAI's own models")] | None
     ) = None
     base_url: (
         Annotated[
@@ -147,16 +147,18 @@ class ReembedWanted(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 class MoveView(Struct, kw_only=True):
-    """How far memory is moved from one embedder to another, as this node sees it."""
+    """The progress of a re-embedding, as this node sees it."""
 
-    state: Annotated[Literal["none", "running", "done"], Meta(description="none: nothing was moved since it started")]
-    model: Annotated[str, Meta(description="who embeds what is new, and all that is moved")]
+    state: Annotated[
+        Literal["none", "running", "done"], Meta(description="none: no re-embedding since the node started")
+    ]
+    model: Annotated[str, Meta(description="the model for new and re-embedded messages")]
     dimension: Annotated[int, Meta(ge=1)]
-    others: Annotated[list[str], Meta(description="models whose vectors are still there, and searched by")]
+    others: Annotated[list[str], Meta(description="models whose vectors are still stored and searched")]
     done: Annotated[int, Meta(ge=0, description="messages with vectors of the model")]
     total: Annotated[int, Meta(ge=0, description="messages with vectors")]
-    refused: Annotated[int, Meta(ge=0, description="messages that the model refuses: they keep what they had")]
-    error: Annotated[str, Meta(description="why it pauses; it goes on by itself")] | None
+    refused: Annotated[int, Meta(ge=0, description="messages that the model refuses: they keep their old vectors")]
+    error: Annotated[str, Meta(description="why it is paused; it resumes by itself")] | None
 
 
 _reembed_wanted = msgspec.json.Decoder(ReembedWanted)
@@ -182,7 +184,7 @@ async def get_reembed(call: RequestContext) -> Reply:
 def _reembeds(call: RequestContext) -> ReembedRequests:
     reembeds = call.node.reembeds
     if reembeds is None:
-        raise NotReadyError("this node embeds nothing")
+        raise NotReadyError("this node does not support re-embedding")
     return reembeds
 
 

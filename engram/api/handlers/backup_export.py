@@ -1,4 +1,4 @@
-"""Copies of the log: a backup as it is, an export as events."""
+"""Backups, which copy the log as it is, and exports, which list its events."""
 
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
@@ -51,7 +51,7 @@ async def get_backup(call: QueryContext[CopyQuery]) -> Stream:
 
 
 async def _noted(parts: AsyncGenerator[bytes], call: RequestContext) -> AsyncGenerator[bytes]:
-    """Yield `parts`, and note when the last one was taken."""
+    """Yield `parts`, and record the time of the backup in the metrics once the last one was sent."""
     async with aclosing(parts):
         async for part in parts:
             yield part
@@ -62,7 +62,9 @@ async def get_export(call: QueryContext[ExportQuery]) -> Stream:
     """Export the events of the caller's tenant, of a user, or of one session, as JSON lines."""
     query = call.query
     if query.user_id is not None and (query.session_id is not None or query.only is not None):
-        raise InvalidError("user_id goes with neither session_id nor only: the deletion of a session names no user")
+        raise InvalidError(
+            "user_id cannot be combined with session_id or only: the deletion of a session names no user"
+        )
     parts = call.memory.export(
         after=query.after, session_id=query.session_id, user_id=query.user_id, only_deletions=query.only == "deletions"
     )
@@ -71,7 +73,7 @@ async def get_export(call: QueryContext[ExportQuery]) -> Stream:
 
 
 async def _while_admitted(call: RequestContext, parts: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
-    """Yield the parts of a copy, which breaks off when the key ends."""
+    """Yield the parts of a backup or an export; abort when the key expires or is revoked."""
     async with aclosing(parts):
         async for part in parts:
             if not call.node.entrance.is_good(call.access):

@@ -1,4 +1,4 @@
-"""Cluster administration. A standalone node says so before it looks at anything else."""
+"""Cluster administration. A standalone node responds with `not_clustered` before it validates anything else."""
 
 import logging
 import re
@@ -51,7 +51,7 @@ async def init_cluster(call: RequestContext) -> Reply:
 
 
 async def add_learner(call: RequestContext) -> Reply:
-    """Add a node as a learner. The answer comes when it has caught up."""
+    """Add a node as a learner. The response is sent when it has caught up."""
     cluster = _cluster(call)
     wanted = await call.body(_new_learner)
     address = check_address("addr", wanted.addr)
@@ -88,7 +88,7 @@ async def transfer_leadership(call: RequestContext) -> Reply:
     node_id = (await call.body_if_any(_transfer) or Transfer()).node_id
     voters = [member.node_id for member in cluster.status().members if member.is_voter]
     if node_id is not None and node_id not in voters:
-        raise InvalidError(f"node_id is {node_id}, which is no voter; it takes {_listed(voters)}")
+        raise InvalidError(f"node_id is {node_id}, which is not a voter; it takes {_listed(voters)}")
     return json_reply(Transferred(leader_id=await cluster.transfer_leadership(node_id)))
 
 
@@ -117,7 +117,7 @@ def _check_members(cluster: Cluster, wanted: Collection[int]) -> None:
     for node_id in wanted:
         if node_id not in known:
             raise InvalidError(
-                f"members names node {node_id}, which is no member: add it with POST /cluster/add-learner first; "
+                f"members names node {node_id}, which is not a member: add it with POST /cluster/add-learner first; "
                 f"members are {_listed(known)}"
             )
 
@@ -131,7 +131,7 @@ def _digests(latest: Digests | None) -> DigestsView | None:
 
 
 def folded(digests: Digests | None) -> StateDigest:
-    """Return what a node tells the others of its read models."""
+    """Return the digest of the read models that a node sends to the others."""
     return NOTHING_FOLDED if digests is None else StateDigest(digests.log_index, digests.together())
 
 

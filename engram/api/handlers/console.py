@@ -52,7 +52,7 @@ async def console_asset(call: RequestContext) -> Reply:
 
 
 class Login(Struct, kw_only=True):
-    """Who logs in."""
+    """The credentials for a console login."""
 
     key: Annotated[str, Meta(min_length=1, description="a key, or a token")]
 

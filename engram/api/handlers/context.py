@@ -20,16 +20,16 @@ from engram.recall.context.response import Context, ContextFormat
 
 
 class ContextQuery(PastQuery, frozen=True, kw_only=True):
-    """What a context is made for."""
+    """The parameters of a context."""
 
     max_tokens: Annotated[int, Meta(ge=0, le=1_000_000, description="The budget, in cl100k_base tokens.")] = 8000
     similarity_threshold: (
-        Annotated[float, Meta(ge=-1, le=1, description="Memories of a lower cosine are left out.")] | None
+        Annotated[float, Meta(ge=-1, le=1, description="Omit memories with a lower cosine similarity.")] | None
     ) = None
     long_term_top_k: Annotated[
-        int, Meta(ge=0, le=200, description="Memories at most. Left out: as many as are related and have room.")
+        int, Meta(ge=0, le=200, description="Most memories to include. If omitted: as many as are relevant and fit.")
     ] = 10
-    query: Annotated[Words, Meta(description="What to remember; else the last user message.")] | None = None
+    query: Annotated[Words, Meta(description="What to recall; by default the last user message.")] | None = None
     now: (
         Annotated[
             Time,
@@ -38,22 +38,24 @@ class ContextQuery(PastQuery, frozen=True, kw_only=True):
         | None
     ) = None
     today: (
-        Annotated[bool, Meta(description="States the weekday and date. Left out: if `now` is given without `as_of`.")]
+        Annotated[bool, Meta(description="Adds the weekday and date. Default: true if `now` is given without `as_of`.")]
         | None
     ) = None
-    explain: Annotated[bool, Meta(description="Says why each memory is there, with its score and similarity.")] = False
+    explain: Annotated[
+        bool, Meta(description="Explains why each memory is included, with its score and similarity.")
+    ] = False
     format: Annotated[ContextFormat, Meta(description="Adds `messages` for a model's API.")] = "text"
     rerank: Annotated[bool, Meta(description="False: without the node's reranker, which takes time.")] = True
 
 
 class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
-    """What a context of a session is made for."""
+    """The parameters of a session's context."""
 
     scope: Annotated[Scope, Meta(description="Whose sessions memories come from.")] = "session"
 
 
 class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
-    """What a context of a user or an agent is made for."""
+    """The parameters of a user's or an agent's context."""
 
     agent_id: OfAgent | None = None
     user_id: OfUser | None = None

@@ -1,4 +1,4 @@
-"""Responses to deletes: sent once the files are clean, with a header that says whether anything was there."""
+"""Responses to deletes: sent once the data is erased from disk, with a header that says whether anything was deleted."""
 
 from typing import Final
 

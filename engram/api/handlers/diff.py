@@ -30,14 +30,14 @@ _asked = SessionContextQuery()
 
 
 class Gone(Struct, kw_only=True):
-    """Something that was deleted; what it was is forgotten."""
+    """A deleted item; its content is erased."""
 
     id: Id
     index: Annotated[Index, Meta(description="log index of the deletion")]
 
 
 class GotVectors(Struct, kw_only=True):
-    """A message that got vectors, at first or in place of others."""
+    """A message that was embedded, for the first time or again."""
 
     id: Id
     index: Index
@@ -45,7 +45,7 @@ class GotVectors(Struct, kw_only=True):
 
 
 class GotSummary(Struct, kw_only=True):
-    """Messages that left the conversation, and the summary that stands for them."""
+    """A summary, and the messages that it replaces in the conversation."""
 
     id: Id
     index: Index
@@ -54,7 +54,7 @@ class GotSummary(Struct, kw_only=True):
 
 
 class Shown(Struct, kw_only=True):
-    """A piece of a context, and where it comes from."""
+    """An item of a context, and where it comes from."""
 
     section: SectionName
     id: Id
@@ -66,7 +66,7 @@ class ContextChange(Struct, kw_only=True):
     """How the context for a query changed."""
 
     query: str
-    before: Annotated[str, Meta(description="the context's text; null: the session was not there")] | None
+    before: Annotated[str, Meta(description="the context's text; null: the session did not exist")] | None
     after: str
     added: list[Shown]
     removed: list[Shown]
@@ -86,9 +86,9 @@ class DifferenceView(Struct, kw_only=True):
     pinned: list[FactView]
     unpinned: list[Gone]
     summarized: list[GotSummary]
-    visibility_before: Annotated[Visible, Meta(description="null: the session was not there")] | None
+    visibility_before: Annotated[Visible, Meta(description="null: the session did not exist")] | None
     visibility_after: Visible
-    counts_before: Annotated[Counts, Meta(description="null: the session was not there")] | None
+    counts_before: Annotated[Counts, Meta(description="null: the session did not exist")] | None
     counts_after: Counts
     context: Annotated[ContextChange, Meta(description="with `query`")] | None = None
 
@@ -112,7 +112,7 @@ async def get_difference(call: QueryContext[DifferenceQuery]) -> Reply:
     """Return what changed in a session between two log indexes or times."""
     [session_id] = call.segments
     first, last = call.query.since, call.query.to
-    from_index = await index_of(call, "from", first)  # before `to`: both may be now, and the log goes on
+    from_index = await index_of(call, "from", first)  # before `to`: both may mean now, and the log keeps growing
     to_index = call.applied_index if last is None else await index_of(call, "to", last)
     check_order(("from", from_index), ("to", to_index))
     call.read_index = to_index
@@ -136,7 +136,7 @@ async def compare(memory: MomentsCompared, session_id: str, query: str | None) -
 
     Raises:
         InvalidError: Too much changed.
-        NotFoundError: The session was not there at the later index, or is forgotten.
+        NotFoundError: The session did not exist at the later index, or is forgotten.
     """
     changed = await memory.difference(session_id)
     times_ms = await memory.before.at_ms(), await memory.after.at_ms()

@@ -20,7 +20,7 @@ _COMPARING: Final[Mapping[str, Comparing]] = {
 
 
 def parse_filter(document_filter: DocumentFilter | None) -> DocumentCondition | None:
-    """Return what a filter means; None: that every document fits.
+    """Return the condition of a filter; None if every document matches.
 
     Raises:
         InvalidError: It is over a limit, or has a malformed path.

@@ -32,8 +32,8 @@ class ChangedDocument(Struct, kw_only=True):
     key: str
     index: Index
     value: Annotated[Value, Meta(description="null: that version is not kept any more")] | None
-    index_before: Annotated[Index, Meta(description="the version before; null: it was not there")] | None
-    value_before: Annotated[Value, Meta(description="null: it was not there, or is not kept any more")] | None
+    index_before: Annotated[Index, Meta(description="the version before; null: it did not exist")] | None
+    value_before: Annotated[Value, Meta(description="null: it did not exist, or is not kept any more")] | None
 
 
 class DeletedDocument(Struct, kw_only=True):
@@ -58,7 +58,7 @@ class DocumentsDifferenceView(Struct, kw_only=True):
 async def get_documents_difference(call: QueryContext[SpanQuery]) -> Reply:
     """Return which documents of a namespace changed between two log indexes or times, with both values."""
     first, last = call.query.since, call.query.to
-    from_index = await index_of(call, "from", first)  # before `to`: both may be now, and the log goes on
+    from_index = await index_of(call, "from", first)  # before `to`: both may mean now, and the log keeps growing
     to_index = call.applied_index if last is None else await index_of(call, "to", last)
     check_order(("from", from_index), ("to", to_index))
     call.read_index = to_index
@@ -73,12 +73,12 @@ async def get_documents_history(call: QueryContext[SessionHistoryQuery]) -> Repl
     if session is not None:
         return await page_of_history(call, session)
     if call.query.cursor is not None:
-        raise InvalidError("cursor is not valid: the namespace is not there", code="invalid_cursor")
+        raise InvalidError("cursor is not valid: the namespace does not exist", code="invalid_cursor")
     return json_reply(EventHistory(events=[], next_cursor=None))
 
 
 async def compare_documents(memory: MomentsCompared, session_id: str) -> DocumentsDifferenceView:
-    """Return what changed in a namespace between the two moments; nothing, if it is not there.
+    """Return what changed in a namespace between the two moments; nothing, if it does not exist.
 
     Raises:
         InvalidError: Too much changed.

@@ -15,7 +15,7 @@ from engram.api.http.parameters import Identifier
 from engram.api.http.responses import DELETED, Reply, deletion_headers, json_reply
 from engram.api.http.times import format_time
 from engram.api.http.validation_errors import shown
-from engram.api.memory.documents import Documents, Labels, NamespaceFilter, Put, Written, compact
+from engram.api.memory.documents import Documents, Labels, NamespaceFilter, Put, WriteResult, compact
 from engram.api.owner_check import OwnerQuery
 from engram.api.query_params import PageQuery, PastQuery
 from engram.api.request_context import QueryContext, RequestContext
@@ -57,7 +57,7 @@ _version = re.compile(r'\s*(?:W/)?"?([0-9]{1,19})"?\s*', re.ASCII)
 
 
 async def put_document(call: RequestContext) -> Reply:
-    """Give a document a value, in place of the one that it had; with `If-Match` or `If-None-Match: *` only if it has that version."""
+    """Create or replace a document; `If-Match` or `If-None-Match: *` make the write conditional on its version."""
     labels, key = _name(call)
     wanted = await call.body(_new_document)
     put = _put(wanted, key, _expected(call))
@@ -75,7 +75,7 @@ async def get_document(call: QueryContext[PastQuery]) -> Reply:
 
 
 async def delete_document(call: RequestContext) -> Reply:
-    """Forget a document with all its versions, with `If-Match` only if it has that one; one that is not there is no error."""
+    """Forget a document with all its versions; `If-Match` makes it conditional on the version. A missing document is not an error."""
     labels, key = _name(call)
     written = await call.memory.documents.write(labels, [], {key: _expected(call)}, call.see_acknowledged)
     await _wait_erased(call, written.erasing)
@@ -84,7 +84,7 @@ async def delete_document(call: RequestContext) -> Reply:
 
 
 async def search_documents(call: QueryContext[PastQuery]) -> Reply:
-    """Search the documents of all namespaces that begin with some labels: by a question, or those that changed last."""
+    """Search the documents of all namespaces with a prefix; without a query, return those that changed last."""
     wanted = await call.body(_documents_query)
     return json_reply(await _searched(call.memory.documents, wanted, ReadBudget()))
 
@@ -114,7 +114,7 @@ async def list_namespaces(call: QueryContext[NamespacesPage]) -> Reply:
 
 
 async def change_documents(call: RequestContext) -> Reply:
-    """Do several things in one request: reads see what was there before its writes, and each namespace is written as a whole."""
+    """Run several operations in one request: reads see the state before its writes, and each namespace is written atomically."""
     ops = (await call.body(_document_ops)).ops
     writes = [_write_in(op) for op in ops]
     _check_rights(call, ops)
@@ -132,11 +132,11 @@ async def change_documents(call: RequestContext) -> Reply:
     log_index = call.read_index
     for labels, keys in namespaces.items():
         done = await _written(call, labels, [ops[place] for place in keys])
-        if isinstance(done, Written):
+        if isinstance(done, WriteResult):
             erasing += done.erasing
             log_index = max(log_index, done.log_index)
         for place, key in keys.items():
-            results[place] = OpResult(index=done.indexes.get(key, 0)) if isinstance(done, Written) else done
+            results[place] = OpResult(index=done.indexes.get(key, 0)) if isinstance(done, WriteResult) else done
     await _wait_erased(call, erasing)
     return json_reply(DocumentsDone(results=results), log_index=log_index)
 
@@ -158,7 +158,7 @@ async def _wait_erased(call: RequestContext, log_indexes: Iterable[int]) -> None
 
 
 def _write_in(op: DocumentOp) -> PutOp | DocumentName | None:
-    """Return what an operation writes; None: it reads."""
+    """Return the write of an operation; None if it is a read."""
     named = [name for name in op.__struct_fields__ if getattr(op, name) is not None]
     if len(named) != 1:
         names = ", ".join(op.__struct_fields__)
@@ -191,8 +191,8 @@ def _owner(request: DocumentName | DocumentsQuery | NamespacesQuery | Namespaces
     return OwnerQuery(user_id=request.user_id, agent_id=request.agent_id)
 
 
-async def _written(call: RequestContext, labels: Labels, ops: Sequence[DocumentOp]) -> Written | OpResult:
-    """Carry out the writes to one namespace, all or none; of two to a key the last one counts. Return the problem, if there is one."""
+async def _written(call: RequestContext, labels: Labels, ops: Sequence[DocumentOp]) -> WriteResult | OpResult:
+    """Apply the writes to one namespace, all or none; of two writes to a key the last one wins. Return the problem, if there is one."""
     documents = call.memory.documents
     last: dict[str, Put | None] = {}
     expected = {op.delete.key: op.delete.if_index for op in ops if op.delete is not None}
@@ -213,7 +213,7 @@ async def _written(call: RequestContext, labels: Labels, ops: Sequence[DocumentO
 
 
 async def _prolonged(documents: Documents, touch: TouchOp, before: Mapping[str, Put | None]) -> Mapping[str, Put]:
-    """Return by its key a write that lets a document last longer, as the writes `before` leave it; none if it does not expire."""
+    """Return, by key, the write that renews a document's expiry after `earlier_writes`; empty if the document does not expire."""
     lasts_ms = int(1000 * touch.expires_in_s)
     if touch.key in before:
         put = before[touch.key]
@@ -265,7 +265,7 @@ def _put(wanted: NewDocument, key: str, expected_index: int | None) -> Put:
 
 
 def _expected(call: RequestContext) -> int | None:
-    """Return the version that the request's headers ask for; 0: none must be there; None: they ask for none."""
+    """Return the version that the request's headers require; 0: the document must not exist; None: there is no condition."""
     headers = call.request.headers
     if IF_NONE_MATCH in headers:
         if headers[IF_NONE_MATCH].strip() != "*":

@@ -1,4 +1,4 @@
-"""Knowledge as a graph: what is known of a name, how one leads to another, and what shared sessions know together."""
+"""Knowledge as a graph: the relations of an entity, paths between entities, and the combined knowledge of shared sessions."""
 
 from collections.abc import Sequence
 from typing import Annotated, Final, Literal
@@ -35,20 +35,20 @@ DOT: Final = "text/vnd.graphviz"
 ValidAt = Annotated[Time, Meta(description="What was true then; else what is true now.")]
 Format = Literal["json", "dot"]
 Way = Literal["out", "any"]
-From = Annotated[Words, Meta(description="Where the way begins.", extra={"required": True})]
-To = Annotated[Words, Meta(description="Where it ends.", extra={"required": True})]
+From = Annotated[Words, Meta(description="The entity at which the path begins.", extra={"required": True})]
+To = Annotated[Words, Meta(description="The entity at which the path ends.", extra={"required": True})]
 ByWay = Annotated[Way, Meta(description="`out`: only from subjects to objects.")]
 InFormat = Annotated[Format, Meta(description="`dot`: for Graphviz.")]
 
 
 class GraphQuery(PastQuery, frozen=True, kw_only=True):
-    """When it is to be true."""
+    """The time at which statements must be valid."""
 
     valid_at: ValidAt | None = None
 
 
 class PathQuery(GraphQuery, frozen=True, kw_only=True):
-    """From where to where."""
+    """The ends and the direction of a path."""
 
     start: From | None = field(name="from", default=None)
     to: To | None = None
@@ -56,19 +56,19 @@ class PathQuery(GraphQuery, frozen=True, kw_only=True):
 
 
 class ExportQuery(GraphQuery, frozen=True, kw_only=True):
-    """In which form."""
+    """The format of an export."""
 
     format: InFormat = "json"
 
 
 class SharedQuery(ReadQuery, frozen=True, kw_only=True):
-    """When it is to be true."""
+    """The time at which shared statements must be valid."""
 
     valid_at: ValidAt | None = None
 
 
 class SharedPathQuery(SharedQuery, frozen=True, kw_only=True):
-    """From where to where."""
+    """The ends and the direction of a path through shared knowledge."""
 
     start: From | None = field(name="from", default=None)
     to: To | None = None
@@ -76,13 +76,13 @@ class SharedPathQuery(SharedQuery, frozen=True, kw_only=True):
 
 
 class SharedExportQuery(SharedQuery, frozen=True, kw_only=True):
-    """In which form."""
+    """The format of an export of shared knowledge."""
 
     format: InFormat = "json"
 
 
 async def get_entity(call: QueryContext[GraphQuery]) -> Reply:
-    """Return what a conversation has of a name: what it does, then what is done to it."""
+    """Return the relations of an entity in a session: outgoing ones first, then incoming ones."""
     session_id, name = call.segments
     at_ms = await _at_ms(call)
     held = _holding(await _said_in(call, session_id), at_ms)
@@ -93,19 +93,19 @@ async def get_entity(call: QueryContext[GraphQuery]) -> Reply:
 
 
 async def get_path(call: QueryContext[PathQuery]) -> Reply:
-    """Return the shortest way from one name to another."""
+    """Return the shortest path from one entity to another."""
     said = await _said_in(call, call.segments[0])
     return json_reply(await _path(call, said))
 
 
 async def export_knowledge(call: QueryContext[ExportQuery]) -> Reply:
-    """Return all that is true in a conversation, as JSON or as a drawing."""
+    """Export the valid statements of a session, as JSON or as a Graphviz graph."""
     session_id = call.segments[0]
     return await _export(call, session_id, await _said_in(call, session_id))
 
 
 async def get_shared_knowledge(call: QueryContext[SharedQuery]) -> Reply:
-    """Return what the sessions know together that are `Shared`."""
+    """Return the combined knowledge of all `Shared` sessions."""
     shared = await call.memory.knowledge.shared()
     at_ms = await _at_ms(call)
     held = _holding(shared.said, at_ms)
@@ -116,14 +116,14 @@ async def get_shared_knowledge(call: QueryContext[SharedQuery]) -> Reply:
 
 
 async def get_shared_entity(call: QueryContext[SharedQuery]) -> Reply:
-    """Return what shared sessions know of a name."""
+    """Return the relations of an entity in the shared sessions."""
     at_ms = await _at_ms(call)
     held = _holding((await call.memory.knowledge.shared()).said, at_ms)
     return json_reply(_entity_page(held, call.segments[0], at_ms))
 
 
 async def get_entity_sources(call: QueryContext[SharedQuery]) -> Reply:
-    """Return the shared sessions that name something."""
+    """Return the shared sessions that mention an entity."""
     name = call.segments[0]
     held = _holding((await call.memory.knowledge.shared()).said, await _at_ms(call))
     sources = {said.session_id for step in related(held, name) for said in step.held.sources}
@@ -131,17 +131,17 @@ async def get_entity_sources(call: QueryContext[SharedQuery]) -> Reply:
 
 
 async def get_shared_path(call: QueryContext[SharedPathQuery]) -> Reply:
-    """Return the shortest way from one name to another through what shared sessions know."""
+    """Return the shortest path from one entity to another in the shared knowledge."""
     return json_reply(await _path(call, (await call.memory.knowledge.shared()).said))
 
 
 async def export_shared_knowledge(call: QueryContext[SharedExportQuery]) -> Reply:
-    """Return all that shared sessions know, as JSON or as a drawing."""
+    """Export the shared knowledge, as JSON or as a Graphviz graph."""
     return await _export(call, "global", (await call.memory.knowledge.shared()).said)
 
 
 async def get_conflicts(call: QueryContext[SharedQuery]) -> Reply:
-    """Return where users of shared sessions say different things."""
+    """Return the statements on which users of shared sessions disagree."""
     shared = await call.memory.knowledge.shared()
     at_ms = await _at_ms(call)
     return json_reply(ConflictList(conflicts=await _conflicts(call, shared, at_ms)))
@@ -204,7 +204,7 @@ async def _path(
 ) -> PathView:
     start, end, at_ms = call.query.start, call.query.to, await _at_ms(call)
     if start is None or end is None:
-        raise InvalidError(f"{'from' if start is None else 'to'} is missing: a way leads from one name to another")
+        raise InvalidError(f"{'from' if start is None else 'to'} is missing: a path needs both from and to")
     steps = path(_holding(said, at_ms), start, end, is_directed=call.query.direction == "out")
     return PathView(from_name=start, to=end, path=None if steps is None else await _edges(call, steps, at_ms))
 

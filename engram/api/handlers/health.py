@@ -28,7 +28,7 @@ _POLICY = {
 }
 """The browser lets the page load nothing from other hosts, and lets no other page frame it."""
 
-HIDDEN = "told to those only who have a key, or whom ENGRAM_HOSTS and ENGRAM_CORS_ORIGINS let in"
+HIDDEN = "shown only to clients that have a key, or that ENGRAM_HOSTS and ENGRAM_CORS_ORIGINS allow"
 
 _FOLDER = resources.files("engram.api").joinpath("static")
 _PAGES = {

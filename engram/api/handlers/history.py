@@ -1,6 +1,6 @@
 """Events of the log in order, without erased ones.
 
-A read waits until everything deleted up to its index is erased from the log. Events that the ledger refused are left out
+A read waits until everything deleted up to its index is erased from the log. Events that the state machine refused are left out
 unless asked for.
 """
 
@@ -203,14 +203,14 @@ async def settle(call: RequestContext) -> None:
 
 
 def wanted_of(call: QueryContext[HistoryQuery], session_id: str | None) -> EventFilter:
-    """Return what the query asks for."""
+    """Return the event filter for the query of a request."""
     include = (call.query.include or "").split(",")
     types = None if call.query.types is None else frozenset(call.query.types.split(","))
     return EventFilter(session_id, "refused" in include, "vectors" in include, types)
 
 
 def _list(*of: object, wanted: EventFilter, is_latest_first: bool = False) -> Sequence[object]:
-    """Return the parameters that identify a list: it refuses cursors of a list with others."""
+    """Return the parameters that identify a list, so that it rejects the cursors of other lists."""
     narrowed = () if wanted.types is None else (sorted(wanted.types),)
     order = ("desc",) if is_latest_first else ()
     return (*of, wanted.with_refused, wanted.with_vectors, *narrowed, *order)

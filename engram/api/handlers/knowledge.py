@@ -1,4 +1,4 @@
-"""Knowledge: what clients state about the world, what holds now, what held, and who says so."""
+"""Knowledge: record and forget statements, and list those that are or were valid, with their sources."""
 
 from collections.abc import Sequence
 from itertools import islice
@@ -36,7 +36,7 @@ from engram.limits import check_id, check_text
 from engram.session_ids import is_home
 
 EDGES_MAX: Final = 10_000
-"""On a page: older clients know no cursor."""
+"""Edges on a page: high, because older clients do not follow cursors."""
 
 _new_statements = msgspec.json.Decoder(NewStatements)
 _new_user_statements = msgspec.json.Decoder(NewUserStatements)
@@ -46,7 +46,7 @@ class KnowledgeQuery(PastQuery, frozen=True, kw_only=True):
     """Which statements to list."""
 
     valid_at: Annotated[Time, Meta(description="What was true then; else what is true now.")] | None = None
-    history: Annotated[bool, Meta(description="Also what is true no more, or not yet.")] = False
+    history: Annotated[bool, Meta(description="Also statements that are no longer or not yet valid.")] = False
     subject: Annotated[Words, Meta(description="Only of this name; `user` is the user.")] | None = None
     relation: Annotated[Words, Meta(description="Only with this relation.")] | None = None
     limit: Annotated[int, Meta(ge=1, le=EDGES_MAX, description="Edges on a page.")] = EDGES_MAX
@@ -54,33 +54,33 @@ class KnowledgeQuery(PastQuery, frozen=True, kw_only=True):
 
 
 async def state_knowledge(call: RequestContext) -> Reply:
-    """State what is true in a conversation. What it replaces stays readable as history."""
+    """Record statements in a session. Those that they replace stay readable as history."""
     wanted = await call.body(_new_statements)
     return await _state(call, call.segments[0], wanted.session, wanted.statements)
 
 
 async def state_user_knowledge(call: RequestContext) -> Reply:
-    """State what is true of a user, or for them, in every conversation."""
+    """Record statements about a user, or for them, that apply in all of the user's sessions."""
     wanted = await call.body(_new_user_statements)
     user_id = call.segments[0]
     return await _state(call, call.memory.users.home(user_id), SessionIfNew(user_id=user_id), wanted.statements)
 
 
 async def get_knowledge(call: QueryContext[KnowledgeQuery]) -> Reply:
-    """Return what a conversation has as knowledge: what is true now, or all that ever was."""
+    """Return the knowledge of a session: the statements that are valid now, or all that ever were."""
     session_id = call.segments[0]
     page = await _page(call, session_id)
     return json_reply(
-        KnowledgeView(session_id=session_id, entities=page.entities, edges=page.edges, next_cursor=page.more)
+        KnowledgeView(session_id=session_id, entities=page.entities, edges=page.edges, next_cursor=page.next_cursor)
     )
 
 
 async def get_user_knowledge(call: QueryContext[KnowledgeQuery]) -> Reply:
-    """Return what is known of a user, whatever the conversation."""
+    """Return the knowledge about a user that applies in all sessions."""
     user_id = call.segments[0]
     page = await _page(call, call.memory.users.home(user_id))
     return json_reply(
-        UserKnowledgeView(user_id=user_id, entities=page.entities, edges=page.edges, next_cursor=page.more)
+        UserKnowledgeView(user_id=user_id, entities=page.entities, edges=page.edges, next_cursor=page.next_cursor)
     )
 
 
@@ -115,7 +115,7 @@ async def _state(
 
 
 def _draft(place: str, statement_id: str, wanted: NewStatement, *, is_in_home: bool) -> StatementDraft:
-    """Return a statement as it is recorded; `place` names it in errors.
+    """Return a statement as it is recorded; `field_path` names it in errors.
 
     Raises:
         InvalidError: A value is blank, or values contradict one another.
@@ -158,11 +158,11 @@ async def _forget(call: RequestContext, session_id: str, statement_id: str) -> R
 
 
 class _Page(msgspec.Struct):
-    """A part of what is known."""
+    """One page of entities and edges."""
 
     entities: list[EntityView]
     edges: list[EdgeView]
-    more: str | None
+    next_cursor: str | None
 
 
 async def _page(call: QueryContext[KnowledgeQuery], session_id: str) -> _Page:

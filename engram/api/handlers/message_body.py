@@ -48,7 +48,7 @@ class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 class MessageBody(NamedTuple):
-    """What was posted; tokens are not counted yet."""
+    """The parsed messages of a request; tokens are not counted yet."""
 
     drafts: Sequence[MessageDraft]
     is_batch: bool
@@ -148,7 +148,7 @@ def _session_beside(body: dict[str, Any]) -> SessionIfNew | None:
 
 
 def _taken(message: Mapping[str, Any], inside: str, new_id: NewId) -> MessageDraft:
-    """Return a message of any shape; `inside` precedes the names of its fields in errors."""
+    """Parse a message of any shape; `field_prefix` precedes the names of its fields in errors."""
     taken = parse_message(message, inside)
     own = {key: value for key, value in message.items() if key in _OWN}
     try:

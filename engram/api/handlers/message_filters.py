@@ -21,17 +21,17 @@ _ORDERS: Final[Sequence[Operator]] = ("gt", "gte", "lt", "lte")
 
 
 def condition_of(wanted: Filter | None, place: str = "filter") -> Condition | None:
-    """Return what a filter means; None: that every message fits.
+    """Return the condition of a filter; None if every message matches.
 
     Raises:
         InvalidError: It is over a limit, names an unknown field, or compares one with a value of the wrong type.
-            The message begins with the place: `filter.and[1].gt['timestamp']`.
+            The message begins with the location: `filter.and[1].gt['timestamp']`.
     """
     return None if wanted is None else _Reading().condition(wanted, place, 1)
 
 
 class _Reading:
-    """Reads one filter, and counts its comparisons."""
+    """Parses one filter, and counts its comparisons."""
 
     def __init__(self) -> None:
         self._size = FilterSize(DEPTH_MAX)
@@ -87,11 +87,11 @@ def _published(wanted: Filter, place: str) -> Iterator[Condition]:
 
 
 def _items(compared: Mapping[str, Value] | None, place: str, word: str) -> Iterator[tuple[str, Value, str]]:
-    """Yield each field with its value and its place."""
+    """Yield each field with its operand and its location in the filter."""
     for key, value in (compared or {}).items():
         at = f"{place}.{word}[{shown(key)}]"
         if key not in FIELDS and (not key.startswith(METADATA_PREFIX) or key == METADATA_PREFIX):
-            raise InvalidError(f"{at} is no field; it takes {', '.join(FIELDS)}, or 'metadata.' and a key")
+            raise InvalidError(f"{at} is not a field; it takes {', '.join(FIELDS)}, or 'metadata.' and a key")
         yield key, value, at
 
 

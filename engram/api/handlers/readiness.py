@@ -16,11 +16,11 @@ from engram.tls.reload import describe_validity
 from engram.workers.consolidation import ConsolidationWorker
 
 LAG_READY_ENTRIES: Final = 1000
-"""A projection that lags by more than this is not ready: its answers would be outdated."""
+"""A projection that lags by more than this is not ready: its responses would be outdated."""
 
 
 def leader(replica: Replica, trouble: str = "") -> Dependency:
-    """Return who leads; without a leader nothing can be written. `trouble` is why this node cannot take part in the cluster; empty: it can."""
+    """Return the leader; without one nothing can be written. `error_text` is why this node cannot take part in the cluster, or empty."""
     status = replica.status()
     detail = f"node {status.leader_id}, term {status.term}"
     if not status.leader_id:
@@ -29,13 +29,13 @@ def leader(replica: Replica, trouble: str = "") -> Dependency:
 
 
 def disk_room(room: FreeSpaceGuard) -> Dependency:
-    """Return how much room there is on the disk; without it nothing new is taken, and everything else goes on."""
+    """Return the free disk space. When it is too low, new data is refused and everything else keeps working."""
     free = ", ".join(f"{name} {free_bytes // MEBIBYTE} MiB" for name, free_bytes in room.free_bytes.items())
     return Dependency("disk", ready=room.refusal is None, detail=room.refusal or f"free: {free}", required=False)
 
 
 def projections(applied_index: int, commit_index: int, floor_index: int) -> Dependency:
-    """Return how far the read models are; what was committed when the node started, up to `floor_index`, must be there."""
+    """Return the lag of the read models. They must have applied `floor_index`, the commit index when the node started."""
     lag = max(0, commit_index - applied_index)
     is_current = applied_index >= floor_index and lag <= LAG_READY_ENTRIES
     return Dependency("projections", ready=is_current, detail=f"{lag} entries behind")
@@ -51,7 +51,7 @@ def wall_clock(ahead_ms: int) -> Dependency:
 
 
 def certificate(listener: str, left_s: float, trouble: str) -> Dependency:
-    """Return the certificate of a listener. `trouble` is why a newer one is not in use; empty: there is none."""
+    """Return the state of a listener's certificate. `error_text` is why a newer one is not in use, or empty."""
     detail = f"the certificate {describe_validity(left_s)}"
     if trouble:
         detail += "; a newer one cannot be used: the log has the reason"
@@ -59,12 +59,12 @@ def certificate(listener: str, left_s: float, trouble: str) -> Dependency:
 
 
 def issuer(trouble: str) -> Dependency:
-    """Return whether the keys of `ENGRAM_JWT_KEYS` can be read; `trouble` is why not. Those that are known serve on for a day."""
+    """Return whether the keys of `ENGRAM_JWT_KEYS` can be read; `error_text` is why not. Cached keys stay valid for a day."""
     return Dependency("issuer", ready=not trouble, detail=trouble or "its keys are known", required=False)
 
 
 def plain_text(peers: Collection[int]) -> Dependency:
-    """Return that other nodes may talk without TLS; `peers` are those that do."""
+    """Return the notice that other nodes may connect without TLS; `peers` are those that do."""
     detail = "RAFT_TLS is both: connections without TLS are still trusted; "
     if peers:
         detail += f"nodes {', '.join(map(str, sorted(peers)))} do so"
@@ -74,7 +74,7 @@ def plain_text(peers: Collection[int]) -> Dependency:
 
 
 def embeddings(target: Embedder, outage: EmbedderError | None) -> Dependency:
-    """Return the embedder. While its server does not answer, searches go by words."""
+    """Return the state of the embedder. While its server is unavailable, searches match by words only."""
     detail = f"{target.model}, {target.dimension} dimensions"
     if outage is not None:
         detail += f"; {outage}: searches go by words, and new messages wait for their vectors"
@@ -98,7 +98,7 @@ def long_term(status: LanceStatus) -> Dependency:
 
 
 def short_term(redis: RedisProjection | None) -> Dependency:
-    """Return the state of Redis, if one is set; the primary store replaces it while it is away."""
+    """Return the state of Redis, if it is configured; the primary store replaces it while it is unavailable."""
     if redis is None:
         return Dependency("redis", ready=True, detail="not used: short-term memory is embedded", required=False)
     return Dependency("redis", ready=redis.feed.status().ready, detail=redis.detail(), required=False)

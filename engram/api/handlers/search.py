@@ -49,7 +49,7 @@ async def search_of_owner(call: QueryContext[PastQuery]) -> Reply:
 
 
 class _Sought(NamedTuple):
-    """A query that was checked."""
+    """A validated search request."""
 
     wanted: SearchQuery | OwnersQuery
     now_ms: int
@@ -112,7 +112,7 @@ async def _ahead_in_session(call: RequestContext) -> int:
 
 
 def _whose(wanted: OwnersQuery) -> Owner:
-    """Return whose sessions to search. Everybody's have to be asked for: a client that forgets the user must not get them."""
+    """Return whose sessions to search. `everybody` must be explicit: a client that omits the user must not get all sessions."""
     if not wanted.everybody:
         return parse_owner(wanted.user_id, wanted.agent_id)
     if wanted.user_id is not None or wanted.agent_id is not None:

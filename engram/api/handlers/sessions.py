@@ -63,7 +63,7 @@ class SessionsQuery(PageQuery, frozen=True, kw_only=True):
     prefix: Annotated[Identifier, Meta(description="Only sessions whose id begins like this.")] | None = None
     order: Annotated[
         Literal["asc", "desc", "active"],
-        Meta(description="The first made first, or the last; `active`: the one with the latest message."),
+        Meta(description="Oldest or newest first; `active`: by the latest message."),
     ] = "asc"
     preview: Preview = False
 
@@ -92,7 +92,7 @@ async def list_sessions(call: QueryContext[SessionsQuery]) -> Reply:
 
 
 async def _active_sessions(call: QueryContext[SessionsQuery]) -> Reply:
-    """Return a page of sessions by their latest message. One that gets a new one meanwhile is no more on the pages that follow."""
+    """Return a page of sessions by their latest message. A session that gets a new message meanwhile is missing from later pages."""
     query, limit = call.query, call.query.limit
     wanted = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
     of = ("active sessions", call.memory.tenant, query.user_id, query.agent_id, query.prefix)
@@ -124,13 +124,13 @@ async def get_session(call: QueryContext[SessionQuery]) -> Reply:
 
 
 class OutlinePoint(Struct, kw_only=True):
-    """A message of a session, and where it stands."""
+    """A message of a session, and its position."""
 
     id: str
     role: Role
     tokens: Annotated[int, Meta(ge=0)]
     position: Annotated[int, Meta(ge=0, description="how many messages were said before it, deleted ones included")]
-    index: Annotated[int, Meta(ge=1, description="log index that it is known from: a value for `as_of`")]
+    index: Annotated[int, Meta(ge=1, description="log index at which it was added: a value for `as_of`")]
     timestamp: str
 
 
@@ -139,11 +139,11 @@ class OutlineMark(Struct, kw_only=True):
 
     kind: Literal["fact", "summary", "deletion"]
     position: Annotated[int, Meta(ge=0, description="how many messages were said before it, deleted ones included")]
-    index: Annotated[int, Meta(ge=1, description="log index that it is known from")]
+    index: Annotated[int, Meta(ge=1, description="log index of its event")]
 
 
 class Outline(Struct, kw_only=True):
-    """A session from far away."""
+    """An overview of a session: sampled messages, and marks for other events."""
 
     messages: Annotated[int, Meta(ge=0)]
     points: list[OutlinePoint]
@@ -154,7 +154,7 @@ class Outline(Struct, kw_only=True):
 
 
 class OutlineQuery(ReadQuery, frozen=True, kw_only=True):
-    """How fine an outline is."""
+    """The resolution of an outline."""
 
     parts: Annotated[int, Meta(ge=2, le=1000, description="Messages at most.")] = 240
 
@@ -179,7 +179,7 @@ def _point(point: Point) -> OutlinePoint:
 
 
 async def delete_session(call: RequestContext) -> Reply:
-    """Delete a session. The answer comes when its text is erased from the log and the projections."""
+    """Delete a session. The response is sent when its text is erased from the log and the projections."""
     await call.see_acknowledged()  # the event says whose session it was
     return await reply_when_erased(call, await call.memory.delete_session(call.segments[0], call.owner.user_id))
 

@@ -57,10 +57,10 @@ async def list_events(call: QueryContext[EventsQuery]) -> Answer:
 
 
 def stream_events(call: QueryContext[EventsQuery], wanted: EventFilter) -> Stream:
-    """Return the stream that the call asks for.
+    """Return the event stream for a request.
 
     Raises:
-        InvalidError: `Last-Event-ID` is no id that a stream gave out, or the query is one for pages.
+        InvalidError: `Last-Event-ID` is not the id of a streamed event, or the query has parameters that are for pages only.
     """
     if call.query.cursor is not None:
         raise InvalidError(f"cursor is for pages; a stream resumes by after or {LAST_EVENT_ID}")
@@ -72,10 +72,10 @@ def stream_events(call: QueryContext[EventsQuery], wanted: EventFilter) -> Strea
 
 
 def read_event_id(text: str) -> Seen:
-    """Return how far a client has read whose last event had that id.
+    """Return the stream position after the event with this id.
 
     Raises:
-        InvalidError: No event has such an id.
+        InvalidError: The id is malformed.
     """
     match = _event_id.fullmatch(text)
     if match is None:

@@ -22,7 +22,7 @@ class Consolidate(Struct, kw_only=True, forbid_unknown_fields=True):
 
     again: Annotated[
         bool,
-        Meta(description="Also replace the summaries that are there, as after a change of the summarizer."),
+        Meta(description="Also replace the existing summaries, as after a change of the summarizer."),
     ] = False
 
 
@@ -59,7 +59,7 @@ async def consolidate(call: RequestContext) -> Reply:
     """Summarize the older part of a conversation now, without waiting until it is long enough."""
     consolidates = call.node.consolidates
     if consolidates is None:
-        raise ConflictError("this node summarizes nothing: SUMMARIZER is off", code="summarizer_off")
+        raise ConflictError("this node does not summarize: SUMMARIZER is off", code="summarizer_off")
     wanted = await call.body_if_any(_wanted) or Consolidate()
     messages = await consolidates.ask(await find_session(call, call.segments[0]), again=wanted.again)
     return json_reply(Consolidation(status="consolidation enqueued", messages=messages), is_begun=True)

@@ -1,4 +1,4 @@
-"""Tenants: made, limited, and deleted with all that they have."""
+"""Tenants: created, given quotas, and deleted with all their data."""
 
 import re
 from collections.abc import Sequence
@@ -27,30 +27,30 @@ Limit = Annotated[int, Meta(ge=0, le=INDEX_MAX)]
 
 
 class Quotas(Struct, kw_only=True):
-    """What a tenant may have at most; null: no limit."""
+    """The quotas of a tenant; null: no limit."""
 
     requests_per_s: Annotated[int, Meta(ge=1, le=INDEX_MAX, description="of each node")] | None = None
     messages: Limit | None = None
     bytes: Annotated[Limit, Meta(description="of the text of its messages, in UTF-8")] | None = None
     sessions: Limit | None = None
-    keys: Annotated[Limit, Meta(description="that are good")] | None = 1_000
+    keys: Annotated[Limit, Meta(description="valid keys")] | None = 1_000
 
 
 class TenantView(Struct, kw_only=True):
-    """A tenant, what it has, and what it may have."""
+    """A tenant, with its usage and its quotas."""
 
     name: str
-    made_at: Annotated[str, Meta(description="null: the default one was always there")] | None
+    made_at: Annotated[str, Meta(description="null for the default tenant")] | None
     sessions: Count
     messages: Count
     bytes: Annotated[Count, Meta(description="of the text of its messages, in UTF-8")]
-    keys: Annotated[Count, Meta(description="that are good")]
+    keys: Annotated[Count, Meta(description="valid keys")]
     limits: Quotas
-    deleted: Annotated[bool, Meta(description="it is closed, and what it still has is being deleted")]
+    deleted: Annotated[bool, Meta(description="it is closed, and its remaining data is being deleted")]
 
 
 class TenantList(Struct, kw_only=True):
-    """A page of tenants, in order of their making."""
+    """A page of tenants, in order of creation."""
 
     tenants: list[TenantView]
     next_cursor: str | None
@@ -63,7 +63,9 @@ async def put_tenant(call: RequestContext) -> Reply:
     """Create a tenant, or change its limits. Without a body, an existing tenant keeps its limits."""
     [name] = call.segments
     if _tenant.fullmatch(name) is None:
-        raise InvalidError(f"the tenant is {shown(name)}; it takes 1 to 63 of a-z, 0-9 and '-', and begins with no '-'")
+        raise InvalidError(
+            f"the tenant is {shown(name)}; it takes 1 to 63 of a-z, 0-9 and '-', and cannot begin with '-'"
+        )
     wanted = await call.body_if_any(_quotas)
     if wanted is not None or name != TENANT_DEFAULT:
         await call.tenants.set(name, None if wanted is None else TenantLimits(**asdict(wanted)))

@@ -1,4 +1,4 @@
-"""Users: who there is, what is kept of them, and how one is forgotten."""
+"""Users: list them, count their data, manage their facts, and forget them."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -20,7 +20,7 @@ from engram.projections.primary.rows import SessionRow
 from engram.session_ids import is_of_client, labels_of
 
 NAMED_MAX: Final = 10_000
-"""Sessions, and namespaces, that the answer to a deletion names."""
+"""Sessions, and namespaces, that the response to a deletion names."""
 
 WAITS_MAX: Final = 5
 """A user can have thousands of sessions. A retry after a timeout could not name them any more."""
@@ -37,13 +37,13 @@ async def list_users(call: QueryContext[PageQuery]) -> Reply:
 
 
 async def get_user(call: QueryContext[ReadQuery]) -> Reply:
-    """Return how much is kept of a user."""
+    """Return how much data is stored for a user."""
     [user_id] = call.segments
     return json_reply(_view(user_id, await call.memory.users.find(user_id)))
 
 
 async def delete_user(call: RequestContext) -> Reply:
-    """Forget a user: every session, fact and document, at once. The answer comes when the files are clean of it."""
+    """Forget a user: every session, fact and document, at once. The response is sent when the data is erased from disk."""
     forgotten = await call.memory.users.forget(call.segments[0])
     for log_index in await call.memory.users.pending(forgotten.log_index):  # a retry waits for the first try
         await _wait_erased(call, log_index)

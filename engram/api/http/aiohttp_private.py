@@ -31,5 +31,5 @@ class HttpProtocol(web.RequestHandler):
 
 
 def as_last(message: RawRequestMessage) -> RawRequestMessage:
-    """Return the head of a request as if its client wanted the connection closed after the answer, which then says so."""
+    """Return the head of a request as if it had `Connection: close`, so that the response has it, too."""
     return message._replace(should_close=True)

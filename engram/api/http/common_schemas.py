@@ -1,4 +1,4 @@
-"""Values that HTTP itself knows, whatever the product: ids, problems, and what a node depends on."""
+"""Schemas that all routes share: ids, problem documents, and the dependencies of a node."""
 
 from collections.abc import Sequence
 from typing import Annotated
@@ -8,7 +8,7 @@ from msgspec import Meta, Struct
 from engram.limits import ID_CHARACTERS_MAX
 
 ID_PATTERN = r"^[^\x00-\x1f\x7f-\x9f]+$"
-"""Without `\\u`, which Go does not know: its generated clients check answers by this."""
+"""Without `\\u`, which Go does not know: its generated clients check responses by this."""
 
 
 NOT_BLANK = r"[^\u0009-\u000d\u001c-\u0020\u0085\u00a0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"
@@ -25,7 +25,7 @@ Id = Annotated[
 
 
 class DependencyView(Struct, kw_only=True):
-    """One thing that the node stands on."""
+    """The state of one dependency of the node."""
 
     name: str
     ready: bool

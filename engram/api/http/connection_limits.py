@@ -26,7 +26,7 @@ class ConnectionLimits(NamedTuple):
     """The limits of a server."""
 
     stalled_s: float = 60.0
-    """A connection whose client reads nothing of its answer for this long is closed."""
+    """A connection whose client reads nothing of its response for this long is closed."""
     head_s: float = 75.0
     """From the first byte of a request to the end of its head; a new connection has as long for its first request."""
     keep_alive_s: float = 3630.0
@@ -49,14 +49,14 @@ class StallTimer:
         self._since_s = 0.0
 
     def seconds(self, mark: Hashable, now_s: float) -> float:
-        """Return for how long `mark` has been the same; 0 for None."""
+        """Return for how long `progress` has been the same; 0 for None."""
         if mark is None or mark != self._mark:
             self._mark, self._since_s = mark, now_s
         return now_s - self._since_s
 
 
 def limits_of_process() -> ConnectionLimits:
-    """Return the limits for a process that may have only so many files open."""
+    """Return the limits that fit the process's limit on open files."""
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if files == resource.RLIM_INFINITY:
         return ConnectionLimits()

@@ -34,7 +34,7 @@ _DIGEST_BYTES = 10
 
 
 def write_cursor(position: int, of: Sequence[object]) -> str:
-    """Return the cursor that continues after `position` in the list with the parameters `of`."""
+    """Return the cursor that continues after `position` in the list with the parameters `list_key`."""
     packed = _POSITION.pack(position)
     return urlsafe_b64encode(packed + _digest(packed, of)).decode()
 
@@ -43,7 +43,7 @@ def read_cursor(cursor: str, of: Sequence[object]) -> int:
     """Return the position of a cursor.
 
     Raises:
-        InvalidError: It was not made by `write_cursor` for the list with the parameters `of`.
+        InvalidError: It was not made by `encode_cursor` for the list with the parameters `list_key`.
     """
     try:
         data = urlsafe_b64decode(cursor.encode("ascii"))
@@ -61,7 +61,7 @@ def read_cursor(cursor: str, of: Sequence[object]) -> int:
 
 
 def page_reply(items: Sequence[object], page: Callable[[int], object]) -> Reply:
-    """Return `page` of all `items`, or of as many as fit PAGE_BYTES_MAX, from the first on, but of one at least."""
+    """Return `page` of all `items`, or of as many from the start as fit PAGE_BYTES_MAX, but of at least one."""
     reply = json_reply(page(len(items)))
     if reply.body is None or len(reply.body) <= PAGE_BYTES_MAX:
         return reply

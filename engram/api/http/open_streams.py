@@ -1,4 +1,4 @@
-"""The streams of events that are open: how many there may be, and how they end."""
+"""Counts and limits the open event streams, and ends them at shutdown."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -38,10 +38,10 @@ class OpenStreams:
 
     @contextmanager
     def admit(self) -> Iterator[None]:
-        """Count one more while this is entered.
+        """Count one more stream while the context is entered.
 
         Raises:
-            OverloadedError: There are as many as there may be.
+            OverloadedError: The limit is reached.
         """
         if self._open >= self._most:
             raise OverloadedError(f"{self._open} streams of events are open; the limit is {self._most}")
@@ -52,5 +52,5 @@ class OpenStreams:
             self._open -= 1
 
     def end(self) -> None:
-        """Let all of them end; new ones do so at once."""
+        """End all streams; new ones end at once."""
         self.is_ending = True

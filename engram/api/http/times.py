@@ -48,7 +48,7 @@ def parse_offset(text: str) -> int | None:
 
 
 def with_plus(text: str) -> str:
-    """Return a time of a query string, in which the plus sign of an offset is a space when it was not encoded."""
+    """Restore the plus sign of a time's UTC offset, which a query string turns into a space unless it is encoded."""
     return _decoded.sub(r"\1+\2", text)
 
 

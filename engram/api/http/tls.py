@@ -13,7 +13,7 @@ HANDSHAKE_S: Final = 10.0
 
 
 class TlsAddress(NamedTuple):
-    """Where TLS is spoken, and with which certificate."""
+    """The address of the TLS listener, and its SSL context."""
 
     host: str
     port: int

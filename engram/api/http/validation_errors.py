@@ -13,7 +13,7 @@ SHOWN_CHARACTERS_MAX = 64
 
 
 def shown(text: str) -> str:
-    """Return `text` as an error repeats it."""
+    """Return `text` quoted and shortened for an error message."""
     return repr(text) if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]!r}..."
 
 
@@ -151,7 +151,7 @@ def _says(field: str, value: object, takes: str) -> str:
 
 
 def shown_json(value: object) -> str:
-    """Return a JSON value as an error repeats it."""
+    """Return a JSON value formatted for an error message."""
     if isinstance(value, dict | list):
         return "an object" if isinstance(value, dict) else "an array"
     if isinstance(value, str):

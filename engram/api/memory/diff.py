@@ -30,7 +30,7 @@ class MomentsCompared(NamedTuple):
 
         Raises:
             InvalidError: Too much changed.
-            NotFoundError: The session was not there at the later moment, or is forgotten.
+            NotFoundError: The session did not exist at the later moment, or is forgotten.
         """
         return await difference(
             self.lookback.present, self.lookback.log, self.before.reads, self.after.reads,
@@ -51,6 +51,6 @@ class MomentsCompared(NamedTuple):
         """Return the context of a session at one of the two moments.
 
         Raises:
-            NotFoundError: The session was not there.
+            NotFoundError: The session did not exist.
         """
         return await past.contexts.read(wanted._replace(now_ms=await past.at_ms()), self.tenant, sees=self.sees)

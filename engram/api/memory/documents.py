@@ -42,13 +42,13 @@ class Put(NamedTuple):
     """With what the namespace is created if there is none."""
 
 
-class Written(NamedTuple):
+class WriteResult(NamedTuple):
     """The outcome of the writes to one namespace."""
 
     indexes: Mapping[str, int]
     """By key: the version that a put left, or the log index of a deletion; 0: there was nothing to delete."""
     erasing: Sequence[int]
-    """Log indexes of the deletions that the answer must wait for."""
+    """Log indexes of the deletions that the response must wait for."""
     log_index: int
     """Of the entry; 0: nothing had to be written."""
 
@@ -102,10 +102,10 @@ class Documents(Records):
         puts: Sequence[Put],
         deleted: Mapping[str, int | None],
         see_acknowledged: Callable[[], Awaitable[None]],
-    ) -> Written:
+    ) -> WriteResult:
         """Write documents of one namespace, and forget others, in one entry. `deleted` has their keys, and the versions expected.
 
-        A request may be repeated after its answer was lost: what is there already is not written again. Before anything is left out
+        A request may be repeated after its response was lost: what is there already is not written again. Before anything is left out
         or refused, `see_acknowledged` is awaited: a new leader may not have applied the last change yet.
 
         Raises:
@@ -133,7 +133,7 @@ class Documents(Records):
                 }
                 indexes |= {key: index if key in changed else 0 for key in deleted}
                 earlier = await self._erasing(labels) if len(gone) < len(deleted) else []
-                return Written(indexes, sorted({*earlier, *([index] if gone else [])}), index)
+                return WriteResult(indexes, sorted({*earlier, *([index] if gone else [])}), index)
         raise OverloadedError(f"documents of {'.'.join(labels)} were changed by others {TRIES_MAX} times meanwhile")
 
     async def _check_claim(self, labels: Labels, see_acknowledged: Callable[[], Awaitable[None]]) -> None:
@@ -178,9 +178,9 @@ class Documents(Records):
     async def _to_delete(
         self, labels: Labels, deleted: Mapping[str, int | None], *, is_new: bool
     ) -> Mapping[str, int | None]:
-        """Return the keys of those documents that are there, expired or not, each with its condition for the log.
+        """Return the keys of the documents that exist, expired or not, each with its version condition for the log.
 
-        One that is gone may have been deleted by an earlier try, whatever version is expected; but not if the request `is_new`.
+        A missing one may have been deleted by an earlier attempt, whatever version is expected; but not if the request `is_new`.
 
         Raises:
             ConflictError: One has another version than expected.
@@ -210,7 +210,7 @@ class Documents(Records):
         return [session for session in sessions if mismatch(session, owner) is None]
 
     async def _there(self, labels: Labels, puts: Sequence[Put]) -> Mapping[str, RecordRow]:
-        """Return the documents that the puts replace. Those that have expired are deleted first, so that nothing is there for them.
+        """Return the documents that the puts replace. Expired ones are deleted first, so that they count as missing.
 
         Raises:
             ConflictError: The namespace has another owner than a put names.
@@ -246,13 +246,13 @@ class Documents(Records):
             if value not in {None, actual}:
                 owner = format_owner(actual, may_read=self._access.may("read"))
                 raise ConflictError(
-                    f"{name} is {value!r}, and namespace {'.'.join(labels)} has {owner}: its first write says whose it is",
+                    f"{name} is {value!r}, and namespace {'.'.join(labels)} has {owner}: its first write sets the owner",
                     code="session_conflict",
                 )
 
 
 def _expires_earlier(draft: RecordDraft, existing: RecordRow, now_ms: int) -> bool:
-    """Return whether a write shortens a document's life. The same time to live never does, though a new leader's clock may be behind."""
+    """Return whether a write makes a document expire earlier. The same time to live never does, even if a new leader's clock is behind."""
     assert draft.expires_in_ms is not None, "the caller has checked it"
     if existing.expires_at_ms is None:
         return True
@@ -270,15 +270,17 @@ def _is_due(draft: RecordDraft, there: RecordRow | None) -> bool:
 def _check_version(key: str, expected_index: int | None, there: RecordRow | None) -> None:
     """Refuse a write that the fold would refuse: its entry would have to be erased, which costs a flush."""
     if not _is_expected(expected_index, there):
-        has = "is not there" if there is None else f"has version {there.version}"
-        wanted = "none was to be there" if expected_index == 0 else f"{expected_index} was expected"
-        raise ConflictError(f"document {key!r} {has}, and {wanted}: read it again", code="document_changed")
+        has = "does not exist" if there is None else f"has version {there.version}"
+        wanted = "that it does not exist" if expected_index == 0 else f"version {expected_index}"
+        raise ConflictError(
+            f"document {key!r} {has}, but the request required {wanted}: read it again", code="document_changed"
+        )
 
 
 def _is_done(draft: RecordDraft, there: RecordRow | None) -> bool:
-    """Return whether a document is as it is to be, so that nothing is left to write.
+    """Return whether a document already has the requested state, so that nothing is left to write.
 
-    One that expires is written again, as its time begins anew; but where another version was expected, an earlier try has done so.
+    One that expires is written again, which renews its expiry; but if another version was expected, an earlier attempt has done that.
     """
     if there is None or draft.paths != there.paths or not is_same_json(draft.value, there.value):
         return False
@@ -295,7 +297,7 @@ def _until_any(labels: Labels) -> Iterator[str]:
 
 
 def _matches(labels: Labels, wanted: Labels) -> bool:
-    """Return whether labels begin as wanted."""
+    """Return whether `labels` begin with `pattern`, in which `*` matches any label."""
     return len(labels) >= len(wanted) and all(each in {ANY, label} for each, label in zip(wanted, labels, strict=False))
 
 

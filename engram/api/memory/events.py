@@ -1,4 +1,4 @@
-"""The events of one tenant, read from the log, without erased ones. Those that the ledger refused are included only on request."""
+"""The events of one tenant, read from the log, without erased ones. Those that the state machine refused are included only on request."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -46,7 +46,7 @@ class EventsBatch(NamedTuple):
 
 
 class Events:
-    """What happened to a tenant's memory, in log order."""
+    """Reads the events of one tenant, in log order."""
 
     def __init__(self, services: Services, access: Access) -> None:
         self._services = services

@@ -1,4 +1,4 @@
-"""The keys of one tenant: looked up, made and ended. None can be made with more rights than its maker has."""
+"""The keys of one tenant: looked up, created and revoked. A key cannot create one with more rights than it has."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -29,7 +29,7 @@ def _shown(key: Key) -> Key:
 
 
 class Keys(ReplicatedWriter):
-    """What a request may do with the keys of its tenant."""
+    """Manages the keys of the request's tenant."""
 
     def all(self) -> Sequence[Key]:
         """Return the keys in order of creation, including revoked and expired ones."""

@@ -1,4 +1,4 @@
-"""Statements of one tenant: recorded, forgotten, and read as what holds."""
+"""Statements of one tenant: recorded, forgotten and read."""
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,16 +32,16 @@ from engram.projections.state_machine.state import ENTRY_BITS, Outcome
 from engram.recorder import Receipt
 
 STATEMENTS_MAX: Final = 10_000
-"""Statements of one session or user: all of them are read to tell what holds."""
+"""Statements of one session or user: all of them are read to determine which are valid."""
 
 TOLD_MAX: Final = 20
-"""Objects that an answer names as ended, and as true beside a new one: a user may like thousands of things."""
+"""Objects that a response lists as ended, and as also current: a user may like thousands of things."""
 
 INLINE_MAX: Final = 1_000
 """More statements are compared in a thread, so that other requests go on."""
 
 MESSAGES_MAX: Final = 200_000
-"""Messages and statements of all shared sessions that are read for one answer, as many as a search ranks."""
+"""Messages and statements of all shared sessions that are read for one response, as many as a search ranks."""
 
 
 class Shared(NamedTuple):
@@ -49,12 +49,12 @@ class Shared(NamedTuple):
 
     said: Sequence[SourcedStatement]
     speakers: Mapping[str, str]
-    """Who speaks, by session id: a user, or the session itself where it has none."""
+    """The speaker, by session id: a user, or the session itself where it has none."""
     sessions_left_out: int
 
 
 class StatementDraft(NamedTuple):
-    """A statement to record. It goes with its message, if that is in the same session."""
+    """A statement to record. It is deleted with its source message, if that is in the same session."""
 
     statement_id: str
     statement: Statement
@@ -62,13 +62,13 @@ class StatementDraft(NamedTuple):
 
 
 class Stated(NamedTuple):
-    """What became of a statement."""
+    """The result of recording a statement."""
 
     statement_id: str
     log_index: int
     status: Literal["created", "changed", "duplicate"]
     ended: Sequence[str]
-    """Objects that were current, and are no more."""
+    """Objects that were current, and no longer are."""
     beside: Sequence[str]
     """Other current objects of its subject and relation."""
 
@@ -77,7 +77,7 @@ class Knowledge(Records):
     """Reads and writes statements."""
 
     async def said(self, session: SessionRow) -> Sequence[SourcedStatement]:
-        """Return what clients stated in a session or of a user, and what people say in its messages."""
+        """Return the statements of a session or a user: those that clients recorded, and those extracted from its messages."""
         found = await self._services.reads.found_in(session, found_in) if self._services.finds_knowledge else ()
         return [
             *(statement_from_row(row, session.session_id) for row in await self._rows(session)),
@@ -85,7 +85,7 @@ class Knowledge(Records):
         ]
 
     async def shared(self) -> Shared:
-        """Return what the sessions say that are open to the tenant's shared knowledge, the latest ones if they are too many."""
+        """Return the statements of the tenant's shared sessions; of the latest sessions only, if there are too many."""
         left = MESSAGES_MAX
         said: list[SourcedStatement] = []
         speakers: dict[str, str] = {}
@@ -102,11 +102,11 @@ class Knowledge(Records):
     async def state(
         self, session_id: str, owner: SessionIfNew | None, drafts: Sequence[StatementDraft]
     ) -> Sequence[Stated]:
-        """Record statements in one entry, but for those that are there already.
+        """Record statements in one entry, except those that exist already.
 
         Raises:
-            NotFoundError: A message that is to say one is unknown.
-            ConflictError: `statement_conflict`, `too_many_statements`, and what `Records.put` raises.
+            NotFoundError: A source message is unknown.
+            ConflictError: `statement_conflict`, `too_many_statements`, and what `TenantRecords.put` raises.
         """
         session = await self.session(session_id)
         rows = {} if session is None else {row.key: row for row in await self._rows(session)}
@@ -140,7 +140,7 @@ class Knowledge(Records):
         return await self.delete(session_id, {record_name(COLLECTION, statement_id): None})
 
     async def messages_of(self, said: Iterable[SourcedStatement]) -> Mapping[tuple[str, str], MessageRow]:
-        """Return the beginnings of the messages that say these statements, by session id and message id. Those that are gone are missing."""
+        """Return excerpts of the source messages of these statements, by session id and message id. Deleted ones are omitted."""
         places = {(each.session_id, each.message_id) for each in said if each.message_id is not None}
         sessions = {session_id: await self.session(session_id) for session_id in {place[0] for place in places}}
         found: dict[tuple[str, str], MessageRow] = {}
@@ -158,7 +158,7 @@ class Knowledge(Records):
         return [row for row in rows if row.collection == COLLECTION and row.value]
 
     async def _sourced(self, session: SessionRow | None, draft: StatementDraft) -> RecordDraft:
-        """Return the record of a statement. Where nothing else is said, it is true since its message was said."""
+        """Return the record of a statement. Without `valid_from` it is valid from the time of its source message."""
         statement, source_index = draft.statement, 0
         message_id = draft.message_id or statement.message_id
         if message_id is not None:
@@ -176,7 +176,7 @@ class Knowledge(Records):
 
 
 def _stated(draft: RecordDraft, there: RecordRow | None, log_index: int, place: int, at_ms: int) -> SourcedStatement:
-    """Return what a record says that was just written, over the one that was `there`."""
+    """Return the statement of a record that was just written, in place of `existing` if there was one."""
     slot = (log_index << ENTRY_BITS) + place
     created_at_ms = at_ms if there is None else there.created_at_ms
     row = RecordRow(
@@ -220,7 +220,7 @@ def _check_written(drafts: Sequence[RecordDraft], receipt: Receipt) -> None:
 def _effects(
     drafts: Sequence[StatementDraft], rows: Iterable[RecordRow], written: Sequence[SourcedStatement], at_ms: int
 ) -> list[tuple[Sequence[str], Sequence[str]]]:
-    """Return for each statement which objects are current no more after `written`, and which others are."""
+    """Return for each statement the objects that `written` ended, and the other objects that are current."""
     before, added = by_topic(map(statement_from_row, rows)), by_topic(written)
     corrected = {said.statement_id for said in written}
     topics = [topic_of(draft.statement) for draft in drafts]
@@ -236,12 +236,12 @@ def _effects(
 
 
 def _effect(then: Mapping[str, str], now: Mapping[str, str], own: str) -> tuple[Sequence[str], Sequence[str]]:
-    """Return the latest of the objects that ended, and of those beside `own`, in log order."""
+    """Return the latest of the objects that ended, and of the current ones other than `own_key`, in log order."""
     ended = (thing for key, thing in then.items() if key not in now)
     beside = (thing for key, thing in now.items() if key != own)
     return list(islice(ended, TOLD_MAX))[::-1], list(islice(beside, TOLD_MAX))[::-1]
 
 
 def _current(said: Iterable[SourcedStatement], at_ms: int) -> Mapping[str, str]:
-    """Return the current objects of one topic by what equal names have in common, the newest first."""
+    """Return the current objects of one topic by their normalized name, newest first."""
     return {name_key(held.object): held.object for held in reversed(history(said)) if held.holds_at(at_ms)}

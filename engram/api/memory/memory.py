@@ -1,7 +1,4 @@
-"""The memory of one tenant, to read and to write.
-
-What happened last in one tenant's memory, of those sessions that the caller sees.
-"""
+"""The memory of one tenant, to read and to write, and its recent activity."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -31,7 +28,7 @@ from engram.recorder import Receipt
 
 
 class Latest:
-    """Answers questions about the present, the latest first."""
+    """Reads the recent activity in the sessions that the caller may see, latest first, always as of the present."""
 
     def __init__(self, services: Services, access: Access) -> None:
         self._reads = services.reads
@@ -48,7 +45,7 @@ class Latest:
         return await self._reads.ask(asked)
 
     async def ends(self, session_keys: Sequence[int]) -> Mapping[int, Ends]:
-        """Return by its key how each session begins and ends."""
+        """Return the first and last messages of each session, by session key."""
         return await self._reads.ask(partial(recent_activity.ends, session_keys=session_keys))
 
     async def facts(self, of: Reach, *, limit: int) -> Sequence[OwnedFact]:
@@ -99,12 +96,12 @@ class Memory(Writes):
 
     @property
     def knowledge(self) -> Knowledge:
-        """What clients state."""
+        """Its statements."""
         return Knowledge(self._services, self._access, self._past)
 
     @property
     def latest(self) -> Latest:
-        """What happened last."""
+        """Its recent activity."""
         return Latest(self._services, self._access)
 
     async def between(self, session_id: str, from_index: int, to_index: int) -> MomentsCompared:
@@ -224,13 +221,13 @@ class Memory(Writes):
             OverloadedError: On entering: too many imports are running.
         """
         if self._services.intake is None:
-            raise NotReadyError("this node takes no imports")
+            raise NotReadyError("this node does not accept imports")
         return self._services.intake.admit()
 
     async def take(
         self, lines: Sequence[ImportLine], tally: ImportCounts, *, deletions: Deletions, skips_conflicts: bool
     ) -> None:
-        """Import lines of an export, whatever tenant it was made of; raises like `Intake.take`."""
+        """Import lines of an export, whichever tenant it came from; raises what `OnlineImporter` does."""
         assert self._services.intake is not None, "within `importing`"
         await self._services.intake.take(
             lines, tally, tenant=self.tenant, by=self._access.by, deletions=deletions, skips_conflicts=skips_conflicts

@@ -17,7 +17,7 @@ _DEFAULT: Final = Tenant(TENANT_DEFAULT, 0, 0)
 
 
 class TenantWithUsage(NamedTuple):
-    """A tenant, and what it has."""
+    """A tenant and its usage."""
 
     tenant: Tenant
     held: TenantUsage
@@ -26,7 +26,7 @@ class TenantWithUsage(NamedTuple):
 
 
 class Tenants(ReplicatedWriter):
-    """What a request may do with the tenants."""
+    """Looks up, creates, changes and deletes tenants."""
 
     async def find(self, name: str) -> TenantWithUsage:
         """Return a tenant.
@@ -78,7 +78,7 @@ class Tenants(ReplicatedWriter):
             ConflictError: A member of the cluster could not read it: `nodes_too_old`.
         """
         if name == TENANT_DEFAULT:
-            raise InvalidError(f"the tenant {name!r} is always there and cannot be deleted: delete its sessions")
+            raise InvalidError(f"the tenant {name!r} is built in and cannot be deleted: delete its sessions")
         there = await self.find(name)
         if there.tenant.deleted_index:
             return there
@@ -93,7 +93,7 @@ class Tenants(ReplicatedWriter):
         return {**tenants, TENANT_DEFAULT: default._replace(made_index=0)}
 
     async def _there(self, tenants: Sequence[Tenant]) -> list[TenantWithUsage]:
-        """Return those of `tenants` that were not deleted, or of which something is left."""
+        """Return the usage of those of `tenants` that are not deleted, or that still have data."""
         reads, now_ms = self._services.reads, self._services.clock.now_ms()
         unfinished = {tenant.tenant for tenant in tenants if tenant.deleted_index}
         if unfinished:

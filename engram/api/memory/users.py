@@ -1,4 +1,4 @@
-"""The users of one tenant: what is kept of each, in a home and in sessions, and how it is forgotten."""
+"""The users of one tenant: their data, in a home session and in conversations, and its deletion."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -34,7 +34,7 @@ class Forgotten(NamedTuple):
 
 
 class Users(Writes):
-    """What a request may do with the users of its tenant."""
+    """Lists, looks up and forgets the users of the request's tenant."""
 
     async def page(self, after: int | None, limit: int) -> Sequence[Listed]:
         """Return users in the order of their hashes, after the hash `after`.
@@ -62,7 +62,7 @@ class Users(Writes):
         return sessions
 
     def home(self, user_id: str) -> str:
-        """Return the id of the session that holds what is kept of a user beside the conversations; it need not be there.
+        """Return the id of the user's home: the session for data that belongs to no conversation. It need not exist.
 
         Raises:
             ForbiddenError: The key is restricted to an agent or to a prefix of session ids.
@@ -117,7 +117,7 @@ class Users(Writes):
         return Forgotten(receipt.log_index, await self._ended(sessions, receipt), sorted(key_ids))
 
     async def pending(self, up_to: int) -> Sequence[int]:
-        """Return the log indexes of deletions up to an index of which the node's files are not clean yet."""
+        """Return the log indexes, up to `up_to`, of deletions that are not erased from disk yet."""
         erasures = await self._services.reads.erasures(limit=_PENDING_MAX, log_is_clean=False)
         return sorted({erasure.log_index for erasure in erasures if erasure.log_index <= up_to})
 

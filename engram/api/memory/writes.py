@@ -76,7 +76,7 @@ class Writes(Reads):
         raise OverloadedError(f"session {session_id!r} was created and deleted by others {TRIES_MAX} times meanwhile")
 
     def _check_repeated(self, session: SessionRow, wanted: SessionIfNew | None) -> None:
-        """Refuse what `_write_in` would refuse of `wanted`, for a write that has nothing new to record."""
+        """Validate `if_new` as `_write_creating_session` does, for a write that has nothing new to record."""
         wanted = self._owned(wanted)
         if wanted is not None:
             self._made(session.session_id, wanted, 0)
@@ -94,10 +94,10 @@ class Writes(Reads):
                 )
 
     def _owned(self, wanted: SessionIfNew | None) -> SessionIfNew | None:
-        """Return `wanted` with the owner that the key is limited to: such a key can create no sessions of others.
+        """Return `if_new` with the owner that the key is limited to: such a key cannot create sessions of others.
 
         Raises:
-            ForbiddenError: Another owner is wanted.
+            ForbiddenError: `if_new` names another owner.
         """
         own = self._access.reach
         if own.user_id is own.agent_id is None:
@@ -105,7 +105,7 @@ class Writes(Reads):
         wanted = wanted or SessionIfNew()
         for name, asked, only in (("user", wanted.user_id, own.user_id), ("agent", wanted.agent_id, own.agent_id)):
             if asked is not None and only is not None and asked != only:
-                raise ForbiddenError(f"the key makes sessions of the {name} {only!r} only, not of {asked!r}")
+                raise ForbiddenError(f"the key can create sessions of the {name} {only!r} only, not of {asked!r}")
         return SessionIfNew(
             user_id=own.user_id or wanted.user_id, agent_id=own.agent_id or wanted.agent_id, metadata=wanted.metadata
         )
@@ -135,11 +135,11 @@ class Writes(Reads):
 
 
 def first_index(kind: str, identifier: str, verdict: Verdict) -> int:
-    """Return the log index that counts for a write of `kind` (session, message, fact).
+    """Return the log index at which a write of `kind` (session, message, fact) first took effect.
 
     Raises:
         ConflictError: The id is taken by other content, or was deleted.
-        NotFoundError: What it is about is not there.
+        NotFoundError: Its target does not exist.
     """
     match verdict.outcome:
         case Outcome.ACCEPTED | Outcome.DUPLICATE:

@@ -1,1 +1,1 @@
-"""What requests and answers look like, and the OpenAPI document made from that."""
+"""Request and response structs, and the functions that build responses from stored rows."""

@@ -13,15 +13,17 @@ Address = Annotated[str, Meta(extra_json_schema={"pattern": ADDRESS_PATTERN})]
 
 
 class NewLearner(Struct, kw_only=True):
-    """A node to bring in: any address, with nothing to configure on the others."""
+    """A node to add, at any address; the other nodes need no configuration for it."""
 
     node_id: NodeId
-    addr: Annotated[Address, Meta(description="where the others reach its Raft: host:port")]
-    http_addr: Annotated[Address, Meta(description="where clients reach it; else what it says itself")] | None = None
+    addr: Annotated[Address, Meta(description="its Raft address for the other nodes: host:port")]
+    http_addr: (
+        Annotated[Address, Meta(description="its address for clients; by default the one it advertises")] | None
+    ) = None
 
 
 class Membership(Struct, kw_only=True):
-    """The voters to have."""
+    """The new set of voters."""
 
     members: Annotated[list[NodeId], Meta(min_length=1, description="members already, as voters or learners")]
     retain: Annotated[bool, Meta(description="voters left out stay as learners")] = False
@@ -29,13 +31,13 @@ class Membership(Struct, kw_only=True):
 
 
 class Transfer(Struct, kw_only=True):
-    """Who should lead."""
+    """The node to transfer leadership to."""
 
-    node_id: Annotated[NodeId, Meta(description="a voter; else the one that is furthest")] | None = None
+    node_id: Annotated[NodeId, Meta(description="a voter; by default the most up-to-date one")] | None = None
 
 
 class Transferred(Struct, kw_only=True):
-    """Who leads now."""
+    """The new leader."""
 
     leader_id: NodeId
 
@@ -54,8 +56,8 @@ class ClusterMember(Struct, kw_only=True):
     http_addr: str | None
     voter: Annotated[bool, Meta(description="else a learner")]
     last_log_index: Annotated[Index, Meta(description="up to here its log is the leader's, on its disk")] | None
-    active: Annotated[bool, Meta(description="the leader heard of it lately")] | None
-    state: Annotated[str, Meta(description="how the leader feeds it: probe, replicate or snapshot")] | None
+    active: Annotated[bool, Meta(description="the leader heard from it recently")] | None
+    state: Annotated[str, Meta(description="how the leader replicates to it: probe, replicate or snapshot")] | None
     away: Annotated[str, Meta(description="why this node has no connection to it; null: it has one")] | None = None
     digest_index: (
         Annotated[Index, Meta(description="where it last took digests of its read models; null: not known here")] | None
@@ -72,7 +74,7 @@ class ClusterMember(Struct, kw_only=True):
 
 
 class Refused(Struct, kw_only=True):
-    """A node that this one cannot talk to, because one of them refuses."""
+    """A node that this one cannot connect to, because one of the two rejects the other."""
 
     node_id: NodeId
     reason: str
@@ -104,7 +106,7 @@ class ClusterView(Struct, kw_only=True):
     commit_index: Index
     last_log_index: Index
     last_applied_index: Annotated[Index, Meta(description="what reads here see")]
-    base_index: Annotated[Index, Meta(description="a follower that lacks more than what is above gets a snapshot")]
+    base_index: Annotated[Index, Meta(description="a follower that lacks entries up to this one gets a snapshot")]
     is_joint: Annotated[bool, Meta(description="a change of the membership is under way")]
     members: list[ClusterMember]
     refusals: list[Refused]

@@ -30,12 +30,12 @@ OwnerBelow = Annotated[Id, Meta(description="leaves out namespaces that have ano
 
 
 class NewDocument(Struct, kw_only=True):
-    """A document as it is to be."""
+    """The new state of a document."""
 
     value: Value
     index: Paths | None = None
     expires_in_s: Lasts | None = None
-    user_id: Annotated[Id, Meta(description="whose the namespace is, if this write makes it")] | None = None
+    user_id: Annotated[Id, Meta(description="the owner of the namespace, if this write creates it")] | None = None
     agent_id: Id | None = None
 
 
@@ -81,7 +81,7 @@ class DocumentFilter(Struct, kw_only=True, forbid_unknown_fields=True):
     contains: Annotated[dict[str, Any], Meta(description="a text with this in it, or a list with this item")] | None = (
         None
     )
-    icontains: Annotated[dict[str, str], Meta(description="a text with this in it, in capitals or not")] | None = None
+    icontains: Annotated[dict[str, str], Meta(description="a text with this in it, ignoring case")] | None = None
 
 
 class DocumentsQuery(Struct, kw_only=True):
@@ -122,11 +122,11 @@ class NamespaceList(Struct, kw_only=True):
     next_cursor: str | None
 
 
-IfIndex = Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the version that must be there; 0: none")]
+IfIndex = Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the required version; 0: it must not exist")]
 
 
 class DocumentName(Struct, kw_only=True):
-    """Which document."""
+    """Identifies a document."""
 
     namespace: Labels
     key: Id
@@ -155,7 +155,7 @@ class TouchOp(DocumentName, kw_only=True):
 
 
 class DocumentOp(Struct, kw_only=True, forbid_unknown_fields=True):
-    """One of these."""
+    """One operation of a batch: exactly one field is set."""
 
     get: DocumentName | None = None
     put: PutOp | None = None
@@ -166,7 +166,7 @@ class DocumentOp(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 class DocumentOps(Struct, kw_only=True):
-    """What to do in one request: reads see what was there before its writes."""
+    """The operations of one request: reads see the state before its writes."""
 
     ops: Annotated[list[DocumentOp], Meta(min_length=1, max_length=OPS_MAX)]
 

@@ -1,4 +1,4 @@
-"""What goes over the wire of knowledge: statements, and the graph that they make."""
+"""Request and response structs of knowledge: statements, and the graph that they form."""
 
 from collections.abc import Mapping
 from typing import Annotated, Final, Literal
@@ -41,9 +41,9 @@ class NewStatement(Struct, kw_only=True):
         | None
     ) = None
     valid_from: Annotated[When, Meta(description="left out: when its message was said, else now")] | None = None
-    valid_to: Annotated[When, Meta(description="the first moment at which it is true no more")] | None = None
+    valid_to: Annotated[When, Meta(description="the first moment at which it is no longer true")] | None = None
     id: Annotated[Id, Meta(description="a later statement with the same id corrects this one")] | None = None
-    message_id: Annotated[Id, Meta(description="the message that says it")] | None = None
+    message_id: Annotated[Id, Meta(description="its source message")] | None = None
     session_id: Annotated[Id, Meta(description="of a statement about a user: the session of that message")] | None = (
         None
     )
@@ -63,26 +63,26 @@ class NewUserStatements(Struct, kw_only=True):
 
 
 class StatementDone(Struct, kw_only=True, omit_defaults=True):
-    """What became of a statement."""
+    """The result of recording a statement."""
 
     id: Id
     index: Index
     status: Literal["created", "changed", "duplicate"]
-    ended: Annotated[list[str], Meta(description="objects that were current, and are no more")]
+    ended: Annotated[list[str], Meta(description="objects that are no longer current")]
     beside: Annotated[
         list[str], Meta(description="other objects of the same subject and relation that are current, too")
     ]
-    warning: Annotated[str, Meta(description="there are others beside it, and `replaces` was left out")] | None = None
+    warning: Annotated[str, Meta(description="`beside` is not empty, and `replaces` was omitted")] | None = None
 
 
 class StatementsDone(Struct, kw_only=True):
-    """What became of statements, in their order."""
+    """The results, in the order of the statements."""
 
     statements: list[StatementDone]
 
 
 class Source(Struct, kw_only=True):
-    """Who says it: a client's statement, or a message."""
+    """The source of an edge: a client's statement, or a message."""
 
     statement_id: (
         Annotated[Id, Meta(description="forgets it in `DELETE .../knowledge/statements/{statement_id}`")] | None
@@ -95,7 +95,7 @@ class Source(Struct, kw_only=True):
 
 
 class EdgeView(Struct, kw_only=True):
-    """Something that holds, or held."""
+    """A relation between two entities that is or was valid."""
 
     from_name: str = field(name="from")
     relationship_type: str
@@ -109,7 +109,7 @@ class EdgeView(Struct, kw_only=True):
 
 
 class EntityView(Struct, kw_only=True):
-    """Something that is named."""
+    """An entity that statements mention."""
 
     name: str
     entity_type: EntityType
@@ -117,7 +117,7 @@ class EntityView(Struct, kw_only=True):
 
 
 class KnowledgeView(Struct, kw_only=True):
-    """What is known, as a graph."""
+    """The knowledge of a session, as a graph."""
 
     session_id: Id
     entities: list[EntityView]
@@ -135,7 +135,7 @@ class UserKnowledgeView(Struct, kw_only=True):
 
 
 class SharedKnowledgeView(Struct, kw_only=True, omit_defaults=True):
-    """What the sessions say that are `Shared`."""
+    """The combined knowledge of all `Shared` sessions."""
 
     entities: list[EntityView]
     edges: list[EdgeView]
@@ -143,7 +143,7 @@ class SharedKnowledgeView(Struct, kw_only=True, omit_defaults=True):
 
 
 class KnowledgeExport(Struct, kw_only=True):
-    """All that is known, in one piece."""
+    """A whole knowledge graph, without pages."""
 
     session_id: Annotated[str, Meta(description="`global`: of all shared sessions")]
     entities: list[EntityView]
@@ -151,14 +151,14 @@ class KnowledgeExport(Struct, kw_only=True):
 
 
 class EntitySources(Struct, kw_only=True):
-    """Who names something."""
+    """The sessions that mention an entity."""
 
     entity_name: str
     sources: Annotated[list[str], Meta(description="ids of sessions, sorted")]
 
 
 class ConflictView(Struct, kw_only=True):
-    """Different things that are said of one subject, although there is one at a time."""
+    """Different objects for a subject and a relation that can have only one at a time."""
 
     from_name: str = field(name="from")
     relationship_type: str
@@ -173,7 +173,7 @@ class ConflictList(Struct, kw_only=True):
 
 
 class RelatedView(Struct, kw_only=True):
-    """What a name is related to."""
+    """An entity that another one is related to."""
 
     name: str
     entity_type: EntityType
@@ -185,14 +185,14 @@ class RelatedView(Struct, kw_only=True):
 
 
 class EntityPage(Struct, kw_only=True):
-    """What is known of one name."""
+    """The relations of one entity."""
 
     entity_name: str
     related: list[RelatedView]
 
 
 class PathView(Struct, kw_only=True):
-    """How one name leads to another: nothing for a name and itself, null if there is no way."""
+    """The path from one entity to another: empty if they are the same, null if there is none."""
 
     from_name: str = field(name="from")
     to: str

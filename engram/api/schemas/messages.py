@@ -1,4 +1,4 @@
-"""What goes over the wire of messages, besides `schemas.NewMessage`."""
+"""Request and response structs of messages, besides `resources.NewMessage`."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
@@ -24,7 +24,7 @@ class ChatMessage(Struct, kw_only=True):
 
 
 class MessageDone(Struct, kw_only=True):
-    """What became of one message of a batch."""
+    """The result for one message of a batch."""
 
     id: Id
     index: Index
@@ -32,7 +32,7 @@ class MessageDone(Struct, kw_only=True):
 
 
 class MessagesDone(Struct, kw_only=True):
-    """What became of a batch, in its order."""
+    """The results of a batch, in its order."""
 
     messages: list[MessageDone]
 

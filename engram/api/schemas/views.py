@@ -1,7 +1,4 @@
-"""Rows of the projections as they go over the wire.
-
-What is known, as it goes over the wire.
-"""
+"""Converts rows of the projections, and knowledge, to response structs."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final
@@ -121,12 +118,12 @@ QUOTE_CHARACTERS: Final = 300
 
 
 def view_entities(held: Iterable[ValidityPeriod]) -> list[EntityView]:
-    """Return what is named."""
+    """Return the entities that the periods mention."""
     return [EntityView(name=entity.name, entity_type=entity.type) for entity in entities(held)]
 
 
 def view_edge(held: ValidityPeriod, at_ms: int, messages: Mapping[tuple[str, str], MessageRow]) -> EdgeView:
-    """Return what held as clients see it; `messages` are those that say it, as far as they are there."""
+    """Return a validity period as an edge; `messages` are its source messages that still exist."""
     first = held.sources[0]
     stated = {(said.session_id, said.message_id) for said in held.sources if said.by == "client"}
     return EdgeView(

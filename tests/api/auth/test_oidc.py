@@ -280,5 +280,5 @@ async def test_a_file_can_have_the_keys(tmp_path: Path, clock: Clock) -> None:
     await issuer.renew()
 
     assert issuer.read(token("RS256"), "RS256").rights == {"read"}
-    with pytest.raises(ConfigError, match="it is no key set"):
+    with pytest.raises(ConfigError, match="it is not a key set"):
         await asyncio.to_thread(Issuer(TERMS, path, clock).read_file)

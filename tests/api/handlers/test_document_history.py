@@ -99,7 +99,7 @@ async def test_in_an_unknown_namespace_nothing_happened(http: ClientSession) -> 
     [
         ("users..ann/diff", "a label of the namespace"),
         ("users..ann/history", "a label of the namespace"),
-        ("a/history?cursor=AAAA", "the namespace is not there"),
+        ("a/history?cursor=AAAA", "the namespace does not exist"),
         ("a/diff?from=9", "applied"),
         ("a/diff?from=1&to=0", "after to"),
     ],

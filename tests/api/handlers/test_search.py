@@ -267,9 +267,9 @@ WRONG: list[tuple[Any, str]] = [
     ({"eq": {"session_id": None}}, "filter.eq['session_id'] is null; it takes a string"),
     (
         {"eq": {"colour": "red"}},
-        "filter.eq['colour'] is no field; it takes role, name, timestamp, agent_id, user_id, se",
+        "filter.eq['colour'] is not a field; it takes role, name, timestamp, agent_id, user_id, se",
     ),
-    ({"eq": {"metadata.": "red"}}, "filter.eq['metadata.'] is no field"),
+    ({"eq": {"metadata.": "red"}}, "filter.eq['metadata.'] is not a field"),
     (
         {"eq": {"metadata.a": [1]}},
         "filter.eq['metadata.a'] is an array; it takes a string, a number, true, false or nul",
