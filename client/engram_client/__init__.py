@@ -7,7 +7,18 @@
         session.add("We fly on the second of May.")
         print(session.context("When do we leave?").context)
 
-`AsyncEngram` is the same for programs with an event loop.
+`AsyncEngram` is the asynchronous equivalent.
+
+Design:
+
+* `asynchronous/` is the API, written by hand. `synchronous/` is generated from it; `wire` (structs) and `routes` are generated from the
+  server's OpenAPI document. The client does not import the server.
+* Each method builds an `ApiCall` (`call`) and passes it to the transport, which sends it with retries and follows redirects to the leader.
+  The retry policy (`retry`) and the choice of a node (`node_pool`) do no I/O.
+* Ids are generated before the first attempt (`identifiers`), so a retried write takes effect once.
+* Each framework has an adapter module, such as `langgraph` or `mem0`. Adapters share `chat_history`, `framework_messages` and
+  `tool_calls`, which store a framework's messages without loss.
+* `mcp/` is the MCP server, `local` runs a node as a subprocess, and `testing` is a pytest plugin.
 """
 
 from engram_client.asynchronous.client import AsyncEngram

@@ -48,7 +48,7 @@ class EngramHistoryProvider(HistoryProvider):
         source_id: str = DEFAULT_SOURCE,
         **stored: Any,
     ) -> None:
-        """`stored`: what the framework stores and loads, such as `store_outputs=False`."""
+        """`storage_options`: the framework's options for what is stored and loaded, such as `store_outputs=False`."""
         refuse_twin(AsyncEngram, client)
         super().__init__(source_id, **stored)
         self._client = client
@@ -67,7 +67,7 @@ class EngramHistoryProvider(HistoryProvider):
         self,
         session_id: str | None,
         *,
-        state: dict[str, Any] | None = None,  # noqa: ARG002 - its base asks for it
+        state: dict[str, Any] | None = None,  # noqa: ARG002 - required by the base class
         **_others: Any,
     ) -> list[Message]:
         """Return the history of a session, oldest first."""
@@ -87,7 +87,7 @@ class EngramHistoryProvider(HistoryProvider):
         await self.session(session_id).add_all(each for message in messages for each in self._write(message))
 
     async def before_run(self, *, agent: Any, session: Any, context: Any, state: dict[str, Any]) -> None:
-        """Load the history. If a `CompactionProvider` compacts it after the run, put a copy into the state, where that looks for it."""
+        """Load the history. If a `CompactionProvider` will compact it after the run, put a copy into the state, where that provider expects it."""
         await self._store_compaction(context.session_id, state)
         await super().before_run(agent=agent, session=session, context=context, state=state)
         if any(self._is_compacted_by(provider) for provider in getattr(agent, "context_providers", ())):
@@ -108,7 +108,7 @@ class EngramHistoryProvider(HistoryProvider):
         return is_for_this and getattr(provider, "after_strategy", None) is not None
 
     async def _store_compaction(self, session_id: str | None, state: dict[str, Any]) -> None:
-        """Take the messages out of the history that compaction excluded from the copy, and add its summaries."""
+        """Remove from the history the messages that compaction excluded from the copy, and add its summaries."""
         copies: Sequence[Message] = state.get("messages", ())
         included = [each for each in copies if not each.additional_properties.get("_excluded")]
         if len(included) == len(copies):
@@ -135,7 +135,7 @@ class EngramHistoryProvider(HistoryProvider):
         return History(KIND, messages)
 
     async def _transcript(self, session_id: str | None) -> list[Message]:
-        """Return all that was said in a session, whatever compaction did to its history."""
+        """Return all messages of a session, including those that compaction removed from its history."""
         try:
             history = await self._history(session_id)
         except DeniedError:  # a key that only writes
@@ -174,7 +174,7 @@ def _renamed(summary: Message) -> Message:
 
 
 def _overlap(stored: Sequence[Message], incoming: Sequence[Message]) -> int:
-    """Return how many incoming messages are not new: they end as the stored ones do, for the whole length of the shorter list."""
+    """Return how many leading incoming messages are already stored: their end matches that of the stored ones, over the shorter list."""
     old, new = [message.to_dict() for message in stored], [message.to_dict() for message in incoming]
     for end in range(len(new) if old else 0, 0, -1):
         if all(map(_is_same, reversed(old), (new[index] for index in reversed(range(end))))):

@@ -50,7 +50,7 @@ class EngramMemoryTool(BetaAbstractMemoryTool):
         self._files = Files(self._documents.namespace)
 
     def execute(self, command: BetaMemoryTool20250818Command) -> Any:
-        """Carry out a command, if it has everything that it needs."""
+        """Validate a command and run it."""
         return super().execute(_checked(command))
 
     def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
@@ -104,7 +104,7 @@ class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
         self._files = Files(self._documents.namespace)
 
     async def execute(self, command: BetaMemoryTool20250818Command) -> Any:
-        """Carry out a command, if it has everything that it needs."""
+        """Validate a command and run it."""
         return await super().execute(_checked(command))
 
     async def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
@@ -140,7 +140,7 @@ class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
 
 
 def _checked(command: BetaMemoryTool20250818Command) -> BetaMemoryTool20250818Command:
-    """Return a command whose arguments are all there, and of their types: the library does not check what the model sends."""
+    """Check that a command has all its arguments, with the right types: the library does not validate what the model sends."""
     kind = type(command)
     given = {name: value for name in kind.model_fields if (value := getattr(command, name, None)) is not None}
     if given.get("command") not in get_args(kind.model_fields["command"].annotation):
@@ -157,7 +157,7 @@ def _checked(command: BetaMemoryTool20250818Command) -> BetaMemoryTool20250818Co
 
 @contextmanager
 def _refusing() -> Iterator[None]:
-    """Tell the model what was refused, in the form that the library passes on."""
+    """Convert errors to `ToolError`, whose message the library passes to the model."""
     try:
         yield
     except RefusedError as error:

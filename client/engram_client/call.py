@@ -25,13 +25,13 @@ QUESTION_BYTES_MAX: Final = 4_000
 
 
 def _plain(value: object) -> object:
-    """Return a value as JSON has it: libraries give texts and numbers of types of their own, such as LangChain's `message.text`."""
+    """Convert a subclass to its built-in type for JSON: libraries have their own text and number types, such as LangChain's `message.text`."""
     for kind in (str, int, float):
         if isinstance(value, kind):
             return kind(value)
     if isinstance(value, Mapping):
         return dict(value)
-    raise TypeError(f"{value!r:.200} is a {type(value).__name__}, and has no form in JSON")
+    raise TypeError(f"{value!r:.200} has type {type(value).__name__}, which cannot be encoded as JSON")
 
 
 _encoder = msgspec.json.Encoder(enc_hook=_plain)
@@ -102,7 +102,7 @@ def _written(value: Value) -> str:
 
 
 def identifier_of(argument: str, value: object) -> str:
-    """Return an id that was given as `argument`.
+    """Validate and return an id that was passed as `argument`.
 
     Raises:
         InvalidError: It is not a `str`: many programs use numbers as ids.
@@ -129,7 +129,7 @@ def encode(body: object) -> bytes:
 
 
 def reader(answer: type[T]) -> Callable[[httpx2.Response], T]:
-    """Return a function that decodes a JSON response as `answer`."""
+    """Return a function that decodes a JSON response as `response_type`."""
     decode: Callable[[bytes], Any] = msgspec.json.Decoder(answer).decode
     return lambda response: decode(response.content)
 
@@ -140,7 +140,7 @@ def as_it_is(response: httpx2.Response) -> httpx2.Response:
 
 
 def nothing(_response: httpx2.Response) -> None:
-    """Ignore the response: success is all that it says."""
+    """Ignore the response, for calls that only succeed or fail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +158,7 @@ class _List(Protocol):
 
 
 def page_reader(answer: type[L], items: Callable[[L], list[T]]) -> Callable[[httpx2.Response], Page[T]]:
-    """Return a function that decodes a JSON response as `answer`, and returns it as a page."""
+    """Return a function that decodes a JSON response as `response_type`, and returns it as a page."""
     read = reader(answer)
 
     def read_page(response: httpx2.Response) -> Page[T]:

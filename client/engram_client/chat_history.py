@@ -37,7 +37,7 @@ class Entry(NamedTuple):
 
 
 def to_messages(kind: str, value: Json, *, role: Role, text: str) -> list[Json]:
-    """Return the message for a message of the framework `kind`; several if it is over a node's limits."""
+    """Convert a message of `framework` to one engram message, or to several if it exceeds a node's limits."""
     whole = carry(kind, value, role=role, text=text)
     if len(encode(whole)) <= KEPT_BYTES_MAX and len(encode(whole["content"])) <= MESSAGE_BYTES_MAX:
         return [whole]
@@ -48,7 +48,7 @@ def to_messages(kind: str, value: Json, *, role: Role, text: str) -> list[Json]:
 
 
 def is_plain(message: MessageView) -> bool:
-    """Return whether a message can be read without the others: it is no boundary and no piece."""
+    """Return whether a message can be read on its own: it is neither a boundary nor a piece."""
     return carried(BOUNDARY, message) is None and carried(PIECE, message) is None
 
 
@@ -56,7 +56,7 @@ class History:
     """The messages of a session, as a framework sees them."""
 
     def __init__(self, kind: str, messages: Iterable[MessageView]) -> None:
-        """`messages`: oldest first; all of the session, unless they are plain."""
+        """`messages`: oldest first. They must be the whole session, unless all of them are standalone."""
         self.stored: list[Entry] = []
         """All entries, also those that compaction took out."""
         self.entries: list[Entry] = []

@@ -1,4 +1,4 @@
-"""Sees to it that an adapter has the client that it needs, the asynchronous or the synchronous one."""
+"""Ensures that an adapter has the kind of client that it needs, asynchronous or synchronous."""
 
 import weakref
 from collections.abc import Mapping
@@ -27,10 +27,10 @@ _TWINS: Final[Mapping[type, _Twin]] = {
 
 
 def refuse_twin(wanted: type, given: object) -> None:
-    """Refuse a synchronous client or session where an asynchronous one is `wanted`, and the reverse.
+    """Reject a synchronous client or session where `expected_type` is asynchronous, and the reverse.
 
     Raises:
-        TypeError: `given` is of the other kind: its calls could not be awaited, or would never be.
+        TypeError: `client` is of the other kind: its calls could not be awaited, or would never be.
     """
     twin = _TWINS[wanted]
     if isinstance(given, twin.kind):
@@ -54,5 +54,5 @@ def synchronous(client: Engram | AsyncEngram, adapter: object) -> Engram:
 
 
 def _close(twin: Engram) -> None:
-    twin._exchange.local = None  # noqa: SLF001 - that node is the other client's to end
+    twin._exchange.local = None  # noqa: SLF001 - the original client stops that node
     twin.close()

@@ -15,12 +15,12 @@ PART_BYTES_MAX: Final = 1_500_000
 
 PAGE: Final = 1000
 OFFSET_MAX: Final = 100_000
-"""What one search returns at most, and where it begins at the latest."""
+"""A node's limits for the `limit` and the `offset` of a search."""
 
 READS: Final = frozenset({"get", "search", "namespaces"})
 
 PREFIXED: Final = frozenset({"search", "namespaces"})
-"""Operations that take the first labels of namespaces, and not a namespace."""
+"""Operations that take a namespace prefix instead of a namespace."""
 
 _KINDS: Final[Mapping[str, type[RequestError]]] = {
     "document_changed": ConflictError,
@@ -45,7 +45,7 @@ class Part(NamedTuple):
     """Operations that go into one request."""
 
     places: Sequence[int]
-    """Of its operations, among all."""
+    """The positions of its operations in the caller's list."""
     body: bytes
 
 
@@ -62,7 +62,7 @@ def namespace_of(labels: Sequence[str]) -> Namespace:
 
 
 def path_of(namespace: Namespace) -> str:
-    """Return a namespace as a path has it.
+    """Format a namespace for a URL path.
 
     Raises:
         InvalidError: It has no labels: only searches and lists cover every namespace.
@@ -73,7 +73,7 @@ def path_of(namespace: Namespace) -> str:
 
 
 def conditional(if_index: int | None) -> dict[str, str]:
-    """Return the headers that let a write depend on the version that is there; 0: on there being none."""
+    """Return the headers that make a write conditional on the current version; 0 requires that the document does not exist."""
     if if_index is None:
         return {}
     return {"If-Match": f'"{if_index}"'} if if_index else {"If-None-Match": "*"}
@@ -82,9 +82,9 @@ def conditional(if_index: int | None) -> dict[str, str]:
 def parts(
     operations: Sequence[Operation], namespace: Namespace, owner: Mapping[str, str] | None = None
 ) -> Iterator[Part]:
-    """Yield the operations in as few requests as a node accepts, the reads first: they see what was there before the writes.
+    """Group operations into as few requests as possible. Reads go first, so that they see the state before the writes.
 
-    An operation without a namespace gets `namespace`, and the `owner` of that.
+    An operation without a namespace gets `namespace` and its `owner`.
     """
     said = [_said(operation, namespace, owner or {}) for operation in operations]
     places: list[int] = []
@@ -129,22 +129,22 @@ def _fields(asked: Any) -> Any:
 
 
 def field_path(name: object) -> str:
-    """Return the step of a path that leads to a field, whatever signs its name has."""
+    """Return the path segment for a field, quoted so that its name may contain any character."""
     return f"[{encode(str(name)).decode()}]"
 
 
 def pages(limit: int, offset: int = 0) -> Iterator[Mapping[str, int]]:
-    """Yield the limit and offset of each search that it takes for `limit` results."""
+    """Yield the limit and offset of each search that is needed to fetch `limit` results."""
     end = min(offset + limit, OFFSET_MAX + PAGE)
     for start in range(offset, end, PAGE):
         yield {"offset": start, "limit": min(PAGE, end - start)}
 
 
 def checked(results: Sequence[OpResult]) -> Sequence[OpResult]:
-    """Return the results of a batch.
+    """Return the results of a batch if all operations succeeded.
 
     Raises:
-        RequestError: An operation was refused.
+        RequestError: An operation was rejected.
     """
     for result in results:
         if result.problem is not None:

@@ -51,7 +51,7 @@ _decode_events = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
 class Cutter:
-    """Takes the bytes of an export as they come, in pieces of any size, and gives out parts."""
+    """Consumes an export in chunks of any size, and produces parts."""
 
     def __init__(self) -> None:
         self._rest = b""

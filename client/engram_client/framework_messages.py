@@ -17,7 +17,7 @@ KEPT_BYTES_MAX: Final = 2 * 1024 * 1024 - 4096
 
 
 def carry(kind: str, value: Mapping[str, Any], *, role: Role, text: str) -> Mapping[str, Any]:
-    """Return the engram message for a message of the framework `kind`. One without a text is stored, too, but no search finds it."""
+    """Wrap a message of `framework` in an engram message. One without text is stored too, but is not searchable."""
     said = _said(acts_of(kind, value, text), role)
     if said and len(encode(value)) + len(encode(said)) > KEPT_BYTES_MAX:
         said = {}  # the message itself is more important; contexts then show only its text

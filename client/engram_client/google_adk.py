@@ -58,7 +58,7 @@ class EngramMemoryService(BaseMemoryService):
         user_id: str,
         events: Sequence[Event],
         session_id: str | None = None,
-        custom_metadata: Mapping[str, object] | None = None,  # noqa: ARG002 - its base asks for it
+        custom_metadata: Mapping[str, object] | None = None,  # noqa: ARG002 - required by the base class
     ) -> None:
         """Add the messages of some events; a rewind among them also erases messages that were added before."""
         place = await self._session(app_name, user_id, session_id)
@@ -71,7 +71,7 @@ class EngramMemoryService(BaseMemoryService):
         app_name: str,
         user_id: str,
         memories: Sequence[MemoryEntry],
-        custom_metadata: Mapping[str, object] | None = None,  # noqa: ARG002 - its base asks for it
+        custom_metadata: Mapping[str, object] | None = None,  # noqa: ARG002 - required by the base class
     ) -> None:
         """Add texts that came from no session."""
         messages = [
@@ -159,7 +159,7 @@ async def _add(session: AsyncSession, stored: Sequence[Event], events: Sequence[
 
 
 async def _write(session: AsyncSession, messages: Sequence[Mapping[str, Any]]) -> None:
-    """Add messages, except those with a conflict in `KEPT`; a refused batch is halved until these are found."""
+    """Add messages, skipping those with a conflict in `IGNORED_CONFLICTS`; a rejected batch is bisected to find them."""
     try:
         await session.add_all(messages)
     except ConflictError as error:

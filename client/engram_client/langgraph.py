@@ -41,13 +41,13 @@ from engram_client.wire import DocumentHitView, DocumentView, OpResult
 THREADS_MAX: Final = 32
 
 LABELS_MAX: Final = 16
-"""Of a namespace on a node."""
+"""A node's limit for the labels of a namespace."""
 
 REFRESH_SHARE: Final = 0.1
-"""An item that was read lasts longer only if so much of its time has passed: else every read would be a write."""
+"""A read refreshes an item's TTL only after this share of it has passed; otherwise every read would be a write."""
 
 WHOLE: Final = ["$"]
-"""What LangGraph indexes where nothing is said. The node then takes all texts with their fields, which it finds better than their JSON."""
+"""LangGraph's default index. It maps to the node's default, all texts with their field names, which searches better than their JSON."""
 
 OPERATORS: Final = frozenset({"$eq", "$ne", "$gt", "$gte", "$lt", "$lte"})
 
@@ -87,10 +87,10 @@ class EngramStore(BaseStore):
         self._user_of = user_of or (lambda _namespace: None)
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
-        """Carry out operations, and return their results in order; reads see what was there before the writes.
+        """Run operations, and return their results in order; reads see the state before the writes.
 
         Raises:
-            RequestError: The node refused one of them; those in other namespaces may have taken effect.
+            RequestError: The node rejected one of them; those in other namespaces may have taken effect.
         """
         ops = list(ops)
         asked = [self._asked(op) for op in ops]
@@ -114,7 +114,7 @@ class EngramStore(BaseStore):
         return await asyncio.wrap_future(done)
 
     def _batch_after(self, before: Iterable[Future[list[Result]]], ops: Sequence[Op]) -> list[Result]:
-        wait(before)  # they were given to the threads first, so none of them waits for a free one
+        wait(before)  # they were submitted earlier, so none of them waits for a free thread
         return self.batch(ops)
 
     def _written(self, items: Iterable[tuple[tuple[str, ...], str]], done: Future[list[Result]]) -> None:
@@ -170,7 +170,7 @@ class EngramStore(BaseStore):
                 raise ValueError(f"an operation is {op!r:.200}; it takes those of langgraph.store.base")
 
     def _kept(self, op: PutOp) -> Mapping[str, Any]:
-        """Return how an item is found, how long it lasts, and whose it is."""
+        """Return the indexed fields, the TTL and the owner of an item."""
         fields = self._fields if op.index is None else op.index
         return {
             "index": None if fields == WHOLE else fields,
@@ -185,7 +185,7 @@ class EngramStore(BaseStore):
             return None
 
     def _refresh(self, ops: Sequence[Op], results: Sequence[Sequence[OpResult]]) -> None:
-        """Let items that were read last longer, unless the same batch writes them."""
+        """Refresh the TTL of items that were read, unless the same batch writes them."""
         written = {(op.namespace, op.key) for op in ops if isinstance(op, PutOp)}
         now_ms = unix_ms()
         touched = {
@@ -201,9 +201,9 @@ class EngramStore(BaseStore):
             if (namespace, key) not in written
         ]
         try:
-            self._documents.batch(operations)  # one that somebody else changed meanwhile lasts as they said
+            self._documents.batch(operations)  # an item that was changed concurrently keeps its new TTL
         except DeniedError:
-            return  # who may only read prolongs nothing
+            return  # a read-only key cannot refresh TTLs
 
 
 def _name(op: GetOp | PutOp) -> Mapping[str, Any]:
@@ -211,7 +211,7 @@ def _name(op: GetOp | PutOp) -> Mapping[str, Any]:
 
 
 def _filter(conditions: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
-    """Return a filter of LangGraph as the node has it."""
+    """Convert a LangGraph filter to the node's format."""
     parts = [_comparison(*each) for each in _comparisons(conditions or {}, ())]
     return {"and": parts} if parts else None
 
@@ -252,7 +252,7 @@ def _non_finite_comparison(fields: Sequence[str], operator: str, operand: float)
 
 
 def _common(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:
-    """Return the labels that all conditions of a kind ask for together; None if no namespace can have them."""
+    """Merge all prefix conditions, or all suffix conditions, into one list of labels; None if they contradict each other."""
     labels: list[str] = []
     for condition in op.match_conditions or ():
         if condition.match_type == kind:
@@ -266,7 +266,7 @@ def _common(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:
 
 
 def _ordered(path: NamespacePath | Sequence[str], kind: str) -> Sequence[str]:
-    """Return labels from the end that a condition of this kind begins at."""
+    """Return the labels in order for a prefix condition, and reversed for a suffix condition."""
     return path if kind == "prefix" else path[::-1]
 
 
@@ -278,7 +278,7 @@ def _documents(results: Iterable[OpResult]) -> Iterator[DocumentView | DocumentH
 
 
 def _lasts_s(document: DocumentView | DocumentHitView, now_ms: int) -> float | None:
-    """Return for how long an item was to last, if it is time to begin that anew."""
+    """Return an item's TTL if it is due for a refresh, else None."""
     if document.expires_at is None:
         return None
     ends = _time(document.expires_at)

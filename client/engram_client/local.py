@@ -97,7 +97,7 @@ class LocalNode:
 
     def _spawn(self, log: IO[bytes]) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-P", "-m", "engram", "serve", "--while-stdin", "--host", "127.0.0.1", "--port", "0"]
-        return subprocess.Popen(  # noqa: S603 - the words are ours
+        return subprocess.Popen(  # noqa: S603 - the arguments are fixed
             [*command, "--data-dir", str(self._folder.absolute())],
             env={**os.environ, **self._settings},
             stdin=subprocess.PIPE,

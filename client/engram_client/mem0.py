@@ -18,7 +18,7 @@ from engram_client.synchronous.mem0_platform import Platform
 COLLECTION: Final = "mem0"
 
 PLATFORM_KEYS: Final = "m0-"
-"""How the keys of mem0's platform begin: they are no keys of a node."""
+"""Prefix of the API keys of mem0's platform, which are not valid for a node."""
 PLATFORM: Final = "mem0.ai"
 
 
@@ -106,7 +106,7 @@ class AsyncMemoryClient(AsyncPlatform):
 
 
 def _collection(config: Any) -> str:
-    """Return the collection that a configuration names, which keeps programs apart; a warning says what has no effect."""
+    """Return the collection name in a configuration, which separates programs; warn about settings that have no effect."""
     parts = config if isinstance(config, Mapping) else {name: getattr(config, name) for name in _set(config)}
     idle = sorted(name for name in ("embedder", "graph_store", "llm", "reranker", "vector_store") if parts.get(name))
     if idle:

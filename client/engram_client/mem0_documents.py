@@ -1,6 +1,6 @@
-"""Memories as mem0 has them, as documents: what is stored, and what is returned. Pure.
+"""Converts between mem0's memories and documents. Pure.
 
-The value of a document is mem0's payload, flat: the text as `data`, its owners, its role, and the metadata beside them.
+The value of a document is mem0's flat payload: the text as `data`, its owners, its role, and the metadata beside them.
 """
 
 import hashlib
@@ -50,10 +50,10 @@ class Place(NamedTuple):
 
 
 def owners_of(**ids: object) -> dict[str, str]:
-    """Return the ids that are given, as texts.
+    """Return the ids that are not None, as strings.
 
     Raises:
-        ValueError: None is, or one has spaces in it.
+        ValueError: All are None, or one contains whitespace.
     """
     owners = {name: owner_id(name, value) for name, value in ids.items() if value is not None}
     if not owners:
@@ -86,14 +86,14 @@ def user_of(label: str) -> str | None:
 
 
 def id_of(place: Place) -> str:
-    """Return the id of a memory, which leads to its namespace, too."""
+    """Return the id of a memory, which also encodes its namespace."""
     if place.label == NOBODY:
         return place.key
     return f"{place.key}-{urlsafe_b64encode(place.label.encode()).decode().rstrip('=')}"
 
 
 def place_of(memory_id: object) -> Place | None:
-    """Return where a memory with this id is; None if there can be none."""
+    """Return the location that a memory id encodes; None if the id is malformed."""
     text = str(memory_id)
     key, label = text[:ID_LENGTH], text[ID_LENGTH + 1 :]
     if not is_new_id(key):
@@ -107,10 +107,10 @@ def place_of(memory_id: object) -> Place | None:
 
 
 def payloads_of(messages: object, about: Payload) -> list[Payload]:
-    """Return the memories in what was said: every message with a text, but for those of the system.
+    """Return a payload for every message that has a text, except system messages.
 
     Raises:
-        ValueError: It is neither a text nor a message, nor a list of these.
+        ValueError: `messages` is not a text, a message or a list of these.
     """
     if isinstance(messages, str):
         messages = {"role": "user", "content": messages}
@@ -131,17 +131,17 @@ def _pieces(payload: Payload) -> Iterator[Payload]:
 
 
 def identity_of(payload: Payload) -> str:
-    """Return what two memories share if they are one: text, owners and speaker."""
+    """Return the key by which duplicates are recognized: text, owners and speaker."""
     return repr([payload.get(name) for name in ("data", PIECE, *OWNERS, APP, "actor_id")])
 
 
 def derived_key(payload: Payload, attempt: int) -> str:
-    """Return a key that is the same for all who add this memory at the same time, so that only one of them creates it."""
+    """Return a key that is the same for all concurrent writers of this memory, so that only one of them creates it."""
     return str(uuid5(NAMESPACE_OID, f"{attempt} {identity_of(payload)}"))
 
 
 def merged(stored: Payload, repeated: Payload) -> Payload:
-    """Return a memory after it was added again: with the new metadata over the old, and the later of the two last days."""
+    """Merge a repeated memory into the stored one: new metadata overrides old, and the later expiration date wins."""
     added = {name: value for name, value in repeated.items() if name not in OWN}
     last_days = stored.get("expiration_date"), repeated.get("expiration_date")
     if last_days[0] is not None:
@@ -163,17 +163,17 @@ def _said(message: object) -> Payload | None:
 
 
 def written(payload: Payload) -> Payload:
-    """Return a payload with the hash of its text, and its times."""
+    """Return a payload with the hash of its text and its timestamps."""
     now = datetime.fromtimestamp(unix_ms() / 1000, UTC).isoformat()
     digest = hashlib.md5(str(payload["data"]).encode(), usedforsecurity=False).hexdigest()
     return {**payload, "hash": digest, "created_at": payload.get("created_at") or now, "updated_at": now}
 
 
 def metadata_of(metadata: Payload | None) -> Payload:
-    """Return metadata without owners and text: a memory can neither be moved to others by it, nor be replaced.
+    """Return metadata without owners and text, so that it can neither reassign a memory nor replace it.
 
     Raises:
-        ValueError: It is no dictionary.
+        ValueError: It is not a dictionary.
     """
     if not isinstance(metadata, Mapping | None):
         raise ValueError(f"metadata is {metadata!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
@@ -264,7 +264,7 @@ def change_of(memory_id: str, before: DocumentView | None, after: DocumentView) 
 
 
 def wanted_of(filters: Payload | None, given: Payload) -> Payload:
-    """Return filters with the owners that were given beside them; a warning names what has no effect."""
+    """Merge the owners from keyword arguments into the filters; warn about arguments that have no effect."""
     if not isinstance(filters, Mapping | None):
         raise ValueError(f"filters is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
     idle = sorted(name for name, value in given.items() if name not in OWNERS and value)
@@ -274,16 +274,16 @@ def wanted_of(filters: Payload | None, given: Payload) -> Payload:
 
 
 def limit_of(top_k: int | None, limit: int | None, given: Payload) -> int:
-    """Return how many memories are wanted. mem0 1.x, which takes owners beside the filters, returns more by default than 2.x."""
+    """Return the maximum number of results. mem0 1.x, which takes owners as keyword arguments, has a higher default than 2.x."""
     default = FOUND_OF_FIRST_VERSION if any(given.get(name) is not None for name in OWNERS) else FOUND
     return next(count for count in (limit, top_k, default) if count is not None)
 
 
 def check_limits(top_k: object, threshold: object = None) -> None:
-    """Refuse a number of results, or a least score, that cannot be one.
+    """Validate the number of results and the minimum score.
 
     Raises:
-        ValueError: It is out of range, or no number.
+        ValueError: One is out of range, or not a number.
     """
     if not isinstance(top_k, int) or isinstance(top_k, bool) or top_k < 0:
         raise ValueError(f"top_k is {top_k!r:.200}; it takes a whole number of at least 0")

@@ -45,17 +45,17 @@ class Condition(NamedTuple):
     prefilter: Payload | None = None
     """A filter for the node that holds for at least the same memories; None: it has to return all."""
     comparisons: int = 0
-    """In `prefilter`."""
+    """Number of comparisons in `prefilter`."""
 
 
 class MemoryFilter:
-    """A filter that is valid."""
+    """A validated mem0 filter."""
 
     def __init__(self, filters: Payload, *, show_expired: bool, of_platform: bool, deletes: bool = False) -> None:
-        """`of_platform`: `app_id` is an owner. `deletes`: empty parts are refused, which would widen the deletion.
+        """`is_platform`: `app_id` counts as an owner. `is_deletion`: reject empty conditions, which would widen the deletion.
 
         Raises:
-            ValueError: It names no owner, or has a field, operator or value that cannot be checked.
+            ValueError: The filter names no owner, or has a field, operator or value that cannot be checked.
         """
         self._deletes = deletes
         self.metadata_fields: set[str] = set()
@@ -300,7 +300,7 @@ def _time_bound(name: str, value: object) -> datetime:
 
 
 def _moment(value: object) -> datetime | None:
-    """Return the time in a value of the metadata; None if it is none. Numbers, and texts of digits, stay what they are."""
+    """Parse a metadata value as a time; None if it is not one. Numbers and strings of digits are not treated as times."""
     if isinstance(value, date) or (isinstance(value, str) and value[4:5] == "-"):
         with suppress(ValueError):
             return datetime.fromisoformat(time_of(value))

@@ -1,7 +1,7 @@
-"""Text files in documents: what Anthropic's memory tool does with them, and what it says. Pure.
+"""The file commands of Anthropic's memory tool, implemented with documents. Pure.
 
-Each method yields the operations that it needs, is sent their results, and returns what the model is told. Wordings are those of the
-library's own tool, which keeps real files.
+Each method is a generator: it yields document operations, is sent their results, and returns the text for the model. The texts
+match those of the library's own tool, which uses real files.
 """
 
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
@@ -32,7 +32,7 @@ WHOLE_RANGE: Final = 2
 
 
 class RefusedError(Exception):
-    """What the model asked for cannot be done; the text is for the model."""
+    """A command of the model failed; the message is for the model."""
 
 
 class Files:
@@ -111,7 +111,7 @@ class Files:
         return f"Successfully deleted {path}"
 
     def rename(self, old_path: str, new_path: str) -> Steps[str]:
-        """Move a file or folder to where nothing is; a file that somebody changes meanwhile, with that change."""
+        """Move a file or folder to an unused path. A file that is modified concurrently is moved with that modification."""
         old, new = _names(old_path), _names(new_path)
         if not old:
             raise _refused("not a path this module accepts", old_path)
@@ -131,7 +131,7 @@ class Files:
         return "All memory cleared"
 
     def _change(self, path: str, change: Callable[[str], tuple[str, str]]) -> Steps[str]:
-        """Give a file another text; again, if somebody else changed it meanwhile. `change` returns the text, and what to say."""
+        """Edit a file, retrying after a concurrent change. `change` returns the new text and the reply to the model."""
         names = _names(path)
         while True:
             [result] = yield [_get(names)]
@@ -143,7 +143,7 @@ class Files:
                 return said
 
     def _move(self, moved: Sequence[File], old_path: str, new_path: str) -> Steps[None]:
-        """Write files in their new places and delete the old ones together, and only if those are still as they were read."""
+        """Write files to their new paths and delete the old ones atomically, provided that they have not changed since they were read."""
         old, new = _names(old_path), _names(new_path)
         while moved:
             some = _first_part(moved)
@@ -157,7 +157,7 @@ class Files:
                 raise _refused("no such file or directory", old_path)
 
     def _check_free(self, path: str, names: Names) -> Steps[None]:
-        """Refuse a path at which something is, or which leads through a file."""
+        """Reject a path that is in use, or that has a file as an ancestor."""
         if not names or (yield from self._at(path, names)):
             raise _refused("already exists", path)
 
@@ -211,7 +211,7 @@ def _get(names: Names) -> Mapping[str, Any]:
 
 
 def _put(names: Names, text: str, version: int) -> Mapping[str, Any]:
-    """Return the write of a file over one version; 0: none must be there."""
+    """Return the operation that overwrites one version of a file; 0 requires that it does not exist."""
     key = _key(names)
     return {"put": {"key": key, "value": {"path": key, "text": text}, "if_index": version}}
 
@@ -227,7 +227,7 @@ def _first_part(files: Sequence[File]) -> Sequence[File]:
 
 
 def _has_changed(result: OpResult) -> bool:
-    """Return whether a write was too late; any other problem is an error."""
+    """Return whether a write failed because of a concurrent change; raise for any other problem."""
     if result.problem is not None and result.problem.code == "document_changed":
         return True
     checked([result])

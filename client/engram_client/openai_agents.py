@@ -18,7 +18,7 @@ from engram_client.compacted_history import CompactedHistory
 from engram_client.wire import MessageView
 
 ASIDE: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
-"""Fields of an item that have another meaning for a node. They are stored in `data`, with the fields that are null."""
+"""Fields of an item that have another meaning for a node. They are stored in `data`, together with the fields that are null."""
 
 ROLES: Final = frozenset({"user", "assistant", "system"})
 

@@ -117,7 +117,7 @@ def statements_first(query: str, hits: Sequence[DocumentHitView], field: str) ->
 
 
 def is_question(text: str, query: str) -> bool:
-    """Return whether a text only asks, as far as it concerns the query: "I am vegan, what can I cook?" also tells what I am."""
+    """Return whether a text is only a question, with respect to the query: "I am vegan, what can I cook?" also states a fact."""
     if len(text) > CHARACTERS_MAX:
         return False
     asking: list[str] = []

@@ -19,7 +19,7 @@ from engram_client.errors import (
 from engram_client.wire import Problem
 
 INDEX = "Engram-Index"
-"""In every answer of a node: the log index of the write, or the one that a read saw."""
+"""Header of every response of a node: the log index of the write, or the one that a read saw."""
 
 GOOD = range(200, 300)
 MOVED = 307
@@ -96,7 +96,7 @@ def fact_id_of(response: httpx2.Response) -> str:
 
 
 def was_deleted(response: httpx2.Response) -> bool:
-    """Return whether a delete found something; older nodes do not say that it found nothing."""
+    """Return whether a delete found its target; always True with older nodes, which do not report this."""
     return response.headers.get("Engram-Deleted") != "false"
 
 

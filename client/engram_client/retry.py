@@ -24,7 +24,7 @@ PATIENCE_S_OF_SEVERAL: Final = 3.0
 without an answer, because some requests take long."""
 
 BYTES_A_S: Final = 250_000
-"""What a slow node processes: the timeout grows with the size of the body, whose texts are tokenized and embedded."""
+"""Throughput of a slow node: the timeout grows with the size of the body, whose texts are tokenized and embedded."""
 
 CONNECT_S_MAX: Final = 2.0
 """Connect timeout: a machine that is up accepts a connection at once."""
@@ -48,7 +48,7 @@ _OWN_PACE: Final = frozenset({"no_leader", "not_ready"})
 
 
 class Trial:
-    """One call, from the first attempt to its answer or error."""
+    """The retry state of one call, from its first attempt to its result or error."""
 
     def __init__(self, call: Call[Any], nodes: Nodes, *, now_s: float, timeout_s: float, dice: random.Random) -> None:
         self.node = nodes.first(is_write=call.route.is_write)
@@ -80,7 +80,7 @@ class Trial:
         )
 
     def word_of(self, node: str) -> str:
-        """Return the node's last answer, or why there was none."""
+        """Return why the last attempt on a node failed."""
         return self._words[node]
 
     def miss(self, now_s: float) -> float:

@@ -23,7 +23,7 @@ MIN_SCORE: Final = 0.3
 """Most unrelated documents score less. The framework puts every result into the model's prompt."""
 
 SHARED_WORD_SHARE: Final = 2 / 3
-"""Of the least score, for a memory that has a word of the query: a long query lowers all scores."""
+"""Factor on the minimum score for a memory that shares a word with the query: a long query lowers all scores."""
 
 
 class EngramMemoryStore(MemoryStore):
@@ -75,7 +75,7 @@ class EngramMemoryStore(MemoryStore):
         """Store a memory. If the text is there already, the metadata is added to what it has."""
         await asyncio.to_thread(self._write, [(content, metadata or {})])
 
-    async def add_messages(self, messages: Sequence[Message], context: AddMessagesContext | None = None) -> None:  # noqa: ARG002 - its base asks for it
+    async def add_messages(self, messages: Sequence[Message], context: AddMessagesContext | None = None) -> None:  # noqa: ARG002 - required by the base class
         """Store the texts of messages, word for word."""
         await asyncio.to_thread(self._write, [(text, {"role": role}) for role, text in _said(messages)])
 
@@ -104,7 +104,7 @@ class EngramMemoryStore(MemoryStore):
                 pass
 
     def _merge(self, values: Mapping[str, Mapping[str, Any]]) -> bool:
-        """Write documents over those with the same text; return whether nobody else has changed one meanwhile."""
+        """Write documents, merging them into those with the same text; return False if one was changed concurrently."""
         try:
             results = checked(self._documents.batch([{"get": {"key": key}} for key in values]))
             writes = [_merged(key, values[key], result.document) for key, result in zip(values, results, strict=True)]

@@ -23,7 +23,7 @@ class Acts(NamedTuple):
 
 
 def acts_of(kind: str, value: Json, text: str) -> Acts:
-    """Return the tool calls and results in `value`, a message of the framework `kind` whose text is `text`."""
+    """Return the tool calls and results in `value`, a message of `framework` whose text is `text`."""
     read = _READERS.get(kind)
     return Acts() if read is None else read(value, text)
 

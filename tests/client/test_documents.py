@@ -58,7 +58,7 @@ class TestADocument:
         there = documents.get("home")
         assert there is not None
         assert there.value == {"city": "Porto", "area": 1.5}
-        with pytest.raises(TypeError, match="is a object, and has no form in JSON"):
+        with pytest.raises(TypeError, match="has type object, which cannot be encoded as JSON"):
             documents.put("home", {"city": object()})
 
     def test_one_that_is_not_there_is_none(self, documents: Documents) -> None:

@@ -279,7 +279,7 @@ class TestThePlatformsClient:
 
     def test_what_only_the_platform_has_names_what_does_that_here(self, platform: MemoryClient) -> None:
         with pytest.raises(
-            NotImplementedError, match=r"get_webhooks is of mem0's platform; here it is `engram\.events`"
+            NotImplementedError, match=r"get_webhooks exists only on mem0's platform; use `engram\.events`"
         ):
             platform.get_webhooks("p1")
         assert not hasattr(platform, "nothing")

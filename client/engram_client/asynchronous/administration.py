@@ -26,7 +26,7 @@ _transferred = reader(Transferred)
 
 
 class AsyncAdmin:
-    """Operators' commands. Those about one node go to the node that answers reads: to choose it, give the client only its URL."""
+    """Operator commands. Commands for a single node go to the node that serves reads; to choose it, give the client only its URL."""
 
     def __init__(self, exchange: AsyncExchange) -> None:
         self._exchange = exchange
@@ -40,7 +40,7 @@ class AsyncAdmin:
         return await self._start(routes.START_VERIFY)
 
     async def get_verify(self) -> JobView:
-        """Return how far the verification is, or what the last one found."""
+        """Return the progress of the running verification, or the result of the last one."""
         return await self._exchange.ask(Call(route=routes.GET_VERIFY, read=_job))
 
     async def start_rebuild(self, what: str) -> JobView:
@@ -52,7 +52,7 @@ class AsyncAdmin:
         return await self._start(routes.START_REBUILD, {"what": what})
 
     async def get_rebuild(self) -> JobView:
-        """Return how far the rebuild is, or the result of the last one."""
+        """Return the progress of the running rebuild, or the result of the last one."""
         return await self._exchange.ask(Call(route=routes.GET_REBUILD, read=_job))
 
     async def start_reembed(
@@ -68,7 +68,7 @@ class AsyncAdmin:
         return await self._exchange.ask(call)
 
     async def get_reembed(self) -> MoveView:
-        """Return how far the re-embedding is."""
+        """Return the progress of the re-embedding."""
         return await self._exchange.ask(Call(route=routes.GET_REEMBED, read=_move))
 
     async def init_cluster(self) -> ClusterView:

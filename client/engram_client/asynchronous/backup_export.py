@@ -33,7 +33,7 @@ async def read_copy(exchange: AsyncExchange, route: Route, query: Mapping[str, V
         async for data in response.aiter_bytes():
             yield data
     except httpx2.RequestError as error:
-        raise UnavailableError(f"the copy broke off, so it is not whole: {reason_of(error)}") from error
+        raise UnavailableError(f"the download was interrupted, and is incomplete: {reason_of(error)}") from error
     finally:
         await response.aclose()
 

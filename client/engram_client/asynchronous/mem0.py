@@ -1,4 +1,4 @@
-"""Memories with the methods of mem0's classes."""
+"""The methods of mem0's `Memory`, implemented with documents."""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from itertools import count
@@ -43,9 +43,9 @@ from engram_client.wire import DocumentHitView, DocumentView
 INDEXED = ["data"]
 
 LOOKUPS_MAX = 8
-"""Up to so many texts are looked up in the search index, one by one. For more it pays to read all memories of the user once."""
+"""Up to this many texts are looked up in the search index one by one. For more, it is cheaper to scan the user's memories once."""
 LOOKUP_HITS = 5
-"""Few enough that the results of all lookups fit into one answer, however large the memories are."""
+"""Small enough that the results of all lookups fit into one response, however large the memories are."""
 
 
 class AsyncMemories:
@@ -60,9 +60,9 @@ class AsyncMemories:
         of_platform: bool = False,
         has_graph: bool = False,
     ) -> None:
-        """`collection`: the namespace that all of them are in. `owns_client`: closing this closes the client.
+        """`collection`: the parent namespace of all memories. `owns_client`: closing this object closes the client.
 
-        `of_platform`: `app_id` is an owner. `has_graph`: results have `relations`, as with mem0's `graph_store`.
+        `is_platform`: `app_id` counts as an owner. `has_graph`: results have `relations`, as with mem0's `graph_store`.
         """
         self.client = client
         self._collection = collection
@@ -267,7 +267,7 @@ class AsyncMemories:
         return None if place is None else await self._at(place).get(place.key)
 
     async def _change(self, place: Place | None, memory_id: str, changes: Payload) -> bool:
-        """Write a changed memory; return whether nobody else has changed it meanwhile."""
+        """Update a memory; return False if someone else changed it concurrently."""
         document = await self._document(place)
         if document is None or place is None:
             raise _unknown(memory_id)
@@ -304,7 +304,7 @@ class AsyncMemories:
     async def _pages(
         self, where: MemoryFilter, first_size: int, query: str | None = None
     ) -> AsyncIterator[list[DocumentHitView]]:
-        """Yield the memories that match, some at a time."""
+        """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
         seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
         offset, size = 0, min(first_size, PAGE)

@@ -1,4 +1,4 @@
-"""engram for hosts that speak the Model Context Protocol: `engram-mcp`, with five tools.
+"""`engram-mcp`, a server for hosts of the Model Context Protocol.
 
-`memory` says what each tool does, in terms of the client; `server` tells models about them; `home` finds the node.
+`tools` implements the tools with the client, `server` describes them to models, and `storage` connects to the node.
 """

@@ -32,13 +32,13 @@ _DAY: Final = re.compile(r"(\d{4})(?:([-/.]?)(\d\d?)(?:\2(\d\d?))?)?(?:[Tt ]\d\d
 
 
 def given(text: str | None) -> str | None:
-    """Return a text; None where it stands for an argument that was left out."""
+    """Return the stripped text; None if it is a placeholder for an omitted argument."""
     bare = (text or "").strip()
     return None if bare.strip("'\"`").lower() in NOTHING else bare
 
 
 def at_most(largest: int, default: int) -> Callable[[Any], Any]:
-    """Return a validator for a number: more than `largest` becomes `largest`, and nothing, 0 or less becomes `default`."""
+    """Return a validator that clamps a number to `largest`, and replaces an empty value, 0 or a negative number by `default`."""
 
     def read(value: Any) -> Any:
         told = given(value) if isinstance(value, str) else value
@@ -120,10 +120,10 @@ def moment(name: str, text: str) -> datetime:
 
 
 def period(since: str | None, until: str | None) -> Span:
-    """Return from when to when something is true. Today means now: noon may be still to come, or before what was stated an hour ago.
+    """Return the validity period of a statement. Today means now: noon may be in the future, or before a statement made an hour ago.
 
     Raises:
-        InvalidError: One is neither a date nor a time.
+        InvalidError: A bound is neither a date nor a time.
     """
     present = now()
     today = moment("today", "today")
@@ -142,9 +142,9 @@ def now() -> datetime:
 
 
 def misfit(arguments: Mapping[str, Any], schema: Mapping[str, Any], errors: Sequence[Mapping[str, Any]]) -> str:
-    """Return what is wrong with the arguments of a call, and which ones the tool takes.
+    """Describe what is wrong with the arguments of a call, and which ones the tool accepts.
 
-    `errors` are those of pydantic, which would tell a model of its types and its website instead.
+    `errors` come from pydantic, whose own message would point the model to its types and its website instead.
     """
     known, needed = schema.get("properties", {}), schema.get("required", ())
     wrong: dict[str, str] = {}

@@ -30,10 +30,10 @@ PORT_MAX: Final = 65_535
 
 EPILOG: Final = """\
 environment:
-  ENGRAM_URL      the node, or several with commas; default: http://127.0.0.1:3000
+  ENGRAM_URL      URL of the node, or several separated by commas; default: http://127.0.0.1:3000
   ENGRAM_KEY      sent to it as a bearer token
   ENGRAM_CA_FILE  the authorities to trust over TLS; default: those of this machine
-  ENGRAM_USER     whose memory it is; default: me
+  ENGRAM_USER     the user who owns the memories; default: me
   ENGRAM_SESSION  the session that is written to; default: mcp
 """
 
@@ -77,9 +77,9 @@ def _parser() -> argparse.ArgumentParser:
         action="append",
         default=[],
         metavar="NAME",
-        help="with --http: a name by which clients may ask, beside those of this machine alone; again for more",
+        help="with --http: a host name to accept in addition to the loopback names; may be repeated",
     )
-    parser.add_argument("--prefix", default="", help="goes before the names of the tools, as in memory_")
+    parser.add_argument("--prefix", default="", help="prefix for the tool names, such as memory_")
     return parser
 
 
@@ -87,7 +87,7 @@ def _address(value: str) -> tuple[str, int]:
     host, _, port = value.rpartition(":")
     if not host or not (port.isascii() and port.isdecimal()) or not 0 < int(port) <= PORT_MAX:
         raise argparse.ArgumentTypeError(
-            f"{value!r} is no address; it takes HOST:PORT, with a port from 1 to {PORT_MAX}"
+            f"{value!r} is not an address; expected HOST:PORT, with a port from 1 to {PORT_MAX}"
         )
     return host.removeprefix("[").removesuffix("]"), int(port)
 

@@ -49,13 +49,13 @@ class Place(NamedTuple):
 
 
 def label(place: Place, home: str) -> str:
-    """Return the id to show to a model; it includes the session only if that is not `home`."""
+    """Return the id to show to a model; it includes the session only if that is not `own_session_id`."""
     own = quote(place.memory_id, safe="")
     return own if place.session_id == home else f"{quote(place.session_id, safe='')}/{own}"
 
 
 def place_of(told: str, home: str) -> Place:
-    """Decode an id that `label` made. It may be in quotes, or in brackets with the text of the memory after them."""
+    """Parse an id from `format_memory_id`. It may be in quotes, or in brackets followed by the text of the memory."""
     bare = told.strip(" \t\r\n'\"`")
     inside = bare[1:].partition("]")[0] if bare.startswith("[") else bare
     session, _, memory = inside.rpartition("/")
@@ -93,9 +93,9 @@ def beginning(text: str, bytes_max: int) -> str:
 
 
 def joined(lines: Sequence[str], note: str = "") -> str:
-    """Return the lines, then `note`, in at most `ANSWER_BYTES_MAX`.
+    """Join the lines and `note` into at most `RESULT_BYTES_MAX`.
 
-    If they are longer, the first lines are complete as far as there is room, and the others are cut.
+    If they do not fit, the first lines stay complete as far as possible, and the others are truncated.
     """
     room = ANSWER_BYTES_MAX - NOTE_BYTES - len(note.encode())
     sizes = [len(each.encode()) + 1 for each in lines]
@@ -111,7 +111,7 @@ def joined(lines: Sequence[str], note: str = "") -> str:
 
 
 def leads(left_out: int, cut: Iterable[tuple[str, str]], bytes_max: int) -> str:
-    """Return a note that says how many memories are left out, and lists ids and beginnings from `cut` while there is room."""
+    """Return a note with the number of omitted memories, and as many ids and excerpts from `omitted` as fit into `bytes_max`."""
     said = [f"{left_out} more did not fit."] if left_out else []
     shown: list[str] = []
     for told, text in cut:
@@ -144,7 +144,7 @@ def with_ids(context: str, prefixes: Mapping[str, Sequence[str]]) -> str:
 
 
 def similar(text: str, other: str) -> bool:
-    """Return whether two texts share a word, compared by `beginnings`."""
+    """Return whether two texts share a word, compared by `word_stems`."""
     return not beginnings(text).isdisjoint(beginnings(other))
 
 

@@ -1,4 +1,4 @@
-"""What is true now of the user and what matters to the user, as lines for a model. Pure."""
+"""Formats statements about the user and other subjects as lines for a model. Pure."""
 
 import re
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ OF_USER: Final = "~"
 USER: Final = "user"
 
 OWN: Final = frozenset({"user", "the user", "user's", "the user's", "i", "me", "my", "myself", "you", "self"})
-"""What models write for the user, although it can be left out."""
+"""Words that models use for the user as a subject, although it can be omitted."""
 
 RELATED_MAX: Final = 3
 
@@ -31,7 +31,7 @@ _field = re.compile(rf"^statements\[0\]\.({'|'.join(_ARGUMENTS)})|(?<=before )(v
 
 
 def subject_in(about: str | None) -> str:
-    """Return whom a statement is about."""
+    """Return the subject of a statement, with all aliases of the user mapped to `USER`."""
     return USER if about is None or about.lower() in OWN else about
 
 
@@ -41,7 +41,7 @@ def in_words_of_tool(detail: str) -> str:
 
 
 def said_of(edge: EdgeView) -> str:
-    """Return a statement as contexts have it, without its day."""
+    """Format a statement as in contexts, without its date."""
     return _said(edge.from_, edge.relationship_type, edge.to)
 
 
@@ -55,16 +55,16 @@ def when_true(edge: EdgeView, now: datetime) -> str:
 
 
 def stated_as(statement_id: str, edges: Sequence[EdgeView]) -> EdgeView | None:
-    """Return what a statement is a source of; None if it is unknown, or held for no time."""
+    """Return the edge that has a statement as a source; None if the statement is unknown, or its validity period is empty."""
     return next((edge for edge in edges if any(each.statement_id == statement_id for each in edge.sources)), None)
 
 
 def outcome(
     told: str, what: str, done: StatementDone, known: Sequence[EdgeView], now: datetime, *, replaces: bool | None
 ) -> str:
-    """Return the answer to a statement: when it holds, what it ended, and what the model may have meant to end.
+    """Format the result of `know`: when the statement is valid, what it ended, and what the model may have meant to end.
 
-    `known` is the history of its subject; `told` begins the answer.
+    `history` has all edges of its subject; `confirmation` is the first sentence.
     """
     lines, own = [told], stated_as(done.id, known)
     is_current = own is not None and own.current

@@ -137,7 +137,7 @@ class _Tools:
 
 
 class _Server(MCPServer):
-    """Answers a call that fits no tool with what would fit, so that the model can call again."""
+    """Replies to an invalid call with the valid tools or arguments, so that the model can retry."""
 
     async def call_tool(
         self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None
@@ -244,7 +244,7 @@ def _unread(error: EngramError) -> ResourceError:
 def _told(
     call: Callable[P, Awaitable[str]], refusal: Callable[[EngramError], Exception]
 ) -> Callable[P, Awaitable[str]]:
-    """Return `call` with its errors converted by `refusal`: the server hides the text of all other errors from the model."""
+    """Wrap `handler` to convert its errors with `convert_error`: the server hides the text of all other errors from the model."""
 
     @wraps(call)
     async def told(*args: P.args, **kwargs: P.kwargs) -> str:

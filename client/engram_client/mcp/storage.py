@@ -52,7 +52,7 @@ class Home:
                 except ConflictError as error:
                     await client.aclose()
                     raise ConflictError(
-                        f"the session {self.session_id!r} is not of the user {self.user_id!r}: "
+                        f"the session {self.session_id!r} does not belong to the user {self.user_id!r}: "
                         "set ENGRAM_SESSION to another name, or ENGRAM_USER to its user",
                         code=error.code,
                     ) from error

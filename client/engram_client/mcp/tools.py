@@ -1,4 +1,4 @@
-"""What the tools do, each a method that answers with text."""
+"""The implementation of the MCP tools: each is a method that returns text."""
 
 import asyncio
 import re
@@ -188,7 +188,7 @@ class Memory:
             stated = _STATEMENT_ID.fullmatch(told.strip())
             if stated is None:
                 raise
-            is_erased = await (await self._knowledge()).forget(stated[1])  # what held for no time is in no list
+            is_erased = await (await self._knowledge()).forget(stated[1])  # one with an empty period is in no list
         else:
             is_erased = await self._erase(found)
         return "Erased for good." if is_erased else "Nothing was erased: there is no memory with this id."
@@ -268,7 +268,7 @@ class Memory:
         return joined(lines, note) if lines else await self._nothing("older" if before else "fits")
 
     async def _older_than(self, told: str | None) -> AsyncIterator[MessageView]:
-        """Yield the memories of the session, newest first; with `told` only those older than this one."""
+        """Yield the memories of the session, newest first; with `reference`, only those older than that memory."""
         session = await self._session()
         last_seen = None if told is None else (await self._find(told)).place.memory_id
         async for message in session.messages(order="desc"):
@@ -298,7 +298,7 @@ class Memory:
         return client.user(self._home.user_id).knowledge
 
     async def _true(self, within: Span = EVER, *, or_about: str = "") -> list[Found]:
-        """Return what is true now of the user, and what is true at other times if it shares a word with `or_about`."""
+        """Return the user's current statements, and past or future ones that share a word with `related_to`."""
         knowledge = await self._knowledge()
         return [
             _stated(edge)
@@ -313,14 +313,14 @@ class Memory:
         return [(fact.place, fact.text) for fact in facts if fact.place.memory_id in ids]
 
     async def _nothing(self, what: str, *, hint: str = "") -> str:
-        """Say why nothing was found: the memory is empty, or nothing in it matches; only then `hint` follows."""
+        """Explain an empty result: either nothing is stored, or nothing matches. `hint` is appended only in the second case."""
         client = await self._home.client()
         total = sum([each.counts.messages async for each in client.sessions(user_id=self._home.user_id)])
         total += len(await self._pinned()) + len(await self._true())
         return f"Nothing {what}, of {total} memories. {hint}".rstrip() if total else NOTHING_YET
 
     async def _at(self, place: Place) -> Found:
-        """Return the memory or pinned fact at a place.
+        """Return the memory, pinned fact or statement at a location.
 
         Raises:
             NotFoundError: There is none.
@@ -371,13 +371,13 @@ class Memory:
         return [Found(Place(hit.session_id, hit.id), hit.timestamp, hit.role, hit.text) for hit in hits.results]
 
     async def _repin(self, fact: str, old: Place) -> str:
-        """Pin a fact in the place of another, in one step."""
+        """Replace a pinned fact atomically."""
         session = await self._session(old.session_id)
         place = Place(old.session_id, await session.pin(fact, id=_new_id(), replaces=old.memory_id))
         return f"Pinned as [{self._label(place)}]{'' if place == old else '; the old one is erased'}."
 
     async def _without(self, old: Found | None) -> str:
-        """Erase what was replaced, and say so."""
+        """Erase the replaced memory, and return the clause that reports it."""
         if old is None:
             return ""
         return "; the old one is erased" if await self._erase(old) else "; the old one was gone already"
@@ -417,7 +417,7 @@ def _recall_note(by_time_count: int, omitted_facts_count: int) -> str:
 
 
 def _cut(context: Context) -> Iterator[tuple[Place, str]]:
-    """Yield place and beginning of each memory that a context shows only in part, or left out for lack of room."""
+    """Yield the location and excerpt of each memory that a context truncated, or omitted because of its token budget."""
     for section in context.sections:
         for item in section.items:
             if item.left_out_tokens:

@@ -363,8 +363,8 @@ async def test_what_is_not_true_now_is_said_to_be_so_and_can_be_recalled(host: C
 
 async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: Engram, user: str) -> None:
     told = [
-        await call(host, "know", what="lives in", value=place, replaces=True, since=day)
-        for place, day in (
+        await call(host, "know", what="lives in", value=city, replaces=True, since=day)
+        for city, day in (
             ("Faro", "2020-01-01"),  # replaced on its first day: it never held
             ("Rome", "2020-01-01"),
             ("Oslo", "2021-01-01"),
@@ -373,8 +373,8 @@ async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: E
         )
     ]
 
-    for place in (0, 1, 3, 4):
-        await call(host, "forget", id=id_in(told[place]))
+    for position in (0, 1, 3, 4):
+        await call(host, "forget", id=id_in(told[position]))
 
     assert engram.user(user).knowledge.history() == []
 
