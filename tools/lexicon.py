@@ -103,7 +103,7 @@ def meanings(known: Vocabulary) -> Sequence[str]:
 
 
 def read(words: Sequence[str]) -> Iterator[tuple[Sequence[int], Rows]]:
-    """Yield the places of some of the words, and the teacher's vectors of them. Those of one length are read together."""
+    """Yield batches of word positions with the teacher's vectors for them. Words with the same token count are embedded together."""
     torch, transformers = import_module("torch"), import_module("transformers")
     model = transformers.AutoModel.from_pretrained(TEACHER, dtype=torch.bfloat16, add_pooling_layer=False)
     tokens = transformers.AutoTokenizer.from_pretrained(TEACHER)(list(words))["input_ids"]
@@ -118,7 +118,7 @@ def read(words: Sequence[str]) -> Iterator[tuple[Sequence[int], Rows]]:
 
 
 def nearest(words: Sequence[str], among: Sequence[str], count: int) -> Rows:
-    """Return for each word the places of the `count` nearest ones in `among`, the nearest first."""
+    """Return for each word the positions of the `count` nearest words in `candidates`, nearest first."""
     places, vectors = zip(*read(among), strict=True)
     known = np.concatenate(vectors)[np.argsort(np.concatenate(places))]
     middle = known.mean(axis=0)  # all words are near to one another, for being single words

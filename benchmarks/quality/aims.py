@@ -1,4 +1,4 @@
-"""The aims of a quality run over HTTP, on the development data, and which of them it has met."""
+"""The targets of a quality run over HTTP on the development data, and whether a run meets them."""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

@@ -20,7 +20,7 @@ HITS = 10
 
 
 class Contexts(Protocol):
-    """The part of a memory that is asked."""
+    """The part of the memory client that returns contexts."""
 
     def context(self, session_id: str, query: str, max_tokens: int, now: str | None) -> Context:
         """Return the context for a question."""
@@ -48,9 +48,9 @@ class Survival(msgspec.Struct, kw_only=True):
 
 
 def evidence(asked: Asked, turns: Sequence[Turn], hits: Sequence[Sequence[int]]) -> Evidence:
-    """Return the evidence for a question; `hits` are the places of the turns that each hit is, best first.
+    """Return the evidence for a question; `hits` has the turn positions of each hit, best first.
 
-    A question without an answer in the conversation has none, though the data may say what it is about.
+    A question without an answer in the conversation has no evidence, even if the data names related turns.
     """
     if asked.is_abstention:
         return Evidence(turn_ids=[], found_ids=[])
@@ -97,7 +97,7 @@ def ask(
 
 
 def _is_shown(context: Context, texts: Mapping[str, str]) -> bool:
-    """Say whether a part of a turn is there: by its id, or by its text where the server gives no ids."""
+    """Return whether a part of a turn is in the context: by its id, or by its text if the server returns no ids."""
     if context.message_ids is None:
         return any(text in context.text for text in texts.values())
     return not context.message_ids.isdisjoint(texts)

@@ -1,6 +1,6 @@
-"""LongMemEval and LoCoMo as they are published, made into conversations with questions (BEAM: `quality_beam`).
+"""Loads LongMemEval and LoCoMo from their published files as conversations with questions (for BEAM see `beam`).
 
-Nothing is guessed: a missing field is an error that says where.
+Nothing is guessed: a missing field is an error that names its location.
 """
 
 import gzip
@@ -27,7 +27,7 @@ class WrongDataError(Exception):
 
 
 class Turn(NamedTuple):
-    """Something that was said; `session` is the source's name for the part of the conversation it is in."""
+    """One message; `session` is the source's name for the part of the conversation that contains it."""
 
     turn_id: str
     role: str
@@ -50,11 +50,11 @@ class Asked(NamedTuple):
     """There is no answer in the conversation."""
     tier: str = ""
     place: tuple[str, str, int] | None = None
-    """BEAM: conversation, group and place in the group of the file that its evaluator reads."""
+    """BEAM only: the conversation, the group, and the position in that group, in the file that its evaluator reads."""
 
 
 class Haystack(NamedTuple):
-    """All that was said before the questions are asked."""
+    """A conversation and the questions about it."""
 
     name: str
     turns: Sequence[Turn]
@@ -73,7 +73,7 @@ def read_json(path: Path) -> Json:
     except OSError as error:
         raise WrongDataError(f"cannot read {path}: {error.strerror or error}") from None
     except (ValueError, lzma.LZMAError, EOFError) as error:
-        raise WrongDataError(f"{path} holds no JSON: {error}") from None
+        raise WrongDataError(f"{path} is not valid JSON: {error}") from None
 
 
 def field(entry: Json, name: str, kind: type, where: str) -> Json:

@@ -61,7 +61,7 @@ def run(options: argparse.Namespace, prog: str, load: Callable[[], Benchmark]) -
         sys.stderr.write(f"{prog}: {error}\n")
         return WRONG_INPUT
     except KeyboardInterrupt:
-        sys.stderr.write(f"{prog}: interrupted; --resume goes on\n")
+        sys.stderr.write(f"{prog}: interrupted; continue with --resume\n")
         return INTERRUPTED
     return 0
 
@@ -69,7 +69,7 @@ def run(options: argparse.Namespace, prog: str, load: Callable[[], Benchmark]) -
 def _check(benchmark: Benchmark) -> None:
     ids = [asked.question_id for haystack in benchmark.haystacks for asked in haystack.questions]
     if not ids:
-        raise WrongDataError("the data has no question of those that are wanted")
+        raise WrongDataError("the data has no question that matches the options")
     twice = sorted({one for one in ids if ids.count(one) > 1}) if len(set(ids)) < len(ids) else []
     if twice:
         raise WrongDataError(f"the data has two questions {twice[0]}")

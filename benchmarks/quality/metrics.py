@@ -19,7 +19,7 @@ class Judged(msgspec.Struct, kw_only=True):
 
 
 class Spread(msgspec.Struct, kw_only=True):
-    """Times of one kind, or anything else that has a spread."""
+    """Percentiles and maximum of a series, usually of latencies."""
 
     p50: float
     p95: float

@@ -16,7 +16,7 @@ from benchmarks.recall.search_quality import score
 ENGRAM = "engram"
 
 MARKS = ("recall_any@5", "recall_any@10", "recall_all@5", "recall_all@10", "mrr", "ndcg@10")
-"""In the order of `recall_quality.score`, which defines them."""
+"""In the order of `search_quality.compute_measures`, which defines them."""
 
 ITEMS_MAX = 10
 """Hits that are stored with their text; of the others only the id is."""
@@ -132,7 +132,7 @@ class Notebook(Generic[Kept]):
             try:
                 self.rows = msgspec.json.decode(path.read_bytes(), type=list[kind])  # type: ignore[valid-type]
             except msgspec.MsgspecError as error:
-                raise WrongDataError(f"{path} is no result of this benchmark: {error}") from None
+                raise WrongDataError(f"{path} is not a results file of this benchmark: {error}") from None
         self._encoded = [msgspec.json.encode(row) for row in self.rows]
         self._due_s = 0.0
 
@@ -187,7 +187,7 @@ def same_run(path: Path, mine: Same, *, resume: bool) -> Same:
         try:
             theirs = msgspec.json.decode(path.read_bytes(), type=Same)
         except msgspec.MsgspecError as error:
-            raise WrongDataError(f"{path} says of no run what it was: {error}") from None
+            raise WrongDataError(f"{path} is not a valid run configuration: {error}") from None
         before = {"mode": theirs.mode, "dataset": theirs.dataset, **theirs.settings}
         now = {"mode": mine.mode, "dataset": mine.dataset, **mine.settings}
         for name, value in now.items():

@@ -47,7 +47,7 @@ class Ids(NamedTuple):
 
 
 class Written(NamedTuple):
-    """A conversation in the memory; the place of a message's turn by its id and by its text."""
+    """A conversation that was written to the server, with the turn position of each message by its id and by its text."""
 
     session_id: str
     turns: Sequence[Turn]
@@ -61,7 +61,7 @@ class Written(NamedTuple):
 
 
 class Run:
-    """Writes and asks."""
+    """Writes each conversation to the server, and evaluates its questions."""
 
     def __init__(self, options: argparse.Namespace, memory: Memory, ids: Ids, run_id: str) -> None:
         self._options = options
@@ -291,7 +291,7 @@ def split(text: str, characters_max: int | None) -> list[str]:
 
 
 def _places(hit: Hit, written: Written) -> Sequence[int]:
-    """Return the turns that a hit is: one by its id, all with its text when it has none, none for a marker."""
+    """Return the turn positions of a hit: one if it has an id, else all with its text; none for a marker."""
     if hit.message_id is None:
         return written.texts.get(hit.text, ())
     return [written.places[hit.message_id]] if hit.message_id in written.places else ()

@@ -1,4 +1,4 @@
-"""What several quality runs came to together: the aims, one picture, and the numbers to keep.
+"""Summarizes several quality runs: their targets, one plot, and the metrics to keep.
 
 python -m benchmarks.quality.summary OUT/longmemeval OUT/locomo OUT/beam OUT/speed --keep benchmarks/results/quality
 """

@@ -1,4 +1,4 @@
-"""The embedders for `recall_quality`: the built-in one, MiniLM, or a server that speaks OpenAI's protocol."""
+"""The embedders for `search_quality`: the built-in one, MiniLM, or a server that speaks OpenAI's protocol."""
 
 import argparse
 import asyncio

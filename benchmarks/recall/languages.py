@@ -28,7 +28,7 @@ FIRST_HITS: Final = 5
 
 
 class Texts(NamedTuple):
-    """What is said in one language, a message a day, and the questions, each with the place of its answer."""
+    """The messages in one language, one per day, and the questions, each with the position of its answer."""
 
     said: list[str]
     asked: list[tuple[str, int]]

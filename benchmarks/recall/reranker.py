@@ -32,7 +32,7 @@ Marks = Sequence[float]
 def orders(
     conversation: Conversation, recipe: Recipe, question: Question, model: CrossEncoder
 ) -> tuple[list[int], list[int]]:
-    """Return the places of the best messages: in the order of the recipe, and with the first ones read again."""
+    """Return the positions of the best messages: in the order of the search, and with the first hits reranked."""
     asked = understand(question.text, question.now_ms)
     scope = scored([recipe.index], asked, recipe.pool(question.text))
     rows = hits([recipe.index], scope, HITS)

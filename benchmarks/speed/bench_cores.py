@@ -1,11 +1,11 @@
-"""What do fronts bring? Contexts, searches and writes a second for 1, 8 and 64 clients, without fronts and with them.
+"""Throughput with and without frontend processes: contexts, searches and writes per second for 1, 8 and 64 clients.
 
     python -m benchmarks.speed.bench_cores            some minutes; writes nothing
     python -m benchmarks.speed.bench_cores --quick    each part once, short
 
-A node with fronts and one without run all the time, and are measured in short alternating turns, so that changes in the machine's speed
-affect both equally. The clients share its cores. Shown are the medians of the turns, and the ratio to one client of the node without
-fronts.
+A node with frontends and one without run all the time, and are measured in short alternating turns, so that changes in the machine's
+speed affect both equally. The clients share its cores. The table has the medians of the turns, and the ratio to one client of the node
+without frontends.
 """
 
 import argparse
@@ -138,7 +138,7 @@ async def _fill(port: int) -> None:
 
 
 def _bring_fronts(server: ServerProcess, fronts: str) -> None:
-    """Return once all fronts serve. A node that decides by itself starts them when clients keep it busy."""
+    """Wait until all frontends serve. With `auto`, the node starts them only under load, so load is generated."""
     count = room_for_fronts() if fronts == "auto" else int(fronts)
     sent = contexts(Conversations(SEED))
     while server.log.count("a front serves") < count:

@@ -56,7 +56,7 @@ ALL: Final = "all of them"
 AIM: Final = 3
 
 ALONE: Final = {"ENGRAM_FRONTS": "0"}
-"""Without fronts: one process answers, and no other is started during the measurement."""
+"""No frontends: one process serves, and no other is started during the measurement."""
 
 
 class Sizes(NamedTuple):
