@@ -258,7 +258,7 @@ async def test_what_cannot_be_moved_to_is_refused_and_nothing_changes(tmp_path: 
             assert "base_url here, or OPENAI_API_KEY" in (await refused(free_port, {**right, "base_url": None}))[2]
             assert "dimension must be given" in (await refused(free_port, {**right, "dimension": None}))[2]
             assert (
-                "secrets belong into the settings"
+                "secrets belong in the settings"
                 in (await refused(free_port, {**right, "base_url": "http://me:secret@127.0.0.1:1"}))[2]
             )
             assert await refused(free_port, {**right, "dimension": 9}) == (

@@ -45,20 +45,21 @@ TOKENS_PER_SUM = 255
 """Tokens whose vectors are gathered at once: 255 KiB fit into the CPU cache. Sixteen times as many take up to a fifth longer."""
 
 PART_BYTES = 32 * 1024
-"""Of a longer text so much is embedded at a time: the tokenizer takes more than twice as long for twice as much."""
+"""Longer texts are embedded in parts of this size: tokenizing time grows faster than linearly with length."""
 
 KNOWN_WORDS_MAX = 65_536
 """Words of texts whose tokens are cached, some 150 bytes each."""
 
 WORD_CHARACTERS_MAX = 64
-"""What is longer is hardly a word, and will hardly come again."""
+"""Longer words are not cached: they are unlikely to recur."""
 
 EXPLAINED_CHARACTERS_MAX = 1024
-"""So much of a text in another language is looked up in the lexicon: a vector of more says little more, and Chinese takes 4 ms for it."""
+"""How much of a non-English text is looked up in the lexicon. More hardly improves the vector, and Chinese takes 4 ms at this length."""
 
 OWN_SHARE_MIN = 0.3
-"""What the tokens of such a text count beside its meanings: they have the names and numbers. They count more in a text with few foreign
-words, which may be names in English."""
+"""Minimum weight of a non-English text's own tokens, which carry names and numbers, beside its translation. The weight is higher if
+the text has few foreign words, since those may be names in an English text.
+"""
 
 APART = "</s>"
 """A special token, which separates words that are tokenized in one call."""
@@ -71,25 +72,25 @@ _MARK = re.compile("</?s>|<unk>|\u2581")
 Vectors = npt.NDArray[np.float32]
 
 Tokens = bytes
-"""Token ids, 16 bits each. A list of integers lies in several places of memory, and collecting those takes longer than the sums."""
+"""Token ids, 16 bits each. A list of integers is scattered in memory, and gathering it takes longer than summing the vectors."""
 
 TOKEN_BYTES = 2
 
 
 class Weights:
-    """The matrix, in memory that other processes can share."""
+    """The token vector matrix, in memory that other processes can share."""
 
     def __init__(self, number: int) -> None:
-        """Map the memory with the descriptor `number`."""
+        """Map the shared memory with this file descriptor."""
         self.number = number
         self.matrix: Vectors = np.frombuffer(mmap(number, 0, access=ACCESS_READ), np.float32).reshape(-1, DIMENSION)
 
     @classmethod
     def loaded(cls) -> Self:
-        """Return those of the file.
+        """Load the matrix from its file into new shared memory.
 
         Raises:
-            ConfigError: The file is missing, or holds something else.
+            ConfigError: The file is missing or invalid.
         """
         matrix = read_matrix(VECTORS)
         number = new_memory(matrix.nbytes)
@@ -100,7 +101,7 @@ class Weights:
 
 @cache
 def own_weights() -> Weights:
-    """Return those of this process, loaded when they are first needed."""
+    """Return this process's token matrix, loading it on first use."""
     return Weights.loaded()
 
 
@@ -164,9 +165,9 @@ class BuiltinEmbedder:
         return self._explained(own, text, leaning, weights) if leaning > 0 else own
 
     def _explained(self, own: Vectors, text: str, leaning: int, weights: Mapping[str, float]) -> Vectors:
-        """Return the vector of a text in another language, of which `own` is that of its tokens.
+        """Return the vector of a non-English text: that of its words' English meanings, mixed with that of its own tokens.
 
-        A word without a weight has the mean one.
+        A word without a weight gets the mean weight.
         """
         usual = sum(weights.values()) / len(weights) if weights else 1.0
         shares: dict[str, float] = {}

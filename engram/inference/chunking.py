@@ -1,4 +1,4 @@
-"""Splitting what is too long to embed at once, and grouping what is short enough to be embedded together.
+"""Splits texts that are too long to embed at once, and groups short ones into batches.
 
 Pure. Lengths are UTF-8 bytes: no tokenizer makes more tokens than that, so one limit fits every model.
 """

@@ -39,7 +39,7 @@ _PERSIAN_SUFFIXES: Final = _sequences("ها ان ات", "ي ا", "م ت ش ما�
 
 
 def unvowelled(word: str) -> str:
-    """Return a word without the signs that are mostly left out."""
+    """Return a word without vowel points and other optional signs."""
     return _VOWEL_SIGNS.sub("", word)
 
 
@@ -66,7 +66,7 @@ def persian(word: str) -> list[str]:
 
 
 def dictionary_forms(word: str) -> list[str]:
-    """Return what a word as it is spelled may be in a dictionary, the longest first; nothing for other scripts."""
+    """Return the possible dictionary forms of a word, longest first; empty for other scripts."""
     if "א" <= word[0] <= "ת":
         stems = sorted(hebrew(word.translate(_NOT_FINAL)), key=len, reverse=True)
         return [form for stem in stems for form in (stem[:-1] + stem[-1].translate(_FINAL), f"{stem}ה")]

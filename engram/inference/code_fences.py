@@ -1,4 +1,4 @@
-"""What a text says in words, and the code between its fences. Pure."""
+"""Separates the prose of a text from its fenced code. Pure."""
 
 from typing import Final, NamedTuple
 
@@ -6,7 +6,7 @@ FENCE: Final = "```"
 
 
 class TextParts(NamedTuple):
-    """A text in two parts."""
+    """The prose and the fenced code of a text."""
 
     prose: str
     code: str

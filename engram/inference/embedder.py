@@ -46,7 +46,7 @@ class LocalEmbedder(Protocol):
 
 
 class RemoteEmbedder(Protocol):
-    """Takes a while, and may fail."""
+    """An embedder that is slow and may fail, and so is called asynchronously."""
 
     @property
     def model(self) -> str:
@@ -69,11 +69,11 @@ class RemoteEmbedder(Protocol):
 
 
 FailureKind = Literal["unreachable", "timeout", "limited", "refused", "failed", "unusable"]
-"""No connection; no answer in time; too many requests; 4xx; 5xx; an answer that holds no vectors as asked for."""
+"""In order: no connection; timeout; rate limit; 4xx; 5xx; a response without the expected vectors."""
 
 
 class EmbedderError(UnavailableError):
-    """No vectors. The message is in our own words: it holds no text of a client and no library's error."""
+    """Embedding failed. The message never contains client text or a library's error message."""
 
     code = "embedder_unavailable"
 
@@ -95,6 +95,6 @@ class EmbedderError(UnavailableError):
         self.retry_after_s = retry_after_s
         """The pause that the server asks for."""
         self.may_be_size = may_be_size
-        """A smaller or plainer request may be taken."""
+        """A smaller request, or one without optional fields, may succeed."""
         self.is_general = is_general
         """The same server has just failed on a short plain text, too: the text is not the cause."""

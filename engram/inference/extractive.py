@@ -1,8 +1,8 @@
-"""Summaries without a model: the most informative sentences, unchanged. The same messages give the same summary.
+"""Extractive summaries: the most informative sentences, unchanged. Needs no model, and is deterministic.
 
-A sentence scores by its rare words that no chosen sentence has yet, and by its form (`sentences`): decisions, numbers, and what people say
-about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. Steps of work with tools
-(`steps`) get little room. How much that keeps of what matters: `benchmarks/recall/summary_quality.py` and `recall/summary_work.py`.
+A sentence scores by its rare words that no selected sentence has yet, and by its form (see sentences.py): decisions, numbers, and what
+people say about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. Tool steps (see
+tool_steps.py) get a small budget. Quality is measured by `benchmarks/recall/summary_quality.py` and `recall/summary_work.py`.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ SHARE: Final = 1 / 3
 """Limit between these two, as a share of the messages' length."""
 
 STEPS_BYTES_MAX: Final = 320
-"""Of all steps of work in a summary: any one sentence fits. They are many and full of rare words, and would fill whatever is left."""
+"""Budget for all tool steps in a summary; any one sentence fits. Steps are many and full of rare words, and would fill the summary."""
 
 AGAIN = 0.5
 """Weight of a word that a chosen sentence has already."""
@@ -37,10 +37,10 @@ LEAST = 0.13
 """Minimum score, as a share of the best sentence's: lower ones would only fill the room that is left."""
 
 ALIKE: Final = 0.6
-"""Sentences that share this part of their words, numbers left out, say the same kind of thing."""
+"""Sentences that share this fraction of their words, ignoring numbers, are near-duplicates."""
 
 SERIES: Final = 5
-"""So many sentences that differ in one word say the same kind of thing, however short they are."""
+"""This many sentences that differ in one word are near-duplicates, however short they are."""
 
 GAP: Final = " … "
 """Between sentences of one message that did not follow one another."""
@@ -50,7 +50,7 @@ _SPEAKER = re.compile(r"\A([^\W\d_][\w.'-]*(?: [^\W\d_][\w.'-]*){0,2}): ")
 
 
 class ExtractiveSummarizer:
-    """A local summarizer that writes nothing itself."""
+    """A local summarizer that selects sentences instead of writing new ones."""
 
     model = "extractive"
     prompt_version = "extract_v3"
@@ -66,7 +66,7 @@ class ExtractiveSummarizer:
 
 
 def summarize(messages: Sequence[TranscriptLine], terms: Terms) -> str:
-    """Return the most telling sentences in order, a line a message, with who spoke, and the day where it is another than before."""
+    """Return the most informative sentences in order, one line per message, with the speaker, and the date where it changes."""
     messages = with_speakers(messages)
     sentences = reading.read(messages, terms)
     size = sum(sentence.size - LINE_BYTES * len(sentence.parts) for sentence in sentences)
@@ -120,7 +120,7 @@ def choose(sentences: Sequence[Sentence], *, bytes_max: int) -> list[Sentence]:
 
 
 def _worth(sentences: Sequence[Sentence]) -> Mapping[int, float]:
-    """Return what each term is worth: the more, the fewer messages have it."""
+    """Return the weight of each term: its inverse message frequency."""
     terms_of: dict[int, set[int]] = {}
     for sentence in sentences:
         terms_of.setdefault(sentence.message, set()).update(sentence.terms)
@@ -136,7 +136,7 @@ def _gain(sentence: Sentence, worth: Mapping[int, float], said: set[int]) -> flo
 
 
 def _places(sentences: Sequence[Sentence]) -> Mapping[int, Sequence[int]]:
-    """Return the places of the sentences that have each term in their topic."""
+    """Return, for each topic term, the indexes of the sentences that have it."""
     places: dict[int, list[int]] = defaultdict(list)
     for place, sentence in enumerate(sentences):
         for term in sentence.topic:
@@ -145,9 +145,9 @@ def _places(sentences: Sequence[Sentence]) -> Mapping[int, Sequence[int]]:
 
 
 def _alike(place: int, sentences: Sequence[Sentence], places: Mapping[int, Sequence[int]]) -> set[int]:
-    """Return the places of the sentences that say the same kind of thing, its own included.
+    """Return the indexes of a sentence's near-duplicates, including its own.
 
-    A step that echoes a decision does not stand for it.
+    A tool step that repeats a decision is not a duplicate of it.
     """
     size = len(sentences[place].topic)
     counts = Counter(chain.from_iterable(places[term] for term in sentences[place].topic))

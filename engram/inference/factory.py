@@ -1,4 +1,4 @@
-"""Which embedder to make: by its name in settings and requests, or by the space of stored vectors."""
+"""Chooses and creates embedders: from the settings, from a request, or from the model name of stored vectors."""
 
 import logging
 import random
@@ -35,7 +35,7 @@ AnyEmbedder = BuiltinEmbedder | PretrainedEmbedder | OpenAIEmbedder
 """Those that a setting can name."""
 
 FIXED_WIDTH: Final = "text-embedding-ada-002"
-"""The model that cannot be asked for a dimension."""
+"""The model that does not accept a dimension parameter."""
 
 OWN: Final[Mapping[str, tuple[str, int]]] = {
     "builtin": (builtin.MODEL, builtin.DIMENSION),
@@ -46,7 +46,7 @@ OWN: Final[Mapping[str, tuple[str, int]]] = {
 
 
 PLACES: Final[Mapping[str, str]] = {MINILM_NAME: MINILM, MULTILINGUAL_NAME: MULTILINGUAL}
-"""Where the pretrained models that need no setting are, by the names of their vectors."""
+"""Hub locations of the pretrained models that need no setting, by the model name of their vectors."""
 
 _log = logging.getLogger(__name__)
 
@@ -57,7 +57,7 @@ class InferenceServer(NamedTuple):
     base_url: str | None
     api_key: str | None
     chunk_bytes_max: int | None = None
-    """Of the texts that its embedding model gets; None: it is found out."""
+    """Size limit of texts sent to its embedding model; None: detected by probing."""
 
     @property
     def is_set(self) -> bool:
@@ -66,13 +66,13 @@ class InferenceServer(NamedTuple):
 
 
 class EmbedderSpec(NamedTuple):
-    """An embedder, described well enough to make it."""
+    """Everything that is needed to create an embedder."""
 
     kind: EmbedderKind
     model: str
     dimension: int
     base_url: str | None = None
-    """Of another server than that of the settings; no key is sent there."""
+    """Set for a server other than the configured one; no API key is sent there."""
 
 
 class EmbedderRequest(NamedTuple):
@@ -105,11 +105,11 @@ class Move(NamedTuple):
 def chosen(
     wanted: EmbedderRequest, server: InferenceServer, widths: Mapping[str, int], pretrained: Prefixed | None = None
 ) -> EmbedderSpec:
-    """Return the embedder that a request names; `widths` are those of models that need no dimension.
+    """Return the spec of the embedder that a request names. Models with a default dimension need none in the request.
 
     Raises:
-        ConfigError: The pretrained model of the settings cannot be loaded.
-        InvalidError: A field is missing or wrong, or does not go with this kind of embedder.
+        ConfigError: The configured pretrained model cannot be loaded.
+        InvalidError: A field is missing or wrong, or does not apply to this kind of embedder.
     """
     if wanted.kind != "openai":
         for field in ("model", "dimension", "base_url"):
@@ -244,7 +244,7 @@ def reranker_of(place: str | None) -> PretrainedReranker | None:
 
 
 def _check_url(base_url: str | None) -> None:
-    """Raise InvalidError for an invalid address, or one with secrets in it: it is stored in a file, and shown."""
+    """Raise InvalidError if a URL is invalid or contains secrets: it is stored in a file, and shown to clients."""
     if base_url is None:
         return
     try:
@@ -254,6 +254,6 @@ def _check_url(base_url: str | None) -> None:
         sound = False
         parts = urlsplit("")
     if not sound:
-        raise InvalidError("base_url is no address that starts with http:// or https://")
+        raise InvalidError("base_url must be an address that starts with http:// or https://")
     if parts.username is not None or parts.password is not None or parts.query or parts.fragment:
-        raise InvalidError("base_url has a user name, a password or a query in it: secrets belong into the settings")
+        raise InvalidError("base_url has a user name, a password or a query in it: secrets belong in the settings")

@@ -26,7 +26,7 @@ FILE: Final = Path(__file__).with_name("lexicon.npy")
 ENGLISH_FILE: Final = Path(__file__).with_name("lexicon_english.txt")
 
 SHARES: Final = (1.0, 0.7, 0.6, 0.5, 0.45)
-"""What the meanings of a word count, the nearest first. Several find more than one does: the nearest is often not quite right."""
+"""Weights of a word's meanings, nearest first. Several meanings find more than one does: the nearest is often not quite right."""
 MEANINGS: Final = len(SHARES)
 
 ENTRY: Final = np.dtype([("key", "<u4"), ("meanings", "<u2", MEANINGS), ("weight", "u1"), ("leaning", "i1")])
@@ -43,7 +43,7 @@ _ONLY_ENGLISH: Final = (
 ONLY_ENGLISH: Final = frozenset(_ONLY_ENGLISH.split())
 """Common English words, of which no other language has two."""
 ENGLISH_WORDS_SURE: Final = 2
-"""With so many of them nothing is looked up: every message is asked for its language, and most are English."""
+"""A text with this many of them is English without a lookup: the language of every message is checked, and most are English."""
 
 WORDS_PER_FOREIGN_MAX: Final = 6
 """Fewer foreign words than one in so many are names or abbreviations."""
@@ -84,7 +84,7 @@ class Word(NamedTuple):
 
 
 def plain(text: str) -> str:
-    """Return a text as the lexicon writes words."""
+    """Return a text in the lexicon's spelling: NFKC, case-folded, without optional signs."""
     return _optional.sub("", unicodedata.normalize("NFKC", text).casefold())
 
 
@@ -94,7 +94,7 @@ def runs(text: str) -> list[str]:
 
 
 class _Leanings(dict[str, int]):
-    """Cache of the leanings of words. A full one is cleared: cheaper than an LRU."""
+    """Cache of the foreign-language scores of words. It is cleared when full, which is cheaper than an LRU."""
 
     def __init__(self, look_up: Callable[[str], int]) -> None:
         super().__init__()
@@ -139,7 +139,7 @@ class Lexicon:
         return found
 
     def leaning(self, text: str) -> int:
-        """Return how many more words at the beginning of a text speak for another language than for English."""
+        """Return by how many words the beginning of a text looks more foreign than English; above 0 means not English."""
         beginning = text[:TELLING_CHARACTERS]
         pieces = beginning.split()
         if beginning.isascii() and len(ONLY_ENGLISH.intersection(pieces)) >= ENGLISH_WORDS_SURE:
@@ -148,7 +148,7 @@ class Lexicon:
         return leaning if leaning * WORDS_PER_FOREIGN_MAX >= len(pieces) else min(leaning, 0)
 
     def _leaning(self, piece: str) -> int:
-        """Words are not taken apart for this: a rare English one is often made of two foreign ones."""
+        """Return the score of one space-separated piece. Compounds are not split: a rare English word often looks like two foreign ones."""
         total = 0
         for run in runs(piece):
             if not run.isascii() and _unspaced.match(run):
@@ -158,7 +158,7 @@ class Lexicon:
         return total
 
     def _parts(self, word: str) -> Sequence[Word]:
-        """Return a word without its ending, or the two that it is made of, as in German and Dutch; else the one that it ends with."""
+        """Look up a word by its stem, else as a compound of two words (as in German and Dutch), else by the word that it ends with."""
         if forms := dictionary_forms(word):  # else only the small words of such a question would have a meaning
             entries = (self._stem(form, 0) for form in (word, *forms))
             if (entry := next(filter(None, entries), None)) is not None:
@@ -177,7 +177,7 @@ class Lexicon:
         return None if found is None else self._word(*found)
 
     def _stem_at(self, word: str, ending_max: int) -> tuple[str, int] | None:
-        """Return the longest beginning of a word that is there, with its place."""
+        """Return the longest prefix of a word that the lexicon has, and its row."""
         shortest = min(len(word), max(STEM_LETTERS_MIN, len(word) - ending_max))
         for end in range(len(word), shortest - 1, -1):
             key = _key(word[:end])
@@ -204,7 +204,7 @@ class Lexicon:
 
 @cache
 def own_lexicon() -> Lexicon:
-    """Return that of this process, loaded when it is first needed."""
+    """Return this process's lexicon, loading it on first use."""
     return Lexicon()
 
 

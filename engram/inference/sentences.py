@@ -24,22 +24,22 @@ MESSAGE_CHARACTERS_MAX = 16_384
 """Read of each message: the beginning of a pasted document describes it."""
 
 TERMS_MIN = 2
-"""Fewer words that say something are a greeting or a thank-you, unless they decide something."""
+"""A sentence with fewer content words is a greeting or a thank-you, unless it states a decision."""
 
 ANSWER_TERMS_MAX: Final = 2
-"""An answer with more words that say something is understood without its question."""
+"""An answer with more content words is understood without its question."""
 
 LECTURE_SENTENCES: Final = 4
-"""An assistant's message with as many sentences or more is advice, which can be had again, rather than news."""
+"""An assistant's message with at least this many sentences is general advice, which can be asked for again, rather than news."""
 
 REPORT_SENTENCES: Final = 8
 """A report with more sentences has details and advice, too: each weighs less."""
 
 FINDING_FACTOR: Final = 2
-"""A sentence before a call that is so many times as long as is usual there says more than what comes next."""
+"""A sentence before a tool call reports a finding if it is this many times as long as the median announcement of a call."""
 
 REMARK_WEIGHT: Final = 0.4
-"""Of the shorter ones, but for the last: they remark on the result before."""
+"""Weight of shorter sentences before a tool call, except the last: they comment on the previous result."""
 
 STEP_WEIGHT: Final = 0.12
 """Of a tool's result, and of the sentence that announces a call."""
@@ -48,7 +48,7 @@ LINE_BYTES = 12
 """About what a speaker and a day take up."""
 
 Terms = Callable[[str], Collection[int]]
-"""Finds the words of a text that say something; the same word is the same number, whatever its form."""
+"""Returns the content words of a text as numbers; all forms of a word have the same number."""
 
 _QUESTION = re.compile(r"[?？؟]['\")\]*]*\Z")  # noqa: RUF001 - the question marks of other scripts
 _MONEY = re.compile(
@@ -68,9 +68,9 @@ class Sentence(NamedTuple):
     """A sentence that may be chosen."""
 
     message: int
-    """Place of its message."""
+    """Index of its message."""
     place: int
-    """Among the sentences of the message."""
+    """Position among the sentences of its message."""
     text: str
     topic: frozenset[int]
     """Its terms without numbers."""

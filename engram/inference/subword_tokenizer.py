@@ -1,4 +1,4 @@
-"""Token ids from the package tokenizers. Its version 1.0 has another API than those before; both are known here alone."""
+"""Adapter for the `tokenizers` package. Its API changed in version 1.0; only this module knows both APIs."""
 
 import os
 from collections.abc import Callable

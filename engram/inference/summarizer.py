@@ -12,7 +12,7 @@ _MILLISECOND = timedelta(milliseconds=1)
 
 
 class TranscriptLine(NamedTuple):
-    """A message, as far as a summary is about it."""
+    """The fields of a message that a summarizer needs."""
 
     role: Role
     name: str | None
@@ -20,7 +20,7 @@ class TranscriptLine(NamedTuple):
     when_ms: int
     """Any time that a calendar holds."""
     ahead_min: int = 0
-    """How many minutes the clocks were ahead of UTC where it was said."""
+    """The speaker's offset from UTC, in minutes."""
 
     @property
     def speaker(self) -> str:
@@ -29,7 +29,7 @@ class TranscriptLine(NamedTuple):
 
     @property
     def day(self) -> str:
-        """The date where it was said, as in 2026-05-01; that of UTC where a calendar ends."""
+        """The speaker's local date, as in 2026-05-01; the UTC date if the local one is out of range."""
         try:
             return (_EPOCH + (self.when_ms + 60_000 * self.ahead_min) * _MILLISECOND).date().isoformat()
         except OverflowError:
@@ -37,7 +37,7 @@ class TranscriptLine(NamedTuple):
 
 
 class Summarizer(Protocol):
-    """Summarizes messages, in this process or far away."""
+    """Summarizes messages, in this process or on a server."""
 
     @property
     def model(self) -> str:
@@ -70,7 +70,7 @@ With the last two the server works, and only these messages have no summary.
 
 
 class SummarizerError(UnavailableError):
-    """No summary. The message is in our own words: it holds no text of a client and no library's error."""
+    """Summarizing failed. The message never contains client text or a library's error message."""
 
     def __init__(
         self,
@@ -96,7 +96,7 @@ CHARACTERS_MAX = 80
 
 
 class MockSummarizer:
-    """Predictable, for trials of a cluster and for clients' tests: the number of messages, and how each begins."""
+    """A deterministic summarizer for cluster trials and client tests: the number of messages, and how each begins."""
 
     model = "mock"
     prompt_version = "summarize_v1"

@@ -51,7 +51,9 @@ SPACES_MAX = 900_000
 """White space in a row that is counted as one piece: the encoder gives up at a million characters of it."""
 
 SPACES_PART = 2**19
-"""A longer row is counted in such parts. Tokens of white space are powers of two long, but for the last: it fits nearly."""
+"""A longer run is counted in parts of this size. White space tokens have power-of-two lengths, except the last, so the sum is nearly
+exact.
+"""
 
 EDGE_CHARACTERS = 128
 """How far from its ends a text is searched for a place where it is always split."""
@@ -213,7 +215,7 @@ class TokenCounter:
 
 
 class _Counted:
-    """Tokens of texts by their digests, in a table of fixed size where a new text may take the place of an old one."""
+    """Token counts by text digest, in a hash table of fixed size in which a new entry may overwrite an old one."""
 
     def __init__(self, texts_max: int) -> None:
         self._texts_max = texts_max

@@ -1,6 +1,6 @@
-"""What each message is in work with tools: a step on the way, or the report of what came of the steps. Pure.
+"""Classifies messages by their part in tool use: a call, a result, the final report, or ordinary talk. Pure.
 
-Only roles and their order decide, so it works in any language and for each chat format.
+Only roles and their order are used, so it works in any language and for every chat format.
 """
 
 from collections.abc import Sequence
@@ -9,7 +9,9 @@ from typing import Final, Literal
 from engram.inference.summarizer import TranscriptLine
 
 Kind = Literal["talk", "call", "result", "report"]
-"""Any other message; an assistant's that a tool answers; the tool's; an assistant's without a call, after results."""
+"""In order: any other message; an assistant's message that a tool answers; a tool's result; an assistant's message without a call, after
+results.
+"""
 
 RESULTS_MIN: Final = 2
 """Results since the user spoke that make an answer a report. What one look-up brings can be looked up again."""

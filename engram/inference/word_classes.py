@@ -98,7 +98,7 @@ def _plain(word: str) -> str:
 
 
 def _known(words: str) -> tuple[frozenset[str], tuple[str, ...]]:
-    """Return the words of a list that stand for themselves, and the beginnings of those that may end in any way."""
+    """Parse a word list into exact words, and the prefixes of entries that end with a star."""
     plain = _plain(words).split()
     return frozenset(plain), tuple(word[:-1] for word in plain if word.endswith("*"))
 
@@ -112,17 +112,17 @@ _LISTS: Sequence[tuple[Sense, tuple[frozenset[str], tuple[str, ...]]]] = (
 
 
 class Wording(NamedTuple):
-    """What the words of a sentence tell."""
+    """The words of a sentence, by class."""
 
     topic: str
-    """Those that say something: without numbers and politeness."""
+    """The content words: without numbers and politeness."""
     numbers: Sequence[str]
     """Numbers and codes."""
     senses: Collection[Sense | None]
 
 
 def read(sentence: str) -> Wording:
-    """Return what the words of a sentence tell."""
+    """Classify the words of a sentence."""
     words = _WORD.findall(sentence.lower().replace("’", "'"))  # noqa: RUF001 - the typographic apostrophe
     senses = set(map(sense, words))
     topic, numbers = words, []

@@ -121,8 +121,8 @@ def test_a_request_means(wanted: EmbedderRequest, meant: EmbedderSpec) -> None:
         (EmbedderRequest("openai", "m", 8, "ftp://x"), OURS, "starts with http:// or https://"),
         (EmbedderRequest("openai", "m", 8, "http://"), OURS, "starts with http:// or https://"),
         (EmbedderRequest("openai", "m", 8, "http://x:99999"), OURS, "starts with http:// or https://"),
-        (EmbedderRequest("openai", "m", 8, "http://me:pw@x"), OURS, "secrets belong into the settings"),
-        (EmbedderRequest("openai", "m", 8, "http://x/v1?key=1"), OURS, "secrets belong into the settings"),
+        (EmbedderRequest("openai", "m", 8, "http://me:pw@x"), OURS, "secrets belong in the settings"),
+        (EmbedderRequest("openai", "m", 8, "http://x/v1?key=1"), OURS, "secrets belong in the settings"),
     ],
 )
 def test_a_request_is_refused(wanted: EmbedderRequest, server: InferenceServer, why: str) -> None:

@@ -1,7 +1,11 @@
-"""Pretrained models of BERT's family, loaded from the files of a model hub.
+"""Pretrained BERT-family models, loaded from the files of a model hub and run in numpy.
 
-`files.py` finds the files, in a folder or on the hub. `tensors.py` and `onnx.py` read the weights, `architectures.py` knows the kinds of models,
-and `bert.py` runs any of them; `loader.py` puts these together. `sentences.py` makes vectors with a model that was trained for that, as
-configured in its files, and `embedder.py` does so for a node; `cross_encoder.py` and `reranker.py` do the same with one that compares a query with
-a text. No runtime for neural networks is needed: numpy is about as fast, and installed anyway.
+numpy is about as fast as a neural network runtime for these small models, and is installed anyway.
+
+* `files.py` finds a model's files, in a folder or on the hub.
+* `tensors.py` and `onnx.py` read the weights, `architectures.py` describes the supported model types, and `bert.py` runs any of them.
+  `loader.py` combines these into a loaded model.
+* `sentence_model.py` embeds texts with the prefixes and pooling that `pooling.py` reads from the model's files. `embedder.py` runs it in
+  threads for a node.
+* `cross_encoder.py` scores a text against a query. `reranker.py` runs it in threads for a node.
 """

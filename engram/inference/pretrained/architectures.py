@@ -11,7 +11,7 @@ from engram.inference.pretrained.files import read_json, unsupported
 Kind = Literal["bert", "roberta", "xlm-roberta", "distilbert"]
 
 ARCHITECTURES: Final = "BERT, RoBERTa, XLM-RoBERTa and DistilBERT"
-"""These, as messages name them."""
+"""The supported architectures, for error messages."""
 
 
 class Shape(msgspec.Struct, frozen=True, kw_only=True):
@@ -27,7 +27,7 @@ class Shape(msgspec.Struct, frozen=True, kw_only=True):
     max_position_embeddings: int
     vocab_size: int
     type_vocab_size: int = 0
-    """Parts of a text that are told apart; 0: there is no tensor for that."""
+    """Number of token types (segments); 0: the model has no token type embeddings."""
     layer_norm_eps: float = 1e-12
 
     @property
@@ -40,7 +40,7 @@ class Names(NamedTuple):
     """What the parts of a model are called in its file."""
 
     model: str
-    """Before all other names, in a model that was trained for a further task."""
+    """Prefix of all other names in a model that was fine-tuned for a task."""
     layers: str
     queries: str
     keys: str
@@ -83,10 +83,10 @@ _DISTILBERT: Final = {
 
 
 def shape_of(path: Path) -> Shape:
-    """Return what a `config.json` says.
+    """Parse a model's `config.json`.
 
     Raises:
-        ConfigError: It is not there, or is of a model that is not of this family. The message names the field.
+        ConfigError: The file is missing, or the architecture is not supported. The message names the field.
     """
     told = read_json(path, dict[str, Any])
     if told.get("model_type") not in list(NAMES):

@@ -149,10 +149,10 @@ class Bert:
 
 
 def gelu(rows: Tensor) -> Tensor:
-    """Apply GELU in place, and return the rows: each number times the share of a normal distribution that is below it.
+    """Apply GELU in place, and return the rows: each number times the normal CDF at that number.
 
-    The share is approximated by the logistic function of a polynomial, off by .0005 at most, which changes the cosine of two texts by a
-    millionth. numpy has no error function.
+    numpy has no error function, so the CDF is approximated by the logistic function of a polynomial. That is off by .0005 at most, which
+    changes the cosine of two texts by a millionth.
     """
     power = rows * rows
     power *= np.float32(-0.0713548)

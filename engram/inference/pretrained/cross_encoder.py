@@ -26,13 +26,13 @@ _log = logging.getLogger(__name__)
 
 
 class CrossEncoder:
-    """A cross-encoder. Any thread may call it, also several at a time."""
+    """A cross-encoder. Thread-safe."""
 
     def __init__(self, model: Loaded) -> None:
-        """Take what was loaded.
+        """Wrap a loaded model.
 
         Raises:
-            ConfigError: The model gives something else than one number.
+            ConfigError: The model does not output a single score.
         """
         self._bert, self._encode = model.bert, model.encode
         self._first, self._last = model.encode("")
@@ -56,7 +56,7 @@ class CrossEncoder:
         return cls(Loaded.of(place))
 
     def logits(self, query: str, texts: Sequence[str]) -> list[float]:
-        """Return for each text how well it answers the query: above 0 if it rather does."""
+        """Return a relevance score for each text; above 0 means that it probably answers the query."""
         if not texts:
             return []
         asked = [self._first, *self._encode(query)[1:-1][:QUERY_TOKENS_MAX], *self._between]

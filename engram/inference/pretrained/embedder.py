@@ -34,12 +34,12 @@ class PretrainedEmbedder:
         return matrix
 
     async def read_query(self, query: str) -> QueryTokens:
-        """Return what makes the vector of `query` from the weights of its words, without waiting for messages."""
+        """Return the token embeddings of `query`, to be pooled by word weights later. Does not wait for messages."""
         tokens: QueryTokens = await self._in(self._queries, self._sentences.read, query)
         return tokens
 
     async def close(self) -> None:
-        """Let what runs end, and start nothing more. Does not wait."""
+        """Cancel queued work and let running work finish, without waiting for it."""
         for threads in (self._messages, self._queries):
             threads.shutdown(wait=False, cancel_futures=True)
 

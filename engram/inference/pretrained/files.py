@@ -1,4 +1,4 @@
-"""The files of a model: in a folder, or on the hub, which is asked once."""
+"""Finds the files of a model: in a folder, or on the hub, from which they are downloaded once."""
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
@@ -38,11 +38,11 @@ _log = logging.getLogger(__name__)
 
 
 class UnsupportedModelError(ConfigError):
-    """The model is there, but of a kind that a node cannot run."""
+    """The model exists, but a node cannot run its kind."""
 
 
 def unsupported(reason: str) -> UnsupportedModelError:
-    """Return the error for such a model."""
+    """Return the error for a model that a node cannot run."""
     return UnsupportedModelError(f"this pretrained model cannot be used: {reason}")
 
 
@@ -61,7 +61,7 @@ def folder_of(
     if folder.is_dir():
         return folder
     if folder.is_absolute() or place.startswith("."):
-        raise ConfigError(f"there is no folder {place}, which is to hold a pretrained model")
+        raise ConfigError(f"there is no folder {place} to load a pretrained model from")
     name, _, revision = place.partition("@")
     # `main` after the pinned revision: earlier versions downloaded that, and a mirror may have nothing else.
     revisions = [revision] if revision else [PINNED[name], "main"] if name in PINNED else ["main"]
@@ -127,17 +127,17 @@ def _snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool
 def _refusal(name: str, revision: str, reason: str) -> str:
     option = "" if revision == "main" else f" --revision {revision}"
     return (
-        f"the model hub does not give {name!r}: {reason}. Where there is no network: on another machine "
+        f"the model hub did not provide {name!r}: {reason}. Where there is no network: on another machine "
         f"`hf download {name}{option} --include '*.json' --include model.safetensors --local-dir FOLDER`, "
         "then name a copy of that folder in place of the model, in ENGRAM_EMBEDDER_MODEL or RERANKER"
     )
 
 
 def read_json(path: Path, kind: type[T]) -> T:
-    """Return what a file says.
+    """Parse one of a model's JSON files.
 
     Raises:
-        ConfigError: It is not there, or says something else. The message names the field.
+        ConfigError: The file is missing or invalid. The message names the field.
     """
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)

@@ -26,7 +26,7 @@ Encode = Callable[[str], list[int]]
 
 
 class Loaded(NamedTuple):
-    """A model. Any thread may use it, also several at a time."""
+    """A loaded model. Thread-safe."""
 
     folder: Path
     shape: Shape

@@ -1,10 +1,10 @@
-"""The tensors of an ONNX file, by the names that the same model has in a safetensors file.
+"""Reads the tensors of an ONNX file, by the names that the same model has in a safetensors file.
 
-Only the weights are read: `bert.py` computes what the file's graph says. Such files are often quantized, and then a quarter as large: a
-tensor is bytes there, with a scale and a zero for all of it or for each column.
+Only the weights are read, not the graph: `bert.py` does the computation. Such files are often quantized to a quarter of the size: a
+tensor then holds bytes, with a scale and a zero point for all of it or for each column.
 
 The format is protobuf. Exporters keep the names of embeddings and biases, but number the matrices; the node that multiplies by one is
-called after its layer, as `/encoder/layer.0/output/dense/MatMul`.
+named after its layer, as in `/encoder/layer.0/output/dense/MatMul`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -36,7 +36,7 @@ class _Entry(NamedTuple):
 
     name: str
     is_turned: bool
-    """Whether it has rows for columns: that is how a matrix is multiplied by."""
+    """Whether it is stored transposed, as the matrices of multiplications are."""
 
 
 class OnnxTensors:
@@ -140,7 +140,7 @@ def _fields(message: View) -> Iterator[tuple[int, Any]]:
         elif kind in {FIXED_32, FIXED_64}:
             size = 4 if kind == FIXED_32 else 8
         else:
-            raise ValueError(f"it is no protobuf at byte {place}")
+            raise ValueError(f"invalid protobuf at byte {place}")
         if place + size > len(message):
             raise ValueError(f"it is cut off: a field ends {place + size - len(message)} bytes after the file's end")
         yield key >> 3, message[place : place + size]

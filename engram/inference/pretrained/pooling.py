@@ -59,10 +59,10 @@ class _Prompts(msgspec.Struct):
 
 
 def reading_of(folder: Path, name: str, positions: int) -> PoolingConfig:
-    """Return what the files in `folder` say. `name` is that of the model; it has as many `positions` for tokens.
+    """Read the pooling settings from the files in `folder`. `name` is the model's name, and `positions` its maximum number of tokens.
 
     Raises:
-        ConfigError: A file is not there, or wants what is not known here.
+        ConfigError: A file is missing, or requires an unsupported feature.
     """
     # sentence-transformers saves empty prompts for a model that has none.
     prompts = {use: prompt for use, prompt in _prompts(folder).items() if prompt}
@@ -123,7 +123,7 @@ def _pooling(path: Path) -> str:
     ways = {"pooling_mode_mean_tokens": "mean", "pooling_mode_cls_token": "cls"}
     pooling = told.get("pooling_mode") or "+".join(ways.get(name, name) for name in switches)
     if pooling not in ways.values() or told.get("include_prompt") is False:
-        raise unsupported(f"{path} wants the pooling {pooling!r}; it must be mean or cls, with include_prompt")
+        raise unsupported(f"{path} specifies the pooling {pooling!r}; it must be mean or cls, with include_prompt")
     return str(pooling)
 
 

@@ -10,11 +10,11 @@ from engram.errors import UnavailableError
 from engram.inference.pretrained.cross_encoder import CrossEncoder
 
 THREADS_MAX: Final = 2
-"""A search is read by so many threads at once, if there are as many cores: it takes little more than half the time."""
+"""Threads that share one search, if there are enough CPU cores: two take little more than half the time."""
 
 
 SEARCHES_MAX: Final = 8
-"""So many searches are read at a time. Further ones do without: each would only wait until its time is up."""
+"""Limit on concurrent searches. Further ones are not reranked: they would only wait until their deadline."""
 
 
 class PretrainedReranker:
@@ -33,7 +33,7 @@ class PretrainedReranker:
             UnavailableError: Too many searches are being read.
         """
         if self._searches >= SEARCHES_MAX:
-            raise UnavailableError(f"the reranker reads {SEARCHES_MAX} searches at a time")
+            raise UnavailableError(f"the reranker is busy with {SEARCHES_MAX} searches")
         self._searches += 1
         try:
             return await self._shared(query, texts)
@@ -52,5 +52,5 @@ class PretrainedReranker:
         return marks
 
     def close(self) -> None:
-        """Let what runs end, and start nothing more. Does not wait."""
+        """Cancel queued work and let running work finish, without waiting for it."""
         self._threads.shutdown(wait=False, cancel_futures=True)

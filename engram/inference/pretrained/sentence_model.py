@@ -34,7 +34,7 @@ CHUNK_BYTES_MAX: Final = 800
 """About 180 tokens of English. More in one vector blurs it, whatever a model can read."""
 
 CHUNK_TOKENS: Final = 256
-"""What a chunk may have, in languages with shorter tokens than English. A model that reads fewer gets shorter chunks."""
+"""Tokens that a chunk may have in languages with shorter tokens than English. A model with a smaller context gets shorter chunks."""
 
 QUERY_TOKENS_MAX: Final = 128
 """Of one query. Their outputs are cached, 768 bytes each at a width of 384."""
@@ -68,10 +68,10 @@ class QueryTokens(NamedTuple):
 
 
 class SentenceModel:
-    """A model with its settings and tokenizer. Any thread may call it, also several at a time."""
+    """A model with its settings and tokenizer. Thread-safe."""
 
     def __init__(self, model: Loaded, reading: PoolingConfig, digest: Callable[[object], str]) -> None:
-        """Take what was loaded; `digest` is the model's `hasher`."""
+        """Wrap a loaded model; `digest` hashes its weights together with settings."""
         self.name = _name(digest, reading)
         """The model name of its vectors."""
         self.prefixes: Prefixes = (reading.before_queries, reading.before_messages)
@@ -187,7 +187,7 @@ def _name(digest: Callable[[object], str], reading: PoolingConfig) -> str:
 
 
 def _runs(places: Sequence[int], lengths: Sequence[int]) -> Iterator[list[int]]:
-    """Yield the places in runs of so many tokens at most; a longer text has a run of its own."""
+    """Yield the indexes in batches of at most BATCH_TOKENS_MAX tokens; a longer text gets a batch of its own."""
     run: list[int] = []
     tokens = 0
     for place in places:

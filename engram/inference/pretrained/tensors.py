@@ -1,4 +1,4 @@
-"""The tensors of a model's file. `OnnxTensors`, beside this module, reads the same out of another format."""
+"""Reads the tensors of a safetensors file. `onnx.py` implements the same interface for ONNX files."""
 
 import json
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ Tensor = NDArray[np.float32]
 
 
 class Stored(NamedTuple):
-    """A tensor as it is in its file, which may hold bytes in place of fractions: those minus `zero`, times `scale`."""
+    """A tensor as it is stored. If it is quantized, its values are (`numbers` - `zero`) * `scale`."""
 
     numbers: NDArray[Any]
     scale: Tensor | None = None
@@ -95,6 +95,6 @@ class Tensors:
 
 
 def mapped(path: Path) -> mmap:
-    """Return a file's bytes, read as they are needed."""
+    """Memory-map a file, read-only."""
     with path.open("rb") as file:
         return mmap(file.fileno(), 0, access=ACCESS_READ)

@@ -1,4 +1,4 @@
-"""Embeddings from any server that speaks OpenAI's protocol: batches, retries, and answers that are checked."""
+"""Embeddings from an OpenAI-compatible server, with batching, retries and validation of responses."""
 
 import asyncio
 import base64
@@ -26,7 +26,7 @@ CHUNK_BYTES_MAX = 2_000
 """About 450 tokens of English: within the window of small models, and little enough for one vector to describe."""
 
 TOKEN_BYTES: Final = 3
-"""A chunk has so many bytes for each token that the model reads, if the server cuts texts off: enough for most languages."""
+"""Chunk bytes per token of the model's context, for a server that truncates texts: few enough for most languages."""
 
 WINDOW_SHARE: Final = 7 / 8
 """Tokens are only estimated: a text is sent in pieces if it has more than this part of what the model reads."""
@@ -38,7 +38,7 @@ REQUEST_BYTES_MAX = 256 * 1024
 """Bytes are never fewer than tokens, and a request takes 300 000 tokens."""
 
 DEADLINE_S = 30.0
-"""One request, at first: a server that is slower gets fewer texts at a time, and then more time for one."""
+"""Initial timeout of one request. A slower server first gets smaller batches, and then a longer timeout."""
 
 TRIES_MAX = 5
 BACKOFF_S = 0.5
@@ -48,7 +48,7 @@ PATIENCE_S = 30.0
 """A longer wait than this, also one that the server asks for, is left to the caller."""
 
 HASTE_TRIES_MAX = 2
-"""While a request of a client waits: enough to replace a connection that the server had closed; an outage fails it."""
+"""Tries while a client's request waits: enough to replace a connection that the server had closed, but not to wait out an outage."""
 
 TIMEOUTS_MAX: Final = 2
 """A text that is not embedded in time after so many tries is left to the caller."""
@@ -174,11 +174,11 @@ class OpenAIEmbedder:
             raise EmbedderError("the embedder cannot be reached", permanent=False, kind="unreachable")
 
     async def embed_soon(self, text: str, deadline_s: float) -> Vector:
-        """Return the vector of a text while a request of a client waits for it.
+        """Return the vector of a text for which a client's request is waiting.
 
         Raises:
-            EmbedderError: There is none, after one more try at most, or at the deadline. After a timeout the server gets no such request
-            for a while: it may still be busy with the last one.
+            EmbedderError: Embedding failed after at most one retry, or the deadline passed. After a timeout such calls fail at once for a
+            while: the server may still be busy with the last one.
         """
         late = EmbedderError(f"the embedder did not answer within {deadline_s:g} s", permanent=False, kind="timeout")
         if self._clock.monotonic_s() < self._busy_until_s:
@@ -223,9 +223,9 @@ class OpenAIEmbedder:
     async def _send(
         self, cuts: Sequence[Sequence[str]], known: Known, tries_max: int
     ) -> tuple[Sequence[str], EmbedderError] | None:
-        """Embed what is not known yet; return the first request that failed, if one did.
+        """Embed the pieces that have no vector yet; return the first request that failed and its error, if any.
 
-        What was too much to be answered in time is sent again in smaller requests.
+        A request that times out is sent again in smaller requests.
         """
         texts_max = REQUEST_TEXTS_MAX
         while missing := [piece for cut in cuts for piece in cut if piece not in known]:
@@ -239,7 +239,7 @@ class OpenAIEmbedder:
         return None
 
     async def _persist(self, texts: Sequence[str], known: Known, tries_max: int | None = None) -> None:
-        """Add the vectors of one request to those known; it is retried while that may help."""
+        """Send one request and store its vectors in the mapping; retry while that may help."""
         tries = 1
         while True:
             try:
@@ -294,10 +294,10 @@ def _pooled(cut: Sequence[str], known: Known) -> Vector:
 
 
 def read_answer(body: bytes, count: int, dimension: int | None) -> Matrix:
-    """Return the vectors of an answer in the order of the `count` texts, L2-normalized. Without `dimension` any width will do.
+    """Return the vectors of a response in the order of the `count` texts, L2-normalized. Without `dimension` any width is accepted.
 
     Raises:
-        EmbedderError: The answer cannot be decoded, which may be temporary, or its vectors are not as asked for, which is permanent.
+        EmbedderError: The response cannot be decoded (temporary), or its vectors have the wrong width or are not finite (permanent).
     """
     try:
         rows = _ordered(_answer.decode(body).data, count)

@@ -21,14 +21,14 @@ USUAL_TEXTS: Final = (100, 64, 32, 20, 10, 4, 1)
 Vector = NDArray[np.float32]
 
 Known = dict[str, Vector]
-"""Vectors of the texts that were embedded already for the same caller."""
+"""Vectors of the texts that were already embedded for the same caller."""
 
 Send = Callable[[Sequence[str], Known], Awaitable[None]]
 """Sends one request, with retries, and adds its vectors to those known."""
 
 
 class LimitProber:
-    """Lowers `limits` until what was refused fits."""
+    """Lowers the server limits until a refused request fits."""
 
     def __init__(self, limits: ServerLimits, send: Send) -> None:
         self._limits = limits
@@ -68,7 +68,7 @@ class LimitProber:
         )
 
     async def _leave_out_dimension(self) -> bool:
-        """Make sure that the server works; return whether it does only when no width is asked for."""
+        """Check that the server works; return whether it works only without the dimension parameter."""
         limits = self._limits
         was_sent = limits.sends_dimension
         refusal = await self._refusal([PROBE])
@@ -83,7 +83,7 @@ class LimitProber:
         return was_sent and not limits.sends_dimension
 
     async def _lower_texts(self, count: int) -> bool:
-        """Return whether the server takes fewer short texts than `count`."""
+        """Lower the batch size if the server refuses `count` short texts; return whether it was lowered."""
         if await self._refusal([PROBE] * count) is None:
             return False
         refusal: EmbedderError | None = None
@@ -138,7 +138,7 @@ class LimitProber:
         return True
 
     async def _refusal(self, texts: Sequence[str], known: Known | None = None) -> EmbedderError | None:
-        """Return why the server does not embed some texts; None: it does."""
+        """Send the texts that have no vector yet; return the error, or None on success."""
         missing = [text for text in texts if known is None or text not in known]
         try:
             if missing:

@@ -1,10 +1,10 @@
-"""What an embedding server takes in one request. Pure; one owner.
+"""The limits of an embedding server for one request. Pure; not thread-safe.
 
-The limits of a server are not known beforehand: 2048 texts or 10, 8191 tokens a text or 256. So they begin with what most servers take,
-and are lowered when it refuses a request.
+The limits are not known in advance: 2048 texts or 10, 8191 tokens per text or 256. So they start at what most servers accept, and are
+lowered when the server refuses a request.
 
-Nor is its speed known: a millisecond a text or a second. A simple server goes on with a request that has timed out, while the next one
-waits. So the first requests are small, and only quick answers make them larger.
+Its speed is not known either: a millisecond per text or a second. A simple server keeps working on a request that has timed out, while
+the next one waits. So the first requests are small, and only fast responses make them larger.
 """
 
 import re
@@ -23,14 +23,15 @@ TEXTS_FIRST: Final = 8
 """Texts of the first request."""
 
 GROWTH: Final = 4
-"""After a quick answer a request may have so many times as many texts."""
+"""After a fast response the batch size may grow by this factor."""
 
 QUICK: Final = 1 / 5
-"""Of the deadline: within that an answer is quick, so that after GROWTH it still comes in time."""
+"""A response within this fraction of the deadline is fast: a batch that is GROWTH_FACTOR times as large is still in time."""
 
 PATIENCE: Final = 4
-"""A single text may take so many times the deadline: some servers load the model first, or are still busy with a request that timed
-out."""
+"""The deadline for a single text may grow by this factor: some servers load the model first, or are still busy with a request that timed
+out.
+"""
 
 _token = re.compile(r"[A-Za-z]{1,5}|[^\sA-Za-z]")
 
@@ -95,7 +96,7 @@ class ServerLimits:
         )
 
     def suspect(self, texts: Sequence[str]) -> str | None:
-        """Return a text that is longer than any that was taken, if there is one: in characters, or in tokens."""
+        """Return a text that has more characters or tokens than any accepted so far, if there is one."""
         longest, densest = max(texts, key=len), max(texts, key=estimated_tokens)
         if len(longest) > self._characters_taken:
             return longest

@@ -15,13 +15,13 @@ DEADLINE_S = 120.0
 """A model on a machine of one's own reads 16 000 tokens in a minute."""
 
 MESSAGE_CHARACTERS_MAX = 4000
-"""Of each message. What is longer is a document or a lecture: the model is told that something is left out."""
+"""Longer messages, such as pasted documents, are truncated, with a note for the model on how much is left out."""
 
 PATIENCE: Final = 8
-"""A short part may take so many times the deadline: some servers are slow, and still busy with a request that timed out."""
+"""The deadline for a short transcript may grow by this factor: some servers are slow, or still busy with a request that timed out."""
 
 SHORT_CHARACTERS: Final = 6000
-"""A part is not made shorter than this: from here on only more time helps."""
+"""Transcripts are not shortened below this length: from here on only a longer deadline helps."""
 
 ANSWER_TOKENS: Final = 1000
 """Token limit sent to servers that end answers too early by default: 200 words of any language, and some reasoning."""
@@ -199,7 +199,7 @@ def transcript(messages: Sequence[TranscriptLine]) -> str:
 
 
 def fewest_tokens(text: str) -> int:
-    """Return about how many tokens a text has for the tokenizer that makes the fewest of it."""
+    """Return an approximate lower bound on the tokens of a text, for any tokenizer."""
     return len(_dense.findall(text)) // 2 + sum(1 for _ in _token.finditer(_dense.sub(" ", text)))
 
 
@@ -230,10 +230,10 @@ def read_answer(body: bytes, prompt_tokens: int = 0) -> str:
 
 
 def summary_of(answer: str, messages: Sequence[TranscriptLine]) -> str:
-    """Return an answer as the summary of `messages`.
+    """Return the model's answer, without a copied transcript prefix, as the summary of `messages`.
 
     Raises:
-        SummarizerError: It cannot be one of them.
+        SummarizerError: The answer is not a summary of these messages.
     """
     summary = summary_validation.without_beginning(answer, messages)
     if not summary_validation.is_summary_of(summary, messages):

@@ -37,14 +37,16 @@ class TruncationProbe:
         self._running = asyncio.Lock()
 
     async def run(self) -> int | None:
-        """Return after how many tokens the server cuts texts off, the one time that this is found; else None."""
+        """Return after how many tokens the server truncates texts, from the one call that detects it; else None."""
         async with self._running:
             if not self._attempts_left:
                 return None
             try:
                 window = await self._window()
             except EmbedderError as error:
-                if error.permanent and error.may_be_size:  # it refuses what is too long, and `fitting` learns from that
+                if (
+                    error.permanent and error.may_be_size
+                ):  # it refuses what is too long, and `LimitProber` learns from that
                     self._attempts_left = 0
                 elif error.may_be_size or error.kind in {"timeout", "unusable"}:
                     self._attempts_left -= 1

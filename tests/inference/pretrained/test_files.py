@@ -88,7 +88,7 @@ def test_without_a_network_the_message_says_how_to_bring_the_model() -> None:
     with pytest.raises(ConfigError) as refused:
         folder_of("someone/a-model", ())
 
-    assert "the model hub does not give 'someone/a-model'" in str(refused.value)
+    assert "the model hub did not provide 'someone/a-model'" in str(refused.value)
     assert "hf download someone/a-model --include '*.json' --include model.safetensors --local-dir" in str(
         refused.value
     )
@@ -96,14 +96,14 @@ def test_without_a_network_the_message_says_how_to_bring_the_model() -> None:
 
 
 def test_a_name_that_no_model_can_have_is_refused_with_what_is_wrong() -> None:
-    with pytest.raises(ConfigError, match="does not give 'a b/c': Repo id must use alphanumeric chars"):
+    with pytest.raises(ConfigError, match="did not provide 'a b/c': Repo id must use alphanumeric chars"):
         folder_of("a b/c", ())
 
 
 def test_the_rest_of_a_model_that_is_there_in_part_is_asked_for(kept: Path) -> None:
     keep(kept, "someone/a-model", ["config.json"])
 
-    with pytest.raises(ConfigError, match="the model hub does not give 'someone/a-model'"):
+    with pytest.raises(ConfigError, match="the model hub did not provide 'someone/a-model'"):
         folder_of("someone/a-model", ["config.json", "model.safetensors"])
 
 
