@@ -1,4 +1,4 @@
-"""Deletes documents whose time is over. Readers do not see them any more; a deletion erases them from disk, too."""
+"""Deletes expired documents. Readers no longer see them anyway; the deletion also erases them from disk."""
 
 import asyncio
 import logging
@@ -24,7 +24,7 @@ _log = logging.getLogger(__name__)
 
 
 class ExpiredRecords:
-    """Deletes expired documents, while this node leads. Run one of it."""
+    """Deletes expired documents, while this node leads. Run only one instance."""
 
     def __init__(
         self,

@@ -1,6 +1,6 @@
-"""Forgets sessions that nobody has written to for as many days as the operator has set.
+"""Forgets sessions that nobody has written to for the configured number of days.
 
-Each is forgotten by an entry that names the last change which this has seen. So a session stays if somebody writes to it meanwhile.
+Each deletion names the session's last change that the worker saw, so a session stays if somebody writes to it meanwhile.
 """
 
 import asyncio
@@ -20,13 +20,13 @@ from engram.util.clock import Clock
 DAY_MS: Final = 86_400_000
 
 PASS_S: Final = 3600.0
-"""Between two looks through all sessions: what is counted is days."""
+"""Between two scans of all sessions: idle time is measured in days."""
 
 BATCH: Final = 256
 """Sessions looked at in one query: some milliseconds."""
 
 BACKLOG_MAX: Final = 256
-"""Deletions that wait to be erased: more come only when there are fewer."""
+"""The scan pauses while this many deletions wait to be erased."""
 
 PAUSE_S: Final = 0.1
 """Between two batches, and while the eraser is behind: clients come first."""
@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 
 class UnusedSessions:
-    """Forgets unused sessions, while this node leads. Run one of it."""
+    """Forgets unused sessions, while this node leads. Run only one instance."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class UnusedSessions:
         may_record: Callable[[], bool],
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        """`may_record` returns whether all members of the cluster can read the events of this."""
+        """`may_record` returns whether all members of the cluster can read the events that this worker records."""
         self._store = store
         self._recorder = recorder
         self._clock = clock

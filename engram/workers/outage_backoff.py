@@ -1,4 +1,4 @@
-"""Outages of what a worker needs, a server or the log: it pauses after a pass that met one, each time for longer."""
+"""Backoff for workers: after a pass that met an outage of a server or the log, a worker pauses, for longer each time."""
 
 import logging
 import random

@@ -39,12 +39,12 @@ class Reduced(NamedTuple):
 
     horizon_index: int
     entries: int = 0
-    """Reduced entries; in a rehearsal, entries that would be."""
+    """Reduced entries; in a dry run, entries that would be."""
     bytes_saved: int = 0
 
 
 class Retention:
-    """Reduces the history. Run one of it."""
+    """Reduces the history. Run only one instance."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class Retention:
         is_rehearsal: bool = False,
         only_records: bool = False,
     ) -> None:
-        """`rewriting` is held while entries are rewritten from their former payloads; a rehearsal only counts.
+        """`rewrite_lock` is held while entries are rewritten from their former payloads; a dry run only counts.
 
         `only_records`: only old versions of documents are reduced, and nothing is read as long as there are no documents.
         """

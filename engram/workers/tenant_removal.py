@@ -28,7 +28,7 @@ _log = logging.getLogger(__name__)
 
 
 class TenantRemoval:
-    """Deletes the sessions of deleted tenants, while this node leads. Run one of it."""
+    """Deletes the sessions of deleted tenants, while this node leads. Run only one instance."""
 
     def __init__(
         self, store: PrimaryStore, recorder: Recorder, *, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep

@@ -48,7 +48,7 @@ async def verify_daily(
 
 
 def left_s(now_ms: int, hour: int) -> float:
-    """Return how long it is until the next time that it is `hour`: more than nothing, and a day at most."""
+    """Return the seconds until the next time that it is `hour` in UTC: more than 0, and a day at most."""
     return (hour * HOUR_S - now_ms / 1000) % DAY_S or DAY_S
 
 

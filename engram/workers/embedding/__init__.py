@@ -1,1 +1,1 @@
-"""Embedding after the write, and the change to another embedder."""
+"""Embeds messages after they were written, and switches a node to another embedder."""

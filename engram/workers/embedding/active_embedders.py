@@ -33,7 +33,7 @@ class EmbeddingUse:
         self.settle(is_settled=is_settled)
 
     def tell(self, intake: OnlineImporter | None, lookback: AsOfReader | None) -> None:
-        """Set the embedders of these, too, from now on."""
+        """Keep the embedders of the importer and the as-of reader up to date, too."""
         self._intake, self._lookback = intake, lookback
 
     def settle(self, *, is_settled: bool) -> None:

@@ -35,7 +35,7 @@ class Note(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_note(folder: Path, settings: Space, aliases: Collection[Space] = ()) -> Note | None:
-    """Return the stored note; None when there is none, or the settings have changed since. They may have meant one of `aliases` then.
+    """Return the stored override; None if there is none, or the settings have changed since. A change among `aliases` does not count.
 
     Raises:
         ConfigError: The file cannot be read.
@@ -127,7 +127,7 @@ class EmbedderSource:
             self._addresses[space] = wanted.base_url
 
     async def note(self, space: Space) -> None:
-        """Store durably that the embedder of `space` is in use; if the settings name it, remove the note.
+        """Store durably that the embedder of `space` is in use; if it is the configured one, remove the override.
 
         Raises:
             StorageError: The disk failed.

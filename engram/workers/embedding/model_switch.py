@@ -91,7 +91,7 @@ class Embedders:
         self._has_moved = False
         self._refused = 0
         self._is_new = False
-        """The target is new: messages that the old embedder refused are tried reembedding."""
+        """Whether the target is new: then messages that the old embedder refused are tried again."""
         self._is_spent = False
         """The last pass re-embedded nothing."""
         self._error: str | None = None

@@ -18,7 +18,7 @@ PAGE_MESSAGES = 1000
 
 
 class Pace(NamedTuple):
-    """How much load it may cause."""
+    """How much load re-embedding may cause."""
 
     in_flight_max: int
     rests: float
@@ -139,9 +139,9 @@ class Reembedding:
             after = page.end
 
     async def embed_some(self) -> None:
-        """Embed some messages that have vectors of another model or width, if there are any: what one request has.
+        """Re-embed one request's worth of messages that have vectors of another model or width, if there are any.
 
-        Somebody waits for it, and a slow server needs a minute for a whole batch.
+        A client waits for this, and a slow server needs a minute for a whole batch.
 
         Raises:
             EmbedderError: The embedder does not work, or refuses all of them.

@@ -40,7 +40,7 @@ EMBED_IDLE_S = 0.25
 """The same for a remote embedder, which all new messages wait for."""
 
 EMBED_LOCAL_IDLE_S = 2.0
-"""The same for a local embedder: only messages wait that were written before the node knew which embedder is in use."""
+"""The same for a local embedder: the only pending messages are those written before the node knew which embedder is in use."""
 
 ATTEMPTS_MAX = 5
 """Passes in which a message may fail while others do not; each has the embedder's own retries in it."""
@@ -55,7 +55,7 @@ class _Failure(NamedTuple):
 
 
 class EmbeddingWorker:
-    """Embeds what waits, while this node leads. Run one of it."""
+    """Embeds pending messages while this node leads. Run only one instance."""
 
     def __init__(
         self,
@@ -130,7 +130,7 @@ class EmbeddingWorker:
                 await self._refuse(refused)
 
     async def _give(self, entry: Sequence[Embedded]) -> None:
-        """Record the vectors of an entry; where the ledger refuses them, the message counts as failed."""
+        """Record the vectors of an entry; where the state machine refuses them, the message counts as failed."""
         verdicts = await self._record(events(entry, self._recorder.stamp_ms()))
         for embedded, verdict in zip(entry, verdicts, strict=False):
             if verdict.outcome is not Outcome.ACCEPTED:
