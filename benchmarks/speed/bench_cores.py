@@ -141,7 +141,7 @@ def _bring_fronts(server: ServerProcess, fronts: str) -> None:
     """Wait until all frontends serve. With `auto`, the node starts them only under load, so load is generated."""
     count = room_for_fronts() if fronts == "auto" else int(fronts)
     sent = contexts(Conversations(SEED))
-    while server.log.count("a front serves") < count:
+    while server.log.count("a frontend is serving") < count:
         uvloop.run(_rate(server.port, max(CLIENTS), sent, POLL_S))
 
 

@@ -184,7 +184,7 @@ class AuthSetup:
                 else:
                     await self._cluster.ask_leader(TOLD + msgspec.json.encode(used), TELL_S)
             except EngramError as error:  # the next use on another day is recorded
-                _log.debug("it is not noted that keys were used", extra={"error": str(error)})
+                _log.debug("key usage could not be recorded", extra={"error": str(error)})
 
     async def _record(self, used: Mapping[str, Collection[str]]) -> None:
         for tenant, key_ids in used.items():

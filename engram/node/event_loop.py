@@ -1,7 +1,4 @@
-"""Measures the lag of the event loop: how late it runs a timer.
-
-The event loop's handler for exceptions that no task catches.
-"""
+"""Monitors the event loop: measures how late it runs timers, and logs exceptions that no task catches."""
 
 import asyncio
 import logging
@@ -36,6 +33,6 @@ def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> 
     """
     error = context.get("exception")
     if isinstance(error, RuntimeError) and CLOSED in str(error) and "SSL" in context.get("message", ""):
-        _log.debug("a connection ended before its farewell", extra={"reason": str(error)})
+        _log.debug("a connection closed before its TLS shutdown", extra={"reason": str(error)})
     else:
         loop.default_exception_handler(context)

@@ -1,4 +1,4 @@
-"""The entry point of the process for LanceDB, digests and verification, with what documents are found by."""
+"""Entry point of the child process for LanceDB, digests and verification; passes it the function that describes documents for search."""
 
 import socket
 from collections.abc import Sequence
@@ -8,5 +8,5 @@ from engram.recall.documents.lance_fields import describe
 
 
 async def serve(sockets: Sequence[socket.socket]) -> None:
-    """Work for the node at the other end of the socket until that ends."""
+    """Serve the node at the other end of the socket until that closes."""
     await process.serve(sockets, describe)

@@ -1,21 +1,15 @@
-"""The composition root: which parts a node has, and the order in which they start and stop.
+"""The composition root: creates a node's parts, connects them, and starts and stops them in order.
 
-This module only connects the parts. A part that fails stops the node, and each continues where it was after a restart.
+A part that fails stops the node, and each part resumes where it was after a restart.
 
-Start: the log (which checks its file), the projections (which continue at their applied index), the Raft replica (a
-cluster of one elects itself at once), HTTP, background tasks. Stop, in reverse: a leader transfers leadership, HTTP drains and
-finishes the requests in flight, the replica writes its last entries, the projector applies them, the files are closed.
+Start: the log (which checks its file), the projections (which continue at their applied index), the Raft replica (a cluster of one elects
+itself at once), the models (embedder, token counter, reranker), HTTP on the configured addresses, background tasks. Stop, in reverse: a
+leader transfers leadership, HTTP drains and finishes the requests in flight, the replica writes its last entries, the projector applies
+them, the files are closed.
 
-Projections are kept on every node. Workers, which record vectors and summaries, run on the leader alone: their work is a query
-over the projections, so those of a new leader continue where the old one's stopped.
-
-What the leader deletes because its time is over.
-
-Starts the HTTP server of a node on the addresses in its settings.
-
-The models that a node begins with: its embedder, its token counter, and its reranker.
-
-Pending writes of a node that lost leadership: it may never learn their outcome.
+Every node maintains the projections. Workers, which record vectors and summaries and delete expired data, run on the leader alone. They
+find their work by querying the projections, so a new leader continues where the old one stopped. A node that loses leadership fails its
+pending writes after a short wait, because it may never learn their outcome.
 """
 
 import asyncio
@@ -111,7 +105,7 @@ async def abandon_proposals(foundation: NodeStorage) -> Never:
 
 
 class Models(NamedTuple):
-    """What takes long to load."""
+    """The models, which are slow to load."""
 
     embedder: Embedder
     tokens: TokenCounter
@@ -119,7 +113,7 @@ class Models(NamedTuple):
 
 
 async def load_models(config: Config, store: PrimaryStore, source: EmbedderSource, note: Note | None) -> Models:
-    """Load them all at once.
+    """Load all models concurrently.
 
     Raises:
         ConfigError: The settings name a model that cannot be used, or that did not make the vectors in the store.
@@ -139,7 +133,7 @@ _log = logging.getLogger(__name__)
 async def listening(
     config: Config, services: Services, fronts: FrontendPool | None, tls: TlsAddress | None, stop_s: float
 ) -> HttpServer:
-    """Return a server that listens, and also on the address `tls` with TLS; `stop_s` is the same as for `HttpServer`.
+    """Start the HTTP server, also with TLS on the address `tls`; `stop_s` is the same as for `HttpServer`.
 
     Raises:
         AddressError: An address cannot be bound.
@@ -165,7 +159,7 @@ async def listening(
 
 
 def expiring(foundation: NodeStorage, clock: Clock, *, session_days: int) -> Iterator[Coroutine[Any, Any, None]]:
-    """Yield the work, which goes on until it is cancelled. With 0 as `session_days` no session expires."""
+    """Yield the tasks that delete expired documents and idle sessions until cancelled. If `session_days` is 0, no session expires."""
     store, recorder, cluster = foundation.store, foundation.recorder, foundation.cluster
     yield ExpiredRecords(store, recorder, clock).run()
     if session_days:
@@ -240,7 +234,7 @@ async def run_node(config: Config, stopping: asyncio.Event, on_ready: Callable[[
 
 
 class _Node:
-    """The parts that use the foundation."""
+    """The parts that use the node's storage."""
 
     def __init__(
         self,
@@ -494,7 +488,7 @@ class _Node:
 
 
 def _first_fatal(errors: BaseExceptionGroup[BaseException]) -> FatalError:
-    """Return the first reason to stop among `errors`, however deep; without one, a bug stopped the node."""
+    """Return the first FatalError in `errors`, however deeply nested; without one, log the bug that stopped the node and wrap it."""
     fatal, others = errors.split(FatalError)
     error = first_of(fatal or others or errors)
     if isinstance(error, FatalError):

@@ -375,7 +375,7 @@ async def stored_space(config: Config, store: PrimaryStore) -> Space:
 
 
 async def is_of_settings(config: Config, store: PrimaryStore) -> bool:
-    """Return whether the newest vectors, if any, are in the space of the settings."""
+    """Return whether the newest vectors, if any, are in the configured vector space."""
     settings = await asyncio.to_thread(space_of_settings, config)
     return await stored_space(config, store) in {settings, *await asyncio.to_thread(aliases_of, config)}
 
@@ -383,13 +383,13 @@ async def is_of_settings(config: Config, store: PrimaryStore) -> bool:
 async def first_embedder(
     config: Config, store: PrimaryStore, make: Callable[[Space], Awaitable[Embedder]], note: Note | None
 ) -> Embedder:
-    """Return the embedder to start with: that of the newest vectors, if a running node was moved to it by `engram reembed`.
+    """Return the embedder to start with: that of the newest vectors, if `engram reembed` switched the running node to it.
 
-    `note` names the embedder that this node was moved to. In a cluster the log is enough: another node may have recorded the move.
+    `override` names the embedder that this node was switched to. In a cluster the log is enough: another node may have recorded the switch.
 
     Raises:
-        ConfigError: The store holds vectors of another embedder than the settings name, without such a move; or the settings
-            lack what that embedder needs.
+        ConfigError: The stored vectors are not from the configured embedder, and there was no such switch; or the settings lack what
+            that embedder needs.
     """
     settings = await asyncio.to_thread(space_of_settings, config)
     newest = await store.embedding_space()

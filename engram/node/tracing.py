@@ -46,13 +46,13 @@ def collector(config: Config) -> Collector | None:
         return None
     if told.protocol != PROTOCOL:
         _log.warning(
-            "no traces are made: OTEL_EXPORTER_OTLP_PROTOCOL is %r, and they go by %s alone", told.protocol, PROTOCOL
+            "tracing is disabled: OTEL_EXPORTER_OTLP_PROTOCOL is %r, but only %s is supported", told.protocol, PROTOCOL
         )
         return None
     try:
         return collector_of(told.endpoint, told.headers, told.service, told.share, config.node_id or 1, told.sampler)
     except ConfigError as error:
-        _log.warning("no traces are made: %s", error)
+        _log.warning("tracing is disabled: %s", error)
         return None
 
 
@@ -63,7 +63,7 @@ def traced(services: Services, collector: Collector | None) -> Services:
     try:
         tracer = Tracer(collector, services.clock, services.metrics.spans_dropped_total.inc)
     except ConfigError as error:
-        _log.warning("no traces are made: %s", error)
+        _log.warning("tracing is disabled: %s", error)
         return services
     tracer.trace_work()
     return replace(

@@ -1,14 +1,12 @@
-"""Fronts: processes that answer HTTP for a node, so that it uses more than one core.
+"""Frontend processes serve HTTP for a node, so that it uses more than one CPU core.
 
-The node's first process, here the core, owns the log and is the only one that writes. It accepts every connection and hands it
-over to the front with the fewest. A front reads `projections.db` itself, ranks, packs and answers. It checks, counts, embeds and
-encodes what is to be written, and asks the core to record it. Every other request it passes on to the core's own HTTP server, so
-each route exists once.
+The main process owns the log and is the only writer. It accepts every connection and hands it to the frontend with the fewest. A frontend
+reads `projections.db` itself, ranks, packs and responds. For a write it validates, counts, embeds and encodes, and then asks the main
+process to record the events. It proxies every other request to the main process's own HTTP server, so each route exists once.
 
-* `server`, `pool` and `creation` are the core's side: connections, the fronts and their state. `core_handlers` answers what they ask.
-* `capacity` says how many there are and when, where the settings leave it to the node.
-* `front` is the process itself: `application` says which requests it serves, `authentication` checks keys, `proxy` passes on the
-  others, and `core_client` asks the core.
-* `shared_state` is memory that all these processes share; `descriptors` sends an open connection from one process to another.
-* `front_topics` lists the messages between the processes.
+* In the main process, `server` accepts connections, `pool` runs the frontends, `factory` creates the pool, and `main_handlers` answers
+  their calls. `autoscale` decides their number and when they start, unless the settings do. `metrics_aggregation` sums their metrics.
+* In a frontend, `process` is the entry point, `application` selects the requests that it serves, `authentication` checks keys, `proxy`
+  forwards the other requests, and `main_client` calls the main process.
+* Between them, `rpc_methods` lists the messages, `shared_state` is shared memory, and `fd_passing` sends open connections.
 """

@@ -1,4 +1,4 @@
-"""Which requests a front answers itself: reads of current memory, and writes that only add to it. All others are passed on."""
+"""Which requests a frontend answers itself: reads of current memory, and writes that only add to it. All others are passed on."""
 
 from typing import Any, Final
 
@@ -36,10 +36,12 @@ READS: Final[frozenset[Handler]] = frozenset(
     }
 )
 WRITES: Final[frozenset[Handler]] = frozenset({messages.add_messages, sessions.create_session})
-"""Facts are not among them: a new fact may replace another one, and only the core can wait until that is erased."""
+"""Facts are not among them: a new fact may replace another one, and only the main process can wait until that is erased."""
 
 FOR_THE_CORE: Final = ("as_of", "consistency", "%")
-"""Requests with one of these in the name of a query parameter go to the core: only it reads the log for the past, and asks other nodes."""
+"""Requests with one of these in the name of a query parameter go to the main process: only it reads past states from the log, and asks
+other nodes.
+"""
 
 
 class FrontApplication(Application):
@@ -87,13 +89,16 @@ class FrontApplication(Application):
         return handler in READS
 
     def _lets_in(self, request: web.BaseRequest) -> bool:
-        """Return whether the front can authorize a request itself. The core decides on unknown keys, other origins, and rate limits."""
+        """Return whether the frontend can authorize a request itself.
+
+        The main process decides on unknown keys, other origins, and rate limits.
+        """
         visitor = self._entrance.visitor(request.headers, request.method)
         if visitor.is_known:
             return not (is_foreign(request.headers) or self._entrance.counts(visitor, request.headers))
         return self._board.is_open and self._services.guard.trusts(request)
 
     async def lost_lead(self, call: QueryContext[Any]) -> None:
-        """Ask the core for the leader: it answers with the error that redirects the client there."""
+        """Ask the main process for the leader: it answers with the error that redirects the client there."""
         if not call.visitor.has_key:
             await self._channel.ask(REDIRECT, call.request.raw_path.encode("utf-8", "surrogateescape"))

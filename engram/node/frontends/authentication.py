@@ -1,4 +1,4 @@
-"""Authentication in a front. Requests that it cannot decide on go to the core."""
+"""Authentication in a frontend. Requests that it cannot decide on go to the main process."""
 
 import asyncio
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ _NONE: Final[Mapping[str, str]] = {}
 
 
 class FrontEntrance(Authenticator):
-    """Authenticates with the keys in the read models, and reloads them when the core reports a change."""
+    """Authenticates with the keys in the read models, and reloads them when the main process reports a change."""
 
     def __init__(self, reads: SharedReads, board: SharedState, clock: Clock) -> None:
         super().__init__(self._current, clock=clock)
@@ -40,7 +40,7 @@ class FrontEntrance(Authenticator):
                 await self.renew()
 
     async def renew(self) -> None:
-        """Load the valid keys only: the number of ended ones keeps growing, and the core decides on requests with them."""
+        """Load the valid keys only: the number of ended ones keeps growing, and the main process decides on requests with them."""
         self._keys = await self._reads.ask(partial(keyring.read, good_at_ms=self._clock.now_ms()))
 
     def visitor(self, headers: Mapping[str, str], method: str = hdrs.METH_GET) -> Principal:
@@ -50,7 +50,7 @@ class FrontEntrance(Authenticator):
         return self._last[1]
 
     def counts(self, visitor: Principal, headers: Mapping[str, str]) -> bool:
-        """Return whether the tenant of a request has a rate limit: the core counts its requests for all fronts."""
+        """Return whether the tenant of a request has a rate limit: the main process counts its requests for all frontends."""
         if visitor.access is None:
             return False
         tenant = self._keys.tenants.get(headers.get(TENANT_HEADER, visitor.access.tenant))

@@ -1,4 +1,4 @@
-"""How many fronts a machine, or a container, has room for, and when a node needs them: a single process is faster for a few clients."""
+"""How many frontends fit on a machine or in a container, and when a node needs them: a single process is faster for a few clients."""
 
 import asyncio
 import math
@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 FRONTS_MAX: Final = 8
-"""More fronts would only wait for the one process that writes."""
+"""More frontends would only wait for the one process that writes."""
 
 MEMORY_OF_ONE: Final = 512 * 1024 * 1024
-"""Memory that is needed for each front: it uses a quarter of that, and the node needs the rest."""
+"""Memory that is needed for each frontend: it uses a quarter of that, and the node needs the rest."""
 
 CPU_LIMIT: Final = Path("/sys/fs/cgroup/cpu.max")
 """CPU quota of a container: the time that it may use in each period, or `max`, and the period."""
@@ -25,16 +25,16 @@ BUSY: Final = 0.7
 """Share of a CPU core that the event loop uses when clients wait for one another; a single client that never pauses causes less."""
 
 LOOKS: Final = 3
-"""Busy measurements in a row before fronts are started, so that a short burst does not start them: they are never stopped again."""
+"""Busy measurements in a row before frontends are started, so that a short burst does not start them: they are never stopped again."""
 
 
 def room_for_fronts() -> int:
-    """Return how many fronts this machine, or container, has room for."""
+    """Return how many frontends this machine, or container, has room for."""
     return wanted_fronts(cores(), memory_bytes())
 
 
 def wanted_fronts(count: int, memory: int) -> int:
-    """Return the number of fronts for `count` cores and `memory` bytes; 0 instead of 1."""
+    """Return the number of frontends for `count` cores and `memory` bytes; 0 instead of 1."""
     fronts = min(count, memory // MEMORY_OF_ONE, FRONTS_MAX)
     return fronts if fronts > 1 else 0
 

@@ -1,4 +1,4 @@
-"""Creates the fronts of a node, and connects them to the parts whose changes they need."""
+"""Creates the frontends of a node, and connects them to the parts whose changes they need."""
 
 from msgspec.structs import replace
 
@@ -29,7 +29,7 @@ def make_fronts(
     eraser: Eraser,
     feeds: Feeds,
 ) -> FrontendPool | None:
-    """Return the fronts that the settings want; None: the node's first process does everything."""
+    """Return the frontends that the settings want; None: the node's main process does everything."""
     count = room_for_fronts() if config.fronts is None else config.fronts
     if not count:
         return None
@@ -79,5 +79,5 @@ def _plan(config: Config, foundation: NodeStorage, guard: OriginGuard, cache_byt
 
 
 def share(cache_bytes_max: int, fronts: int) -> int:
-    """Return the size of the recall cache in each process, in bytes. The core has one, too, for the indexes that it seals."""
+    """Return the size of the recall cache in each process, in bytes. The main process has one, too, for the indexes that it seals."""
     return cache_bytes_max // (fronts + 1)

@@ -1,4 +1,4 @@
-"""The parts of a front that ask the core: to record, to wait for an entry, to look into the long-term store."""
+"""A frontend's stubs for parts of the main process: recording, waiting for entries, the long-term store, and models."""
 
 from collections.abc import Sequence
 from typing import Final, Never
@@ -30,7 +30,7 @@ FOREVER: Final = 2**62
 
 
 class SharedReads(PrimaryReads):
-    """The read models, in a file that the core writes."""
+    """The read models, in a file that the main process writes."""
 
     def __init__(self, reader: Reader, board: SharedState) -> None:
         super().__init__(reader)
@@ -57,14 +57,14 @@ def _look(connection: Connection) -> None:
 
 
 class RecorderStub:
-    """Records events through the core."""
+    """Records events through the main process."""
 
     def __init__(self, channel: Channel, clock: Clock) -> None:
         self._channel = channel
         self._clock = clock
 
     def stamp_ms(self) -> int:
-        """Return the time for new events. The core changes it where its log has a later one."""
+        """Return the time for new events. The main process changes it where its log has a later one."""
         return self._clock.now_ms()
 
     async def record(self, events: Sequence[Event]) -> Receipt:
@@ -73,7 +73,7 @@ class RecorderStub:
 
 
 class AppliedIndexStub:
-    """Waits for entries. On a follower every read asks the core to catch up."""
+    """Waits for entries. On a follower every read asks the main process to catch up."""
 
     def __init__(self, channel: Channel, board: SharedState) -> None:
         self._channel = channel
@@ -99,12 +99,12 @@ class AppliedIndexStub:
 
 
 class NeighboursStub:
-    """The long-term store, which only the core has open."""
+    """The long-term store, which only the main process has open."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self.space = Space(builtin.MODEL, builtin.DIMENSION)
-        """The vector space of the store; the front sets it when the core reports a change."""
+        """The vector space of the store; the frontend sets it when the main process reports a change."""
 
     async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer."""
@@ -112,14 +112,14 @@ class NeighboursStub:
 
 
 class QueryVectorsStub(QueryVectors):
-    """The vectors of queries; the core makes those that the built-in embedder does not."""
+    """The vectors of queries; the main process makes those that the built-in embedder does not."""
 
     def __init__(self, channel: Channel) -> None:
         super().__init__([])
         self.channel = channel
 
     async def ask(self, query: str, tenant: str) -> Pools:
-        """Let the core ask the remote embedders. It caches their answers."""
+        """Let the main process ask the remote embedders. It caches their answers."""
         try:
             pools = await self.channel.ask(VECTORS, (query[:QUERY_CHARS_MAX], tenant, tracing.headers()))
         except UnavailableError:  # too many queries wait there
@@ -128,7 +128,7 @@ class QueryVectorsStub(QueryVectors):
 
 
 class RerankerStub:
-    """The reranker, which only the core has loaded."""
+    """The reranker, which only the main process has loaded."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -138,16 +138,16 @@ class RerankerStub:
         return await self._channel.ask(RERANK, (query, list(texts)))
 
     def close(self) -> None:
-        """Do nothing: the core closes it."""
+        """Do nothing: the main process closes it."""
 
 
 def asking_models(channel: Channel, *, reads_again: bool) -> tuple[QueryVectorsStub, RerankerStub | None]:
-    """Return what a front searches with; `reads_again`: the core has a reranker."""
+    """Return what a frontend searches with; `reads_again`: the main process has a reranker."""
     return QueryVectorsStub(channel), RerankerStub(channel) if reads_again else None
 
 
 class OnlyInCore:
-    """Parts that exist only in the core: requests that need them are passed on."""
+    """Placeholder for parts that exist only in the main process. Requests that need them are proxied, so a call is a bug."""
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:  # noqa: ARG002
         """Refuse."""
@@ -162,4 +162,4 @@ class OnlyInCore:
         self._refuse()
 
     def _refuse(self) -> Never:
-        raise FatalError("a front was asked for what only the node's first process has")
+        raise FatalError("a frontend was called for a part that only the main process has")

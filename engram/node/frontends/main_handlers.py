@@ -1,4 +1,4 @@
-"""Handlers in the core for requests of its fronts."""
+"""The main process's handlers for RPC calls from its frontends."""
 
 from collections.abc import Coroutine, Sequence
 from functools import partial
@@ -21,7 +21,7 @@ from engram.recorder import Receipt, Recorder
 
 
 class MainHandlers:
-    """Answers fronts with the parts of the node."""
+    """Answers frontends with the parts of the node."""
 
     def __init__(self, node: Services, recorder: Recorder, neighbours: Neighbours) -> None:
         self._node = node
@@ -29,7 +29,7 @@ class MainHandlers:
         self._neighbours = neighbours
 
     def answers(self) -> Sequence[Answer]:
-        """Return the handler for each topic that a front may ask."""
+        """Return a handler for each RPC method that a frontend may call."""
         return [
             rpc_methods.RECORD.by(self._record),
             rpc_methods.WAIT.by(lambda wait: self._node.applied.wait_applied(*wait)),
@@ -54,7 +54,7 @@ class MainHandlers:
         return self._recorder.record(events)
 
     async def _ask_embedders(self, asked: tuple[str, str, dict[str, str]]) -> Pools:
-        """Ask the embedders when it is the tenant's turn, as for a search in the core: fronts and core share one limit."""
+        """Ask the embedders when it is the tenant's turn, as for a search in the main process: all processes share one limit."""
         query, tenant, headers = asked
         tracing.go_on(headers)
         places = self._node.turns.short
@@ -67,7 +67,7 @@ class MainHandlers:
 
     async def _rerank(self, asked: tuple[str, list[str]]) -> list[float]:
         reranker = self._node.searches.reranker
-        assert reranker is not None, "the plan of a front says so"
+        assert reranker is not None, "frontends only call this if there is a reranker"
         return list(await reranker.logits(*asked))
 
     async def _keep(self, built: tuple[int, RecallBlob]) -> None:
@@ -79,7 +79,7 @@ class MainHandlers:
         raise redirect_to_leader(self._node.cluster, path.decode("utf-8", "surrogateescape"))
 
     def _stamped(self, data: bytes) -> Sequence[Event]:
-        """Return the events with the core's time: timestamps of several fronts would not be in the order of the log."""
+        """Return the events with the main process's time: timestamps of several frontends would not be in the order of the log."""
         events, at_ms = decode(data), self._recorder.stamp_ms()
         if events[0].at_ms == at_ms:
             return events

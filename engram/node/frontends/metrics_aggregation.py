@@ -1,4 +1,4 @@
-"""The metrics of a node with fronts: counters, histograms and resource usage, summed over its processes."""
+"""The metrics of a node with frontends: counters, histograms and resource usage, summed over its processes."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,7 +12,7 @@ from prometheus_client.samples import Sample as Exposed
 from engram.node.frontends.rpc_methods import Exemplar, Sample
 
 ADDED: Final = frozenset({"counter", "histogram"})
-"""Types of metrics that are summed over all processes. Gauges and infos are those of the core."""
+"""Types of metrics that are summed over all processes. Gauges and infos are those of the main process."""
 
 OF_PROCESSES: Final = frozenset(
     {"engram_http_at_work", "process_resident_memory_bytes", "process_virtual_memory_bytes", "process_open_fds"}
@@ -23,7 +23,7 @@ Key = tuple[str, tuple[tuple[str, str], ...]]
 
 
 def samples_of(registry: CollectorRegistry) -> list[Sample]:
-    """Return what a front adds to the metrics of its node."""
+    """Return what a frontend adds to the metrics of its node."""
     return [
         Sample(metric.name, sample.name, sample.labels, sample.value, _exemplar(sample.exemplar))
         for metric in registry.collect()
@@ -33,7 +33,7 @@ def samples_of(registry: CollectorRegistry) -> list[Sample]:
 
 
 class AggregatedMetrics(CollectorRegistry):
-    """The core's registry with the last samples of its fronts added. The counts of a front that has ended are kept."""
+    """The main process's registry with the last samples of its frontends added. The counts of a frontend that has ended are kept."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         super().__init__()
@@ -41,10 +41,10 @@ class AggregatedMetrics(CollectorRegistry):
         self._ended: Counter[tuple[str, Key]] = Counter()
         self._running: dict[int, Mapping[tuple[str, Key], float]] = {}
         self._exemplars: dict[Key, Exemplar] = {}
-        """The latest exemplars of the fronts."""
+        """The latest exemplars of the frontends."""
 
     def note(self, front: int, samples: Sequence[Sample]) -> None:
-        """Store the current samples of a front."""
+        """Store the current samples of a frontend."""
         said: dict[tuple[str, Key], float] = {}
         for each in samples:
             key = _key(each.name, each.labels)
@@ -54,7 +54,7 @@ class AggregatedMetrics(CollectorRegistry):
         self._running[front] = said
 
     def end(self, front: int) -> None:
-        """Note that a front has ended."""
+        """Note that a frontend has ended."""
         for (family, key), value in self._running.pop(front, {}).items():
             if family not in OF_PROCESSES:
                 self._ended[family, key] += value  # type: ignore[assignment]  # floats, too

@@ -1,7 +1,7 @@
-"""The core's side: hands each connection to the front with the fewest, keeps the fronts running, and tells them what changes.
+"""The main process's pool of frontends: keeps them running, hands each connection to the one with the fewest, and notifies them of changes.
 
-This was measured against a port on which all fronts listen: there connections are spread by chance, and with eight clients that keep
-their connections, one of two fronts often gets a third of the work. Here each gets four clients.
+This was measured against a port on which all frontends listen. That spreads connections at random, and with eight keep-alive clients one
+of two frontends often gets a third of the work. Here each gets four clients.
 """
 
 import asyncio
@@ -31,13 +31,13 @@ from engram.util.clock import Clock
 TARGET: Final = "engram.node.frontends.process:serve"
 
 ANSWER_S: Final = 10.0
-"""Timeout for a front to forget deleted data, or to open a new file. After it the front is stopped, as it would show deleted data."""
+"""Timeout for a frontend to forget deleted data, or to open a new file. After it the frontend is stopped, as it would show deleted data."""
 
 COUNT_S: Final = 2.0
-"""How long a scrape waits for the metrics of a front; after that those of the previous scrape are shown."""
+"""How long a scrape waits for the metrics of a frontend; after that those of the previous scrape are shown."""
 
 BEGIN_S: Final = 120.0
-"""How long the core serves all clients itself when not all fronts start; after that it uses those that run."""
+"""How long the main process serves all clients itself when not all frontends start; after that it uses those that run."""
 
 _log = logging.getLogger(__name__)
 
@@ -50,7 +50,7 @@ class Leading(Protocol):
 
 
 class _Front:
-    """A front that runs."""
+    """The main process's handle to a running frontend."""
 
     def __init__(self, number: int, channel: Channel, handing: socket.socket) -> None:
         self.number = number
@@ -63,7 +63,7 @@ class _Front:
 
 
 class FrontendPool:
-    """The fronts of a node."""
+    """The frontends of a node."""
 
     def __init__(
         self,
@@ -78,9 +78,9 @@ class FrontendPool:
         only_needed: bool = False,
         on_begin: Callable[[], None] = lambda: None,
     ) -> None:
-        """`plan` returns the settings of a front by its number, `embedding` the embedders in use; `answering` answers its requests.
+        """`make_config` returns a frontend's settings by its number, `embedding_state` the embedders in use; `handlers` answer its calls.
 
-        `only_needed`: fronts are started once clients keep this process busy. `on_begin` is called before they start.
+        With `on_demand`, frontends are started only once clients keep this process busy. `on_start` is called before they start.
         """
         self._count = count
         self._plan = plan
@@ -95,32 +95,32 @@ class FrontendPool:
         self._board = SharedState.make()
         self._running: list[_Front] = []
         self._has_begun = asyncio.Event()
-        """Set when all fronts serve, or after BEGIN_S: any sooner, the first front would get the connections of all waiting clients."""
+        """Set when all frontends serve, or after STARTUP_TIMEOUT_S: any sooner, the first would get all waiting clients."""
         self._is_next = asyncio.Event()
-        """Set when a front serves, so that the next one may start."""
+        """Set when a frontend serves, so that the next one may start."""
         self._opening = asyncio.Lock()
-        """Held while a front opens the file, and while the file is replaced: SQLite must not see half of it."""
+        """Held while a frontend opens the file, and while the file is replaced: SQLite must not see half of it."""
 
     @property
     def connections(self) -> int:
-        """Number of open connections of all fronts."""
+        """Number of open connections of all frontends."""
         return sum(map(self._open_connections, self._running))
 
     @property
     def take_secure(self) -> bool:
-        """Whether any front can serve clients over TLS."""
+        """Whether any frontend can serve clients over TLS."""
         return any(front.serves and front.has_certificate for front in self._running)
 
     async def run(self, passed: HttpConnections, waiting: Callable[[], int]) -> Never:
-        """Keep the fronts running until cancelled; `passed` serves the requests that they pass on.
+        """Keep the frontends running until cancelled; `passed` serves the requests that they pass on.
 
-        `waiting` returns how many connections this process serves itself until fronts run.
+        `waiting` returns how many connections this process serves itself until frontends run.
         """
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._follow_leading())
             if self._only_needed:
                 await wait_needed(waiting)
-                _log.info("several clients keep this process busy: fronts are started", extra={"fronts": self._count})
+                _log.info("several clients keep this process busy: starting frontends", extra={"fronts": self._count})
             self._on_begin()
             tasks.create_task(self._begin())
             for number in range(self._count):
@@ -136,7 +136,7 @@ class FrontendPool:
         await self._has_begun.wait()
 
     def hand_over(self, connection: socket.socket, *, is_secure: bool = False) -> bool:
-        """Give a connection to the front with the fewest; return whether one took it.
+        """Give a connection to the frontend with the fewest; return whether one took it.
 
         `is_secure`: the client begins with a TLS handshake.
         """
@@ -151,7 +151,7 @@ class FrontendPool:
         return False
 
     def applied(self, index: int, shrunk: Sequence[int]) -> None:
-        """Publish the applied index, and let fronts forget deleted data of the sessions `shrunk`: a `Follower` of the store."""
+        """Publish the applied index, and let frontends forget deleted data of the sessions `shrunk`: a `Follower` of the store."""
         self._judge()  # before the request that made or ended a key is answered
         self._board.applied_index = index
         if shrunk:
@@ -164,17 +164,17 @@ class FrontendPool:
         self._judge()
 
     async def wait_forgotten(self) -> None:
-        """Return when no front has data in memory that was deleted before the call."""
+        """Return when no frontend has data in memory that was deleted before the call."""
         await self._ask_all(rpc_methods.FORGET, [])
 
     def tell_use(self) -> None:
-        """Tell every front which embedders are in use."""
+        """Tell every frontend which embedders are in use."""
         for front in self._running:
             front.channel.tell(rpc_methods.USE, self._embedding())
 
     @asynccontextmanager
     async def exchanging(self) -> AsyncIterator[None]:
-        """Replace the file of the read models inside this context; on exit every front has opened the new one."""
+        """Replace the file of the read models inside this context; on exit every frontend has opened the new one."""
         async with self._opening:
             try:
                 yield
@@ -182,13 +182,13 @@ class FrontendPool:
                 await self._ask_all(rpc_methods.OPEN)
 
     async def count(self) -> int:
-        """Ask every front for its metrics, and return how many take connections."""
+        """Ask every frontend for its metrics, and return how many take connections."""
         for front, samples in await self._ask_all(rpc_methods.COUNT, timeout_s=COUNT_S, must=False):
             self._together.note(front.number, samples)
         return sum(front.serves for front in self._running)
 
     def drain(self) -> None:
-        """Let every front send `Connection: close` with its answers."""
+        """Let every frontend send `Connection: close` with its answers."""
         for front in self._running:
             front.channel.tell(rpc_methods.DRAIN)
 
@@ -203,7 +203,7 @@ class FrontendPool:
         self._board.is_open = self._entrance.is_open_to_all
 
     async def _begin(self) -> None:
-        """Stop waiting for fronts after BEGIN_S."""
+        """Stop waiting for frontends after STARTUP_TIMEOUT_S."""
         await asyncio.sleep(BEGIN_S)
         self._is_next.set()
         self._has_begun.set()
@@ -231,10 +231,10 @@ class FrontendPool:
                 taking.cancel()
 
         rng = random.SystemRandom()
-        await supervise(f"front {number}", TARGET, work, clock=self._clock, rng=rng, sockets=2)
+        await supervise(f"frontend {number}", TARGET, work, clock=self._clock, rng=rng, sockets=2)
 
     async def _serve(self, front: _Front, pid: int) -> None:
-        """Start to use a front, and return when it has ended."""
+        """Start to use a frontend, and return when it has ended."""
         try:
             front.has_certificate = await front.channel.ask(rpc_methods.BEGIN, self._plan(front.number))
             async with self._opening:
@@ -245,10 +245,10 @@ class FrontendPool:
             self._is_next.set()
             if sum(each.serves for each in self._running) == self._count:
                 self._has_begun.set()
-            _log.info("a front serves", extra={"front": front.number, "pid": pid})
+            _log.info("a frontend is serving", extra={"front": front.number, "pid": pid})
             await front.channel.ended.wait()
         except EngramError as error:
-            _log.error("a front did not begin: %s", error, extra={"front": front.number})
+            _log.error("a frontend failed to start: %s", error, extra={"front": front.number})
         finally:
             self._running = [each for each in self._running if each is not front]
             self._together.end(front.number)
@@ -261,7 +261,7 @@ class FrontendPool:
         timeout_s: float = ANSWER_S,
         must: bool = True,
     ) -> list[tuple[_Front, Told]]:
-        """Return the answers of all fronts. With `must`, a front that does not answer is stopped."""
+        """Return the answers of all frontends. With `must`, a frontend that does not answer is stopped."""
         fronts = [front for front in self._running if front.serves]  # a starting one has no data yet
         answers = await asyncio.gather(*(self._ask(front, topic, question, timeout_s, must=must) for front in fronts))
         return [answer for answer in answers if answer is not None]
@@ -275,7 +275,7 @@ class FrontendPool:
         except (EngramError, TimeoutError) as error:
             if must and not front.channel.ended.is_set():
                 reason = str(error) or f"no answer within {timeout_s:g} s"
-                _log.error("a front is ended: %s", reason, extra={"front": front.number, "asked": topic.name})
+                _log.error("stopping a frontend: %s", reason, extra={"front": front.number, "asked": topic.name})
                 front.channel.close()
             return None
 
@@ -284,6 +284,6 @@ class FrontendPool:
 
 
 async def _take(handing: socket.socket, passed: HttpConnections) -> None:
-    """Serve the connections over which a front passes on requests."""
+    """Serve the connections over which a frontend passes on requests."""
     async for connection, is_secure in handed_over(handing):
         await passed.take(connection, is_secure=is_secure)

@@ -1,4 +1,4 @@
-"""The process of a front: its parts, and its handlers for messages from the core."""
+"""The process of a frontend: its parts, and its handlers for messages from the main process."""
 
 import asyncio
 import logging
@@ -47,16 +47,16 @@ from engram.util.allocator import bound_memory, spare_collections
 from engram.util.clock import SystemClock
 
 TELL_S: Final = 10.0
-"""How often a front reports used keys to the core."""
+"""How often a frontend reports used keys to the main process."""
 
 STOP_S: Final = 2.5
-"""Timeout for requests in flight when the node stops: less than the core gives the front."""
+"""Timeout for requests in flight when the node stops: less than the main process gives the frontend."""
 
 _log = logging.getLogger(__name__)
 
 
 async def serve(sockets: Sequence[socket.socket]) -> None:
-    """Serve connections that arrive over the second socket; the first carries messages of the core. Return when that one is closed."""
+    """Serve connections that arrive over the second socket, until the first one, which carries RPC with the main process, is closed."""
     bound_memory()
     talking, handing = sockets
     match receive(handing)[0] + receive(handing)[0]:
@@ -102,12 +102,12 @@ def _tls_of(plan: FrontPlan) -> HttpTls | None:
     try:
         return HttpTls(certificate, key)
     except ConfigError as error:
-        _log.error("clients over TLS are left to the first process: %s", error, extra={"front": plan.number})
+        _log.error("TLS clients are left to the main process: %s", error, extra={"front": plan.number})
         return None
 
 
 class _Front:
-    """The parts of a front."""
+    """The parts of a frontend."""
 
     def __init__(
         self, loaded: _Loaded, channel: Channel, board: SharedState, handing: socket.socket, reads: SharedReads
@@ -170,7 +170,7 @@ class _Front:
         channel.meanwhile(front.run())
 
     async def run(self) -> None:
-        """Take the connections that the core hands over, until cancelled."""
+        """Take the connections that the main process hands over, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(watch_loop_lag(self.metrics, self._clock))
             tasks.create_task(self._aside.run())
@@ -186,7 +186,7 @@ class _Front:
                     await self._http.take(connection)
 
     def answers(self) -> Sequence[Answer]:
-        """Return the handler for each topic that the core may ask."""
+        """Return a handler for each RPC method that the main process may call."""
         return [
             rpc_methods.USE.by(self._use),
             rpc_methods.FORGET.by(self._forget),

@@ -1,7 +1,7 @@
-"""Reverse proxy from a front to the core's own HTTP server; requests and answers are streamed.
+"""Reverse proxy from a frontend to the main process's own HTTP server; requests and answers are streamed.
 
 The request line and headers are passed on as the client sent them. Each request has a connection of its own, which ends when the
-client's does, so the core notices slow and disconnected clients as if they were its own.
+client's does, so the main process notices slow and disconnected clients as if they were its own.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from engram.errors import OverloadedError, first_of
 from engram.node.frontends.fd_passing import send
 
 HEAD_BYTES_MAX: Final = 1024 * 1024
-"""Limit for the head of an answer; the core never writes nearly as much."""
+"""Limit for the head of an answer; the main process never writes nearly as much."""
 
 PIECE_BYTES: Final = 256 * 1024
 
@@ -29,7 +29,7 @@ EMPTY: Final = frozenset({204, 304})
 
 _CLIENT: Final = CLIENT.lower().encode()
 _NOT_PASSED: Final = frozenset({b"connection", b"keep-alive", b"upgrade", _CLIENT})
-"""Headers about the client's own connection, and the one that only a front may set."""
+"""Headers about the client's own connection, and the one that only a frontend may set."""
 
 
 class _Head(NamedTuple):
@@ -39,16 +39,16 @@ class _Head(NamedTuple):
 
 
 class ReverseProxy:
-    """The proxy to the core: `end` is the socket over which the core takes connections."""
+    """The proxy to the main process: `end` is the socket over which the main process takes connections."""
 
     def __init__(self, end: socket.socket) -> None:
         self._end = end
 
     async def __call__(self, request: web.BaseRequest, *, closes: bool = False) -> web.StreamResponse:
-        """Answer `request` with what the core answers; `closes` ends the connection after it.
+        """Answer `request` with what the main process answers; `closes` ends the connection after it.
 
         Raises:
-            OverloadedError: The core takes no more connections now.
+            OverloadedError: The main process takes no more connections now.
             ConnectionError: The client is gone, or the answer broke off.
         """
         reader, writer = await self._connect(is_secure=request.secure)
@@ -72,12 +72,12 @@ class ReverseProxy:
                 send(self._end, theirs.fileno(), is_secure=is_secure)
             except OSError as error:
                 ours.close()
-                raise OverloadedError("too many requests wait for the node's first process") from error
+                raise OverloadedError("too many requests wait for the node's main process") from error
         return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)
 
 
 class _Watch:
-    """Ends the connection to the core when the client is gone, as soon as a stream in the core would notice."""
+    """Ends the connection to the main process when the client is gone, as soon as a stream in the main process would notice."""
 
     def __init__(self, request: web.BaseRequest, writer: StreamWriter) -> None:
         self._request = request
@@ -119,7 +119,7 @@ async def _pass_on(
         return None
     finally:
         if uploading is not None:
-            uploading.cancel()  # the core has answered without the rest
+            uploading.cancel()  # the main process has answered without the rest
 
 
 def _head_of(request: web.BaseRequest) -> bytes:
@@ -138,10 +138,10 @@ async def _upload(request: web.BaseRequest, writer: StreamWriter) -> None:
             await writer.drain()
         if is_chunked:
             writer.write(b"0\r\n\r\n")
-    except web.RequestPayloadError:  # the body ends too early: the core answers with the error
+    except web.RequestPayloadError:  # the body ends too early: the main process answers with the error
         writer.write_eof()
     except ConnectionError:
-        pass  # the core has answered, and reads no more
+        pass  # the main process has answered, and reads no more
 
 
 async def _read_head(reader: StreamReader) -> _Head:

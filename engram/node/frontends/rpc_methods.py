@@ -1,6 +1,6 @@
-"""All messages between the core and its fronts, except requests that are passed on.
+"""The RPC methods between the main process and its frontends. Proxied HTTP requests do not use them.
 
-Fronts answer the topics up to STOP, the core those after it. The core also answers NEAREST, as its feeds do.
+Frontends handle the methods up to STOP, the main process those after it. The main process also handles NEAREST, as its feeds do.
 """
 
 from collections.abc import Sequence
@@ -21,9 +21,9 @@ class Embedding(NamedTuple):
     """The embedders that are in use."""
 
     is_inline: bool
-    """Whether messages get their vectors as they are written, by the built-in embedder. Else a worker of the core makes them."""
+    """Whether messages get their vectors as they are written, by the built-in embedder. Else a worker of the main process makes them."""
     has_builtin: bool
-    """Whether the built-in embedder made vectors. A front has no other embedder, and asks the core for VECTORS of those."""
+    """Whether the built-in embedder made vectors. A frontend has no other embedder, and calls EMBED_QUERY for the others."""
     has_others: bool
     lacks: bool
     """Whether some vectors are of a model that has no embedder here; every answer reports that."""
@@ -32,7 +32,7 @@ class Embedding(NamedTuple):
 
 
 class FrontPlan(msgspec.Struct, frozen=True):
-    """What a front needs to know to begin."""
+    """The settings that a frontend starts with."""
 
     number: int
     version: str
@@ -42,7 +42,7 @@ class FrontPlan(msgspec.Struct, frozen=True):
     short_term_count: int
     floor_index: int
     hosts: Sequence[str]
-    """Host names that requests may use; the core decides on requests with another one."""
+    """Host names that requests may use; the main process decides on requests with another one."""
     certificate: tuple[str, str] | None = None
     """The files of the certificate and its key, for TLS with clients; None: there is none."""
     is_tls_only: bool = False
@@ -50,7 +50,7 @@ class FrontPlan(msgspec.Struct, frozen=True):
     audit: str | None = None
     """The folder of the audit log of reads; None: reads are not audited."""
     reads_again: bool = False
-    """Whether the core has a reranker."""
+    """Whether the main process has a reranker."""
     finds_knowledge: bool = True
     """Whether rules find knowledge in messages."""
     collector: Collector | None = None
@@ -76,14 +76,14 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
 
 
 BEGIN: Final = RpcMethod("begin", FrontPlan, bool)
-"""Load the parts that take long. The answer says whether the front has a certificate for TLS."""
+"""Load the parts that take long. The answer says whether the frontend has a certificate for TLS."""
 OPEN: Final = RpcMethod("open", NoneType, NoneType)
 """Open the file of the read models, for the first time or because it was replaced."""
 USE: Final = RpcMethod("use", Embedding, NoneType)
 FORGET: Final = RpcMethod("forget", list[int], NoneType)
 """Forget deleted data of these sessions, named by their keys. Answered when none of it is left in memory."""
 COUNT: Final = RpcMethod("count", NoneType, list[Sample])
-"""Return your metrics."""
+"""Return the frontend's metrics."""
 DRAIN: Final = RpcMethod("drain", NoneType, NoneType)
 STOP: Final = RpcMethod("stop", NoneType, NoneType)
 """Finish what is under way. Answered when all connections are closed."""
@@ -95,13 +95,13 @@ WAIT: Final = RpcMethod("wait", tuple[int, float], NoneType)
 CATCH_UP: Final = RpcMethod("catch up", NoneType, NoneType)
 """To a follower; answered when all committed entries are applied, or after a short timeout."""
 VECTORS: Final = RpcMethod("vectors", tuple[str, str, dict[str, str]], Pools)
-"""Embed a query with the embedders that a front does not have: the query, its tenant, and the headers of the trace."""
+"""Embed a query with the embedders that a frontend does not have: the query, its tenant, and the headers of the trace."""
 RERANK: Final = RpcMethod("rerank", tuple[str, list[str]], list[float])
-"""Compare a query with texts by the reranker, which only the core has."""
+"""Compare a query with texts by the reranker, which only the main process has."""
 BUILT: Final = RpcMethod("built", tuple[int, RecallBlob], NoneType)
 """Store the index that a search had to build for a session: the session's key, and the index."""
 RECALLED: Final = RpcMethod("recalled", Recall, NoneType)
-"""Store a record of a context or search that a front answered."""
+"""Store a record of a context or search that a frontend answered."""
 USED: Final = RpcMethod("used", list[str], NoneType)
 """Ids of keys whose use today is not yet in the log."""
 REDIRECT: Final = RpcMethod("redirect", bytes, NoneType)

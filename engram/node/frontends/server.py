@@ -1,4 +1,4 @@
-"""The HTTP server of a node with fronts: it accepts connections, and gives each to a front."""
+"""The HTTP server of a node with frontends: it accepts connections, and gives each to a frontend."""
 
 import asyncio
 import errno
@@ -62,7 +62,7 @@ class ListeningSite(web.BaseSite):
 
 
 class FrontedServer(HttpServer):
-    """Serves the requests that fronts pass on, and clients that connect while no front is ready, until one is."""
+    """Serves the requests that frontends pass on, and clients that connect while no frontend is ready, until one is."""
 
     def __init__(
         self,
@@ -84,12 +84,12 @@ class FrontedServer(HttpServer):
         self._fronts = fronts
         self._sites: list[ListeningSite] = []
         self._is_asked = asyncio.Event()
-        """Set when this process has connections that a front should have."""
+        """Set when this process has connections that a frontend should have."""
         self._accepting: list[asyncio.Task[None]] = []
 
     @property
     def connections(self) -> int:
-        """Number of open connections, those of the fronts included."""
+        """Number of open connections, those of the frontends included."""
         return super().connections + self._direct.connections + self._fronts.connections
 
     async def start(self) -> None:
@@ -98,7 +98,7 @@ class FrontedServer(HttpServer):
         await super().start()
 
     async def run(self) -> Never:
-        """Accept connections, and keep the fronts running, until cancelled."""
+        """Accept connections, and keep the frontends running, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             self._accepting = [
                 tasks.create_task(self._accept(listener, site.tls, tasks))

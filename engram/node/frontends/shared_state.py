@@ -1,6 +1,6 @@
 """Shared memory of all processes of a node: applied index, leadership, version of the keys, closed connections.
 
-An acknowledged write must be visible to the next read on every front. SQLite makes the rows visible; the index that an answer
+An acknowledged write must be visible to the next read on every frontend. SQLite makes the rows visible; the index that an answer
 reports is here, written after the commit and before the acknowledgement. Reading it costs no system call and no query.
 """
 
@@ -32,11 +32,11 @@ class SharedState:
 
     @classmethod
     def make(cls) -> Self:
-        """Return a new board, filled with zeros."""
+        """Create new shared state, filled with zeros."""
         return cls(new_memory(_VALUES * _VALUE_BYTES))
 
     def show(self, end: socket.socket) -> None:
-        """Share this board with the process at the other end."""
+        """Send this state's file descriptor to the process at the other end of a socket."""
         send(end, self._number)
 
     @property
@@ -59,7 +59,7 @@ class SharedState:
 
     @property
     def is_open(self) -> bool:
-        """Whether all requests have the same rights. Else a front accepts valid keys only, and the core decides on the other requests."""
+        """Whether all requests have the same rights. Else a frontend serves only valid keys, and leaves the rest to the main process."""
         return bool(self._values[_IS_OPEN])
 
     @is_open.setter
@@ -76,13 +76,13 @@ class SharedState:
         self._values[_KEYS] = index
 
     def closed(self, front: int) -> int:
-        """Return how many connections that were handed to a front have ended."""
+        """Return how many connections that were handed to a frontend have ended."""
         return self._values[_CLOSED + front]
 
     def reopen(self, front: int) -> None:
-        """Reset the count of a front that is restarted."""
+        """Reset the count of a frontend that is restarted."""
         self._values[_CLOSED + front] = 0
 
     def count_closed(self, front: int) -> None:
-        """Count one more closed connection; called only by the front itself."""
+        """Count one more closed connection; called only by the frontend itself."""
         self._values[_CLOSED + front] += 1

@@ -1,4 +1,4 @@
-"""The keys that a front knows."""
+"""The keys that a frontend knows."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -33,7 +33,7 @@ class CountedReads(SharedReads):
 
 class Front(NamedTuple):
     store: PrimaryStore
-    """The read models, as the node's first process writes them."""
+    """The read models, as the node's main process writes them."""
     board: SharedState
     reads: CountedReads
     entrance: FrontEntrance

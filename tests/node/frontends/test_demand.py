@@ -1,4 +1,4 @@
-"""When a node that may have fronts starts them."""
+"""When a node that may have frontends starts them."""
 
 import itertools
 from collections.abc import Iterable
@@ -10,7 +10,7 @@ from engram.node.frontends import autoscale
 
 
 async def looks(monkeypatch: pytest.MonkeyPatch, shares: Iterable[float], connections: int) -> int:
-    """Return after how many looks fronts are started, when the loop took these shares of a core, and none from then on."""
+    """Return after how many looks frontends are started, when the loop took these shares of a core, and none from then on."""
     taken = itertools.chain([0.0], shares, itertools.repeat(0.0))
     spent = itertools.accumulate(share * autoscale.LOOK_S for share in taken)
     passed = (number * autoscale.LOOK_S for number in itertools.count())

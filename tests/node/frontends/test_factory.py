@@ -1,4 +1,4 @@
-"""How many fronts a node has, and what each may take."""
+"""How many frontends a node has, and what each may take."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A node with two fronts, in processes of their own: what clients see is what one process answers."""
+"""A node with two frontends, in processes of their own: what clients see is what one process answers."""
 
 import asyncio
 import http.client
@@ -50,7 +50,7 @@ class Answer:
 
 
 class Client:
-    """A client that keeps its connection, and with it its front."""
+    """A client that keeps its connection, and with it its frontend."""
 
     def __init__(self, port: int) -> None:
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
@@ -81,8 +81,8 @@ def wait_until(is_so: Callable[[], bool], what: str) -> None:
 
 
 def front_pids(server: ServerProcess) -> list[int]:
-    """Return the processes of fronts that began to serve, in order."""
-    return [int(pid) for pid in re.findall(r"a front serves .*pid=(\d+)", server.log)]
+    """Return the processes of frontends that began to serve, in order."""
+    return [int(pid) for pid in re.findall(r"a frontend is serving .*pid=(\d+)", server.log)]
 
 
 def lives(pid: int) -> bool:
@@ -100,7 +100,7 @@ def start(server: ServerProcess) -> None:
 
 @pytest.fixture(scope="module")
 def starting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
-    """A node that is ready, and whose fronts are about to be."""
+    """A node that is ready, and whose frontends are about to be."""
     settings = {"ENGRAM_FRONTS": str(FRONTS), "SUMMARIZER": "off", "ENGRAM_AUDIT": "reads", **measured()}
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), settings) as server:
         yield server
@@ -109,7 +109,7 @@ def starting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess
 
 @pytest.fixture(scope="module")
 def early(starting: ServerProcess) -> Iterator[Client]:
-    """A client that came before any front."""
+    """A client that came before any frontend."""
     with closing(Client(starting.port)) as client:
         client.connection.connect()
         client.connection.auto_open = 0
@@ -118,7 +118,7 @@ def early(starting: ServerProcess) -> Iterator[Client]:
 
 @pytest.fixture(scope="module")
 def server(starting: ServerProcess, early: Client) -> ServerProcess:
-    """The same node with all its fronts."""
+    """The same node with all its frontends."""
     assert early.ask("GET", "/sessions").status == 200
     wait_until(lambda: len(front_pids(starting)) == FRONTS, "all fronts serve")
     return starting
@@ -126,7 +126,7 @@ def server(starting: ServerProcess, early: Client) -> ServerProcess:
 
 @contextmanager
 def clients_of(server: ServerProcess) -> Iterator[Sequence[Client]]:
-    """Two clients, each of another front. Which one takes a connection is up to them: a busy machine lets one come first twice."""
+    """Two clients, each of another frontend. Which one takes a connection is up to them: a busy machine lets one come first twice."""
     found: dict[str, Client] = {}
     with ExitStack() as stack:
         for _ in range(CONNECTIONS_MAX):
@@ -154,7 +154,7 @@ def test_a_client_that_came_first_gets_a_front_and_keeps_its_connection(
 
 
 def test_connections_that_are_kept_are_spread_evenly(server: ServerProcess, early: Client) -> None:
-    early.close()  # it has a front, too
+    early.close()  # it has a frontend, too
     clients = [Client(server.port) for _ in range(8)]
 
     spread = Counter(client.ask("GET", "/sessions").process for client in clients)

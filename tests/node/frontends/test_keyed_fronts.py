@@ -1,4 +1,4 @@
-"""Fronts of a node that asks for keys: they let in who has a good one, and nobody else."""
+"""Frontends of a node that asks for keys: they let in who has a good one, and nobody else."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -18,7 +18,7 @@ OPERATOR = "an operator's key of the settings, long enough"
 class Node(NamedTuple):
     server: ServerProcess
     core: str
-    """The name of the first process in the ids of requests."""
+    """The name of the main process in the ids of requests."""
 
     def make_key(self, rights: Sequence[str], tenant: str = "default", **limits: str) -> tuple[str, str]:
         """Return the id and the text of a new key."""
@@ -46,7 +46,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture
 def clients(node: Node) -> Iterator[Sequence[Client]]:
-    """Two clients, each of another front."""
+    """Two clients, each of another frontend."""
     with ExitStack() as stack:
         yield [stack.enter_context(closing(Client(node.server.port))) for _ in range(FRONTS)]
 

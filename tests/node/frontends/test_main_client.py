@@ -1,4 +1,4 @@
-"""What a front asks the core for, over a socket as between the real processes."""
+"""What a frontend asks the main process for, over a socket as between the real processes."""
 
 import socket
 from collections.abc import AsyncIterator
@@ -32,7 +32,7 @@ async def core(tmp_path: Path) -> AsyncIterator[Node]:
 
 @asynccontextmanager
 async def front_of(core: Node) -> AsyncIterator[QueryVectorsStub]:
-    """Yield what a front of this node gets the vectors of queries from."""
+    """Yield what a frontend of this node gets the vectors of queries from."""
     services = core.services()
     assert isinstance(services.recorder, Recorder)
     ours, theirs = socket.socketpair()

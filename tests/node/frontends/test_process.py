@@ -1,4 +1,4 @@
-"""The process of a front, as it starts."""
+"""The process of a frontend, as it starts."""
 
 import socket
 import subprocess

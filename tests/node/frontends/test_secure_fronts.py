@@ -1,4 +1,4 @@
-"""Fronts of a node that speaks TLS with its clients."""
+"""Frontends of a node that speaks TLS with its clients."""
 
 import http.client
 import json
@@ -26,7 +26,7 @@ class SecureClient(Client):
 
 @pytest.fixture(scope="module")
 def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
-    """The port for TLS of a node with fronts."""
+    """The port for TLS of a node with frontends."""
     folder, port = tmp_path_factory.mktemp("node"), find_free_port()
     pair = Pair(Path(folder / "tls.crt"), Path(folder / "tls.key"))
     pair.write(issue(AUTHORITY))
