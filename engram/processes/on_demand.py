@@ -25,10 +25,10 @@ READY: Final = RpcMethod("ready", NoneType, NoneType)
 
 
 class OnDemandProcess:
-    """The interface to the process. `run` must be running."""
+    """A handle to the process. `run` must be running."""
 
     def __init__(self, name: str, target: str, *, clock: Clock, rng: random.Random, idle_s: float = IDLE_S) -> None:
-        """`name` and `target`: see `keep`."""
+        """`name` and `target`: see `supervise`."""
         self._name = name
         self._target = target
         self._clock = clock
@@ -40,10 +40,10 @@ class OnDemandProcess:
         self._channel: Channel | None = None
 
     async def ask(self, topic: RpcMethod[Asked, Told], question: Asked) -> Told | None:
-        """Return the answer; None: the process is not running, or has just ended, and the caller must do the work itself.
+        """Call a method and return its response; None: the process is not running, or has just exited, so the caller must do the work.
 
         Raises:
-            EngramError: The process answered with this error.
+            EngramError: The handler raised this error.
         """
         self._is_wanted.set()
         if self._channel is None:
@@ -55,7 +55,7 @@ class OnDemandProcess:
         return None
 
     async def run(self) -> Never:
-        """Keep the process while it is wanted, until cancelled."""
+        """Keep the process running while it is needed, until cancelled."""
         while True:
             await self._is_wanted.wait()
             with suppress(TimeoutError):

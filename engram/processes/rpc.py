@@ -1,7 +1,7 @@
-"""RPC between two processes: questions and answers over one Unix socket, in both directions.
+"""RPC between two processes: requests and responses over one Unix socket, in both directions.
 
-What is sent in one step of the event loop goes in one frame: with many requests under way, they share a system call and a wake-up
-at each end. Answers come in any order. An `EngramError` of the other side is raised here as it was there.
+Messages that are sent in one step of the event loop share a frame, and so a system call and a wake-up at each end. Responses may arrive
+in any order. An `EngramError` that a handler raises is raised again in the caller.
 """
 
 import asyncio
@@ -22,14 +22,14 @@ from engram.processes.rpc_method import Answer, Asked, Begun, RpcMethod, Told
 _LENGTH_BYTES: Final = 4
 _DONE: Final = ""
 _FAILED: Final = "!"
-"""In an answer, _DONE or _FAILED takes the place of the topic."""
+"""In a response, the `topic` field is _DONE or _FAILED instead of a method's name."""
 
 _log = logging.getLogger(__name__)
 
 
 class _Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
     number: int
-    """Of the question; negative in its answer, 0 in a note that gets none."""
+    """The id of a request; negated in its response; 0 in a notification, which gets no response."""
     topic: str
     data: bytes
 
@@ -49,7 +49,7 @@ _encoder = msgspec.msgpack.Encoder()
 
 class _Answers(dict[str, Answer]):
     def __missing__(self, topic: str) -> Answer:
-        raise FatalError(f"{topic!r} is not known here")
+        raise FatalError(f"{topic!r} is not a known RPC method")
 
 
 class Channel(asyncio.Protocol):
@@ -71,19 +71,19 @@ class Channel(asyncio.Protocol):
         self._last_number = 0
 
     def learn(self, answers: Iterable[Answer]) -> None:
-        """Answer these questions, too, from now on."""
+        """Register more handlers."""
         self._answers.update((answer.topic, answer) for answer in answers)
 
     def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
-        """Do `work` until the connection ends."""
+        """Run `work` as a task until the connection ends."""
         self._start(work, work)
 
     async def ask(self, topic: RpcMethod[Asked, Told], question: Asked | None = None) -> Told:
-        """Return the answer to a question.
+        """Call a method of the other process, and return its response.
 
         Raises:
-            TimedOutError: The other process ended before it answered.
-            EngramError: The other process answered with this error.
+            TimedOutError: The other process exited before it responded.
+            EngramError: The handler raised this error.
         """
         if self.ended.is_set():
             raise _gone(topic.name)
@@ -98,11 +98,11 @@ class Channel(asyncio.Protocol):
         return told
 
     def tell(self, topic: RpcMethod[Asked, None], note: Asked | None = None) -> None:
-        """Send a one-way message: there is no answer, and no error if the other process is gone."""
+        """Send a notification: there is no response, and no error if the other process is gone."""
         self._send(_Message(0, topic.name, topic.asked.encode(note)))
 
     def close(self) -> None:
-        """End the connection, and what is done for it."""
+        """Close the connection, and cancel its tasks."""
         if self._transport is not None:
             self._transport.abort()
         for task, awaited in self._working.items():
@@ -129,7 +129,7 @@ class Channel(asyncio.Protocol):
         del received[:start]
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - whatever the reason, it is gone
-        """Fail what has no answer yet."""
+        """Fail all pending calls."""
         self.ended.set()
         for answered in self._asked.values():
             if not answered.done():
@@ -186,7 +186,7 @@ class Channel(asyncio.Protocol):
 
     def _fail(self, message: _Message, error: BaseException) -> None:
         if not isinstance(error, EngramError):
-            _log.error("answering another process failed", exc_info=error, extra={"topic": message.topic})
+            _log.error("an RPC handler failed", exc_info=error, extra={"topic": message.topic})
             error = FatalError(type(error).__name__)
         if message.number:
             self._send(_Message(-message.number, _FAILED, _encoder.encode(_described(error))))
@@ -206,7 +206,7 @@ class Channel(asyncio.Protocol):
 
 @asynccontextmanager
 async def connected(end: socket.socket, answers: Iterable[Answer] = ()) -> AsyncIterator[Channel]:
-    """Talk over `end`, a connected Unix socket that is closed on leaving; `answers` are for what the other side asks."""
+    """Open a channel over a connected Unix socket, which is closed on exit; `handlers` answer the other side's calls."""
     async with asyncio.TaskGroup() as tasks:
         channel = Channel(answers, tasks)
         _ = await asyncio.get_running_loop().create_unix_connection(lambda: channel, sock=end)
@@ -226,7 +226,7 @@ def _described(error: EngramError) -> _Failure:
 
 
 def _restored(failure: _Failure) -> EngramError:
-    """Return the error that the other side described, without its constructor, which takes the parts of the message."""
+    """Rebuild the other side's error without calling its constructor, which takes the parts of the message rather than the message."""
     kind = _kinds(EngramError).get(failure.kind, FatalError)
     error = kind.__new__(kind, failure.detail)
     error.args = (failure.detail,)

@@ -1,4 +1,4 @@
-"""Topics: what one process can ask of another or tell it, each with the types of its question and of its answer."""
+"""Typed RPC methods: each has a name, a request type and a response type."""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -14,20 +14,20 @@ Told = TypeVar("Told")
 
 
 class Begun(NamedTuple, Generic[Told]):
-    """An answer that a future will bring, which costs less than a task."""
+    """A response that a future will provide, which is cheaper than a task."""
 
     result: asyncio.Future[Any]
     """Fails with an `EngramError` only."""
     made: Callable[[Any], Told]
-    """Converts its result to the answer."""
+    """Converts the future's result to the response."""
 
 
 Telling: TypeAlias = Begun[Told] | Coroutine[Any, Any, Told] | Told
-"""Return type of functions that answer."""
+"""What a handler may return."""
 
 
 class Answer(NamedTuple):
-    """The handler of a topic's questions."""
+    """The handler of one RPC method."""
 
     topic: str
     begin: Callable[[bytes], Telling[Any]]
@@ -47,7 +47,7 @@ class ValueCodec(Generic[T]):
 
 
 class RpcMethod(Generic[Asked, Told]):
-    """A kind of request between processes; `NoneType` where there is nothing to ask or to answer."""
+    """A method that one process can call in another. Use `NoneType` where there is no request or no response."""
 
     def __init__(self, name: str, asked: type[Asked], told: type[Told]) -> None:
         self.name = name
@@ -61,21 +61,21 @@ class RpcMethod(Generic[Asked, Told]):
     def by(self, function: Callable[[Asked], Telling[Told]]) -> Answer: ...
 
     def by(self, function: Callable[..., Telling[Told]]) -> Answer:
-        """Return a handler that calls `function`, without an argument where nothing is asked."""
+        """Return a handler that calls `function`, without an argument if the method has no request."""
         decode = self.asked.decode
         begin = (lambda _: function()) if self.asked.is_nothing else (lambda question: function(decode(question)))
         return Answer(self.name, begin, self.told.encode)
 
 
 def optional(kind: type[T]) -> type[T | None]:
-    """Return the type of an answer that may be None."""
+    """Return the type of a response that may be None."""
     return cast("type[T | None]", kind | None)
 
 
 def _plain(value: object) -> object:
     if isinstance(value, np.ndarray):
         return value.dtype.char, value.shape, value.tobytes()
-    raise NotImplementedError(f"no process can be told a {type(value).__name__}")
+    raise NotImplementedError(f"a {type(value).__name__} cannot be sent to another process")
 
 
 def _array(_: type, plain: tuple[str, tuple[int, ...], bytes]) -> object:

@@ -100,7 +100,7 @@ async def test_who_begins_later_learns_more_answers_and_works_until_the_end() ->
             ended.set()
 
     async with pair() as (here, there):
-        with pytest.raises(FatalError, match="'double' is not known here"):
+        with pytest.raises(FatalError, match="'double' is not a known RPC method"):
             await here.ask(DOUBLE, 1)
         there.learn([DOUBLE.by(double)])
         there.meanwhile(work())
@@ -146,7 +146,7 @@ async def test_a_bug_in_an_answer_is_an_error_of_the_question_alone(caplog: pyte
                 await here.ask(topic, 0)
             assert await here.ask(topic, 1) == 1
 
-    assert [record.message for record in caplog.records] == ["answering another process failed"] * 2
+    assert [record.message for record in caplog.records] == ["an RPC handler failed"] * 2
 
 
 async def test_questions_fail_when_the_other_end_is_gone() -> None:
