@@ -1,10 +1,10 @@
-"""The instruments, by name, and their exposition for Prometheus.
+"""The Prometheus metrics of a node, and their exposition.
 
-An attribute is called what its metric is called, without `engram_`. Edges count events on the instruments; what is a
-state (the log's indexes, the queue of pending work) is read from one `NodeState` when somebody scrapes, so pure modules
-never see this one. A `Metrics` has its own registry: every test makes a fresh one.
+Each attribute is named after its metric, without `engram_`. I/O code counts events on the instruments. Gauges (the log's indexes, the
+queue of pending work) are read from one `NodeState` at each scrape, so pure modules never import this one. Each `Metrics` has its own
+registry, so every test can make a fresh one.
 
-Labels hold words from fixed lists, and names of tenants, which operators gave them; never text or ids from a client.
+Labels hold words from fixed lists, and tenant names, which operators choose; never text or ids from a client.
 """
 
 import platform
@@ -73,9 +73,9 @@ class Metrics:
     memory_embedding_failures_total: Annotated[Counter, "Requests to an embedding server that failed, by kind.", "kind"]
     memory_embedding_queue_size: Annotated[Gauge, "Messages without a vector, those in progress included."]
     consolidations_total: Annotated[Counter, "Summaries that this node, as the leader, put in place."]
-    messages_consolidated_total: Annotated[Counter, "Messages that those stand for."]
+    messages_consolidated_total: Annotated[Counter, "Messages covered by those summaries."]
     summarization_duration_seconds: Annotated[Histogram, "Making one summary.", REMOTE_SECONDS, "model"]
-    summaries: Annotated[Gauge, "Summaries that are there, of all sessions."]
+    summaries: Annotated[Gauge, "Stored summaries of all sessions."]
     consolidation_queue_size: Annotated[Gauge, "Sessions that wait for a summary, as last seen."]
     memory_long_term_store_errors_total: Annotated[
         Counter, "Failures of LanceDB, by what was tried. No request fails for it.", "operation"
@@ -89,7 +89,7 @@ class Metrics:
     raft_commit_index: Annotated[Gauge, "Highest committed log index."]
     raft_applied_index: Annotated[Gauge, "Log index that reads see."]
     raft_is_leader: Annotated[Gauge, "1 on the leader, else 0."]
-    raft_members_away: Annotated[Gauge, "Members away, on the leader."]
+    raft_members_away: Annotated[Gauge, "Members that the leader cannot reach."]
     raft_leader_changes_total: Annotated[Counter, "Elections whose outcome this node has seen."]
     snapshot_build_total: Annotated[Counter, "Snapshots of this node's own: its base moved."]
     snapshot_install_total: Annotated[Counter, "Snapshots of another node that took the place of the log."]
@@ -111,18 +111,18 @@ class Metrics:
     read_model_digest_index: Annotated[Gauge, "Log index that the digests were taken at."]
     verify_findings: Annotated[Gauge, "Faults that the last verification of this node found."]
     http_requests_total: Annotated[Counter, "Requests answered.", "method", "route", "status"]
-    http_keyless_total: Annotated[Counter, "Without a key.", "route"]
+    http_keyless_total: Annotated[Counter, "Requests without an API key.", "route"]
     tenant_messages: Annotated[Gauge, "Messages of a tenant.", "tenant"]
     tenant_bytes: Annotated[Gauge, "Bytes of their text.", "tenant"]
-    tenant_requests_total: Annotated[Counter, "Requests that a tenant was let in with.", "tenant"]
-    http_at_work: Annotated[Gauge, "Requests at work."]
-    http_turned_away_total: Annotated[Counter, "Requests whose turn did not come, by reason.", "reason"]
+    tenant_requests_total: Annotated[Counter, "Authenticated requests, by tenant.", "tenant"]
+    http_at_work: Annotated[Gauge, "Requests in progress."]
+    http_turned_away_total: Annotated[Counter, "Requests rejected while queued, by reason.", "reason"]
     http_request_duration_seconds: Annotated[
         Histogram, "From a request's head to its answer.", REQUEST_SECONDS, "method", "route"
     ]
-    fronts: Annotated[Gauge, "Processes that answer HTTP beside the first one."]
-    disk_free_bytes: Annotated[Gauge, "Room on the disk, by what is on it.", "folder"]
-    last_backup_timestamp_seconds: Annotated[Gauge, "When a backup was last sent to its end."]
+    fronts: Annotated[Gauge, "Frontend processes that serve HTTP."]
+    disk_free_bytes: Annotated[Gauge, "Free disk space, by folder.", "folder"]
+    last_backup_timestamp_seconds: Annotated[Gauge, "When a backup last completed."]
     spans_dropped_total: Annotated[Counter, "Spans of traces that the collector did not get."]
     tls_expires_seconds: Annotated[Gauge, "Time left of a certificate, by listener.", "listener"]
     event_loop_lag_seconds: Annotated[Histogram, "How late the event loop woke a timer.", REQUEST_SECONDS]
@@ -134,7 +134,7 @@ class Metrics:
             setattr(self, name, _made(f"engram_{name}", declared, self.registry))
         self._failures: Mapping[str, int] = {}
         """Values at the last scrape."""
-        self.build_info = Info("engram_build", "What runs here.", registry=self.registry)
+        self.build_info = Info("engram_build", "Versions of engram and Python.", registry=self.registry)
         self.build_info.info({"version": version, "python": platform.python_version()})
         ProcessCollector(registry=self.registry)
 

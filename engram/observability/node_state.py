@@ -38,4 +38,4 @@ class NodeState(NamedTuple):
     certificates_left_s: Mapping[str, float] = {}
     """For how long each certificate is still valid, by its listener; negative: it has expired."""
     fronts: int = 0
-    """Processes that answer HTTP beside the first one."""
+    """Frontend processes that serve HTTP."""

@@ -84,7 +84,7 @@ def collector_of(
     kind = sampler.removeprefix(BY_SENDER)
     if kind not in SAMPLERS:
         raise ConfigError(
-            f"OTEL_TRACES_SAMPLER is {sampler!r}; it takes {', '.join(SAMPLERS)}, each also behind {BY_SENDER}"
+            f"OTEL_TRACES_SAMPLER is {sampler!r}; it takes {', '.join(SAMPLERS)}, each optionally prefixed with {BY_SENDER}"
         )
     own = SAMPLERS[kind]
     told = {name.strip().lower(): unquote(value.strip()) for name, _, value in pairs}
@@ -251,12 +251,12 @@ class Tracer:
         return headers
 
     def go_on(self, headers: Mapping[str, str]) -> None:
-        """Do what `tracing.go_on` does."""
+        """Continue the trace that `headers` name in the current task."""
         _current.set(Trace(self._span_of(self._extract(headers)), self._clock.now_ms(), self._clock))
 
     @contextmanager
     def asking(self, operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
-        """Do what `tracing.asking` does: within the current request, or else in a trace of its own."""
+        """Trace a request to a model's server: within the current request's trace, or else in a new one."""
         trace = _current.get()
         around = None if trace is None else self._within(trace.span)
         said: dict[str, Any] = {
@@ -298,7 +298,7 @@ class Tracer:
         span.end(end_ns)
 
     def _draw(self, trace: Trace) -> None:
-        """Make a span of each stage, within the shortest one that it was part of."""
+        """Emit a span for each stage, as a child of the shortest stage that contains it."""
         drawn: list[tuple[_Stage, Any]] = []
         for stage in sorted(trace.stages, key=lambda each: each.began_s - each.ended_s):
             around = [
