@@ -1,4 +1,4 @@
-"""Certificates: read from files and checked, renewed while the node runs, and made for the nodes of a cluster.
+"""Certificates: loaded from files and validated, reloaded while the node runs, and issued for the nodes of a cluster.
 
-`x509` alone needs the library `cryptography`, which takes long to import: most nodes have no certificates, and never do.
+Only `x509` needs the library `cryptography`, which is slow to import. Most nodes have no certificates, and never import it.
 """

@@ -20,7 +20,7 @@ _name = re.compile(r"node-([1-9][0-9]*)\.engram")
 
 
 class NodePem(NamedTuple):
-    """What a node shows, and whom it trusts, in PEM."""
+    """A node's trusted roots, certificate and key, in PEM."""
 
     roots: bytes
     certificate: bytes

@@ -1,4 +1,4 @@
-"""Certificates that are renewed while the node runs: their files are looked at again and again."""
+"""Reloads certificates while the node runs, by polling their files."""
 
 import asyncio
 import logging
@@ -14,17 +14,17 @@ from engram.util.clock import Clock
 T = TypeVar("T")
 
 LOOK_S: Final = 10.0
-"""How often the files are looked at."""
+"""How often the files are checked for changes."""
 
 DAY_S: Final = 86_400
 WARN_S: Final = 14 * DAY_S
-"""How long before its end a certificate is warned of, once a day."""
+"""How long before a certificate expires the daily warnings begin."""
 
 _log = logging.getLogger(__name__)
 
 
 class Made(NamedTuple, Generic[T]):
-    """What was made of the files."""
+    """The object that was built from a certificate's files, and when the certificate expires."""
 
     value: T
     expires_at_s: float
@@ -32,7 +32,7 @@ class Made(NamedTuple, Generic[T]):
 
 
 class Renewable(Generic[T]):
-    """The certificate of a listener, and what connections need of it."""
+    """The certificate of a listener, which is reloaded when its files change."""
 
     def __init__(self, listener: str, paths: Sequence[Path], make: Callable[[Sequence[bytes]], Made[T]]) -> None:
         """Read `paths`; `make` raises ValueError for contents that cannot be used. May block.
@@ -46,7 +46,7 @@ class Renewable(Generic[T]):
         self._paths = paths
         self._make = make
         self._seen: Sequence[bytes] = ()
-        """Contents at the last look, good or not."""
+        """The file contents at the last check, valid or not."""
         try:
             self._seen = self._contents()
             self._made = make(self._seen)
@@ -55,7 +55,7 @@ class Renewable(Generic[T]):
 
     @property
     def value(self) -> T:
-        """What new connections take."""
+        """What new connections use, such as an SSL context."""
         return self._made.value
 
     @property
@@ -64,7 +64,7 @@ class Renewable(Generic[T]):
         return self._made.expires_at_s
 
     def look(self) -> None:
-        """Take new files into use. What cannot be used is logged, and the old certificate stays. May block."""
+        """Reload the files if they have changed. Invalid files are logged, and the old certificate stays in use. May block."""
         try:
             contents = self._contents()
             if contents == self._seen:
@@ -81,7 +81,7 @@ class Renewable(Generic[T]):
         _log.info("a new certificate is in use", extra={"listener": self.listener, "until": date_of(self.expires_at_s)})
 
     async def keep_new(self) -> Never:
-        """Look at the files every LOOK_S, until cancelled."""
+        """Check the files every RELOAD_INTERVAL_S, until cancelled."""
         while True:
             await asyncio.sleep(LOOK_S)
             await asyncio.to_thread(self.look)
@@ -98,7 +98,7 @@ class Renewable(Generic[T]):
 
 
 class Renewal:
-    """Keeps the certificates of a node new, and warns of those that end soon."""
+    """Reloads a node's certificates, and warns of those that expire soon."""
 
     def __init__(self, certificates: Sequence[Renewable[Any]], clock: Clock) -> None:
         self._certificates = certificates
@@ -107,7 +107,7 @@ class Renewal:
         self._warned_s: dict[str, float] = {}
 
     async def run(self) -> None:
-        """Look at the files every LOOK_S, and when somebody says that they are new, until cancelled."""
+        """Check the files every RELOAD_INTERVAL_S, and on request, until cancelled."""
         while True:
             self._warn()
             with suppress(TimeoutError):
@@ -118,7 +118,7 @@ class Renewal:
                 await asyncio.to_thread(certificate.look)
 
     def look_now(self) -> None:
-        """Have the files looked at, without waiting for that."""
+        """Request a check of the files, without waiting for it."""
         self._wake.set()
 
     def left_s(self) -> dict[str, float]:

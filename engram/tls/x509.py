@@ -17,11 +17,11 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 SLOW_CLOCKS = timedelta(hours=1)
-"""New certificates are valid since then, for machines whose clocks are behind."""
+"""New certificates are backdated by this much, for machines whose clocks are behind."""
 
 
 class Certificate(NamedTuple):
-    """What a certificate says."""
+    """The host names and the expiry of a certificate."""
 
     names: frozenset[str]
     """Host names that it is for."""
@@ -37,16 +37,16 @@ class Issued(NamedTuple):
 
 
 def read(chain: bytes, key: bytes) -> Certificate:
-    """Return what the first certificate of `chain` says, which is that of `key`.
+    """Parse the first certificate of `chain`, and check that it matches `key`.
 
     Raises:
-        ValueError: It is not, or one of them cannot be read.
+        ValueError: They do not match, or one of them cannot be parsed.
     """
     first = _certificates(chain)[0]
     try:
         private = load_pem_private_key(key, None)
     except TypeError:
-        raise ValueError("the key is encrypted, and nobody is there to type its password") from None
+        raise ValueError("the key is encrypted, and a node cannot prompt for its password") from None
     except (ValueError, UnsupportedAlgorithm):
         raise ValueError("the key is not a private key in PEM, or not a whole one") from None
     if first.public_key() != private.public_key():
@@ -55,10 +55,10 @@ def read(chain: bytes, key: bytes) -> Certificate:
 
 
 def issuer_expires_at_s(chain: bytes, roots: bytes) -> float:
-    """Return when the certificate expires, since the Unix epoch, that issued the first one of `chain`.
+    """Return when the issuer of the first certificate of `chain` expires, in seconds since the Unix epoch.
 
     Raises:
-        ValueError: It is neither in `roots` nor in the chain.
+        ValueError: The issuer is neither in `roots` nor in the chain.
     """
     first, *others = _certificates(chain)
     for issuer in [*others, *_certificates(roots)]:
@@ -79,7 +79,7 @@ class Authority:
 
     @classmethod
     def new(cls, name: str, *, now_ms: int, days: int) -> Self:
-        """Make one that is valid for so many days."""
+        """Generate an authority that is valid for `days` days."""
         key = ec.generate_private_key(ec.SECP256R1())
         subject = _subject(name)
         certificate = (
@@ -92,10 +92,10 @@ class Authority:
 
     @classmethod
     def load(cls, certificate: bytes, key: bytes) -> Self:
-        """Take one that was made before.
+        """Load an existing authority.
 
         Raises:
-            ValueError: These are not its files.
+            ValueError: The certificate or the key is invalid.
         """
         read(certificate, key)
         private = load_pem_private_key(key, None)

@@ -25,7 +25,7 @@ def parse_address(value: str, *, port_min: int = 0) -> Address:
     host, colon, port = value.rpartition(":")
     bracketed = host.startswith("[") and host.endswith("]")
     if not colon or not host.strip("[]") or (":" in host and not bracketed) or any(map(str.isspace, value)):
-        raise ValueError("it takes host:port; an IPv6 host stands in brackets, as in [::1]:3000")
+        raise ValueError("it takes host:port; an IPv6 host goes in brackets, as in [::1]:3000")
     if not (port.isascii() and port.isdigit()) or not port_min <= int(port) <= PORT_MAX:
         raise ValueError(f"its port must be from {port_min} to {PORT_MAX}")
     return Address(host[1:-1] if bracketed else host, int(port))
