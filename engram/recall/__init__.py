@@ -1,7 +1,14 @@
-"""Finding and packing memories: search, rank, and fit into the token budget. docs/recall.md has the recipe, step by step.
+"""Finding and packing memories: search, rank, and fit into the token budget. docs/recall.md describes the algorithm step by step.
 
-A session has a recall index of its own (`index/session.py`): hashes of words, int8 vectors, who spoke and when, but no text. Indexes in use
-are in an LRU of bounded bytes; a sealed copy lies in the primary store, so a start loads none. A wider scope is searched as the union of
-its sessions, with statistics summed; in one with more than 200 000 messages only chosen sessions are searched (`scope_pruning.py`). During a change
-of the embedder there are vectors of both models, each compared with its own model's query vector (`index/embedding_spaces.py`).
+* `text` turns text into terms, and recognizes languages, dates, identifiers and standing instructions.
+* `index` keeps one recall index per session: word hashes, int8 vectors, speakers and times, but no text. Indexes in use are in an LRU cache
+  of bounded size; a serialized copy is in the primary store, so none is loaded at startup.
+* `ranking` scores the rows of the indexes. A wider scope is ranked as the union of its sessions, with their statistics summed.
+* `search` ties these together and reads the messages of the hits. In a scope of more than 200 000 messages only some sessions are searched
+  (`scope_pruning`). `documents` searches JSON documents with the same index and ranking code.
+* `context` builds a prompt context from a search and the session's own state.
+* `as_of` runs the same searches and contexts at an earlier log index, and `diff` compares two log indexes.
+
+While the embedder is being changed there are vectors of both models, each compared with the query vector of its own model
+(`index/embedding_spaces.py`).
 """

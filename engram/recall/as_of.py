@@ -1,4 +1,4 @@
-"""Reads as of an earlier log index: the same reader, searcher and recipe, on reads and indexes up to that index."""
+"""Reads as of an earlier log index: the usual context reader, searcher and ranking, on reads and indexes cut off at that index."""
 
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
@@ -16,7 +16,7 @@ from engram.util.clock import Clock, SystemClock
 
 
 class AsOfSearcher:
-    """Searches sessions as they were."""
+    """Searches sessions as they were at an earlier log index."""
 
     def __init__(self, reads: PastReads, searcher: Searcher, *, models: Collection[str]) -> None:
         self._reads = reads
@@ -25,9 +25,9 @@ class AsOfSearcher:
         """Models of query vectors: vectors of other models cannot be compared with them."""
 
     async def search(self, scope: Sequence[SessionRow], wanted: SearchRequest) -> SearchResult:
-        """Return the messages of `scope` that fit best; the rows come from the same past.
+        """Return the best matching messages of `scope`, whose rows must be of the same log index.
 
-        Degraded also where messages had vectors of another model then: they are found by their words and times.
+        The result is also degraded if messages had vectors of another model at that time: those are found by words and time only.
         """
         cuts = {row.session_key: await self._reads.cut(row) for row in scope}
         foreign = {key: cut._replace(vectors=()) for key, cut in cuts.items() if not cut.models <= self._models}
@@ -36,7 +36,7 @@ class AsOfSearcher:
 
 
 class Past(NamedTuple):
-    """Answers reads at one log index."""
+    """The reads, searcher and context reader for one log index."""
 
     reads: PastReads
     searches: AsOfSearcher
@@ -47,12 +47,12 @@ class Past(NamedTuple):
         return await time_index.time_at(self.reads.present, self.reads.log, self.reads.horizon)
 
     async def whole_session(self, session: SessionRow) -> SessionRow:
-        """Return a session with the counts of the moment, which its row alone does not have."""
+        """Return a session with its counts at that log index, which its row alone does not have."""
         return await self.reads.whole_session(session)
 
 
 class AsOfReader:
-    """Answers reads as of earlier log indexes, from the present read models and the log. Holds no state."""
+    """Serves reads as of earlier log indexes, from the current read models and the log. Stateless."""
 
     def __init__(
         self,
@@ -82,7 +82,7 @@ class AsOfReader:
         return await time_index.index_at(self.present, self.log, at_ms, self._clock.now_ms())
 
     def at(self, log_index: int) -> Past:
-        """Return what answers reads as of `log_index`, which has been applied."""
+        """Return the services that read as of `log_index`, which must have been applied."""
         reads = PastReads(self.present, self.log, log_index)
         searches = AsOfSearcher(reads, self._searcher, models=self._models)
         contexts = ContextReader(reads, searches, self._tokens, short_term_count=self._short_term_count)

@@ -1,6 +1,6 @@
 """What changed in a session, or in a namespace of documents, between two log indexes.
 
-It is told by the read models at both, and by the events of the timeline between them.
+The diff is computed from the read models at both indexes, and from the events of the session's timeline between them.
 """
 
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -25,7 +25,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import Decoded
 
 CHANGES_MAX: Final = 10_000
-"""Entries of a session's timeline that a difference goes through: about two seconds, and some megabytes of an answer."""
+"""Entries of a session's timeline that a diff may cover: about two seconds, and a response of some megabytes."""
 
 PAGE_ENTRIES: Final = 512
 PAGE_MESSAGES: Final = 32
@@ -54,10 +54,10 @@ class SummaryChange(NamedTuple):
 
 
 class Difference(NamedTuple):
-    """What changed. Of what is deleted by now there is only the id, with its last deletion."""
+    """What changed in a session. Anything that has been deleted since appears only as its id, with its last deletion."""
 
     before: SessionRow | None
-    """None: the session was not there yet."""
+    """None: the session did not exist yet."""
     after: SessionRow
     added: list[MessageRow]
     deleted: Mapping[str, int]
@@ -70,18 +70,18 @@ class Difference(NamedTuple):
 
 
 class DocumentChange(NamedTuple):
-    """A document that got a value."""
+    """A document that was written."""
 
     before: RecordRow | None
-    """None: it was not there."""
+    """None: it did not exist."""
     after: RecordRow
 
 
 class DocumentsDifference(NamedTuple):
-    """What changed in a namespace. Of what is deleted by now there is only the hash of its key, with its last deletion."""
+    """What changed in a namespace. A document that has been deleted since appears only as the hash of its key, with its last deletion."""
 
     changed: Sequence[DocumentChange]
-    """In order of the versions that they had in the end."""
+    """In order of their final versions."""
     deleted: Mapping[str, int]
     """Name of the record -> log index of its deletion."""
 
@@ -163,7 +163,7 @@ async def difference_of_documents(
 
 
 def _up_to(log_index: int, gone: Mapping[str, int]) -> dict[str, int]:
-    """Return the deletions up to a log index. `gone` has the last event of each id: earlier ones are erased entries."""
+    """Return the deletions up to a log index. `deletions` has the last event of each id: earlier ones are erased entries."""
     return {identifier: index for identifier, index in gone.items() if index <= log_index}
 
 

@@ -1,8 +1,8 @@
-"""Scopes that are too wide to be searched whole: which of their sessions take part.
+"""Chooses the sessions to search when a scope is too large to be searched whole.
 
-Half of the room goes to the sessions with the messages nearest to the query, which the long-term store finds among all
-of the scope. The rest goes to those that it does not hold yet, and then to the latest. Where it cannot say, the latest
-have all of the room. The same state and the same answer of the store choose the same sessions.
+Half of the row limit goes to the sessions with the messages nearest to the query, which the long-term store finds in the whole scope. The
+rest goes to sessions that the store does not have yet, and then to the latest. If the store is unavailable, the latest get the whole limit.
+The choice is deterministic, given the state and the store's response.
 """
 
 from collections.abc import Iterable, Sequence
@@ -38,18 +38,18 @@ class Chosen(NamedTuple):
     sessions_left_out: int = 0
     messages_left_out: int = 0
     by: ChosenBy | None = None
-    """None: nothing had to be chosen."""
+    """None: the scope was not pruned."""
 
 
 class Neighbours(Protocol):
-    """The long-term store, or the way to it."""
+    """The long-term store, or a proxy for it."""
 
     @property
     def space(self) -> Space:
-        """Whose vectors are in the store."""
+        """The embedding space of the store's vectors."""
 
     async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
-        """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot say."""
+        """Return the `k` chunks of `scope` nearest to `vector`; None if the store is unavailable."""
 
 
 class ScopePruner:
@@ -66,8 +66,8 @@ class ScopePruner:
     async def choose(self, sessions: Sequence[SessionRow], vectors: Towards, where: Condition | None) -> Chosen:
         """Return which of `sessions` to search.
 
-        `vectors` are the query's; without one of the store's model only the latest are chosen. Sessions without a
-        message that can fit `where` get the remaining room, for the statistics.
+        `vectors` are the query's; without one of the store's model only the latest are chosen. Sessions in which no message can match
+        `where` get what is left of the limit, for the statistics.
         """
         fitting = [session for session in sessions if where is None or may_hold(where, session)]
         nearest = await self._nearest(sessions, fitting, vectors)
@@ -92,7 +92,7 @@ class ScopePruner:
         return await self._neighbours.nearest(vector, _scope(sessions, fitting), NEAREST_ROWS)
 
     def _order(self, sessions: Sequence[SessionRow], nearest: Nearest | None) -> list[SessionRow]:
-        """Return the sessions, those first that should take part first; the nearest ones more than once."""
+        """Return the sessions in order of priority; the nearest ones occur more than once."""
         latest = _latest_first(sessions)
         if nearest is None:
             return latest
@@ -102,14 +102,14 @@ class ScopePruner:
 
 
 def _found(sessions: Sequence[SessionRow], nearest: Nearest) -> list[SessionRow]:
-    """Return the sessions of the hits, in their order. What an earlier session of the same id said is passed over."""
+    """Return the sessions of the hits, in their order. Hits from an earlier session with the same id are skipped."""
     by_id = {session.session_id: session for session in sessions}
     hits = ((by_id.get(hit.session_id), hit.log_index) for hit in nearest.hits)
     return [session for session, log_index in hits if session is not None and log_index >= session.session_key]
 
 
 def _filled(order: Iterable[SessionRow], rows_max: int) -> dict[int, SessionRow]:
-    """Return, by their keys, the first of the sessions that have room together; the very first one always has."""
+    """Return, by key, the first sessions that together have at most `rows_max` messages; the very first is always taken."""
     filled: dict[int, SessionRow] = {}
     room = rows_max
     for session in order:

@@ -165,7 +165,7 @@ class TestSearching:
 
         assert [hit.key for hit in below.search(filter={"eq": {'["a.b"]': 1, '["*"]': 2}}).results] == ["odd"]
         assert below.search(filter={"eq": {"a.b": 1}}).results == []
-        with pytest.raises(InvalidError, match="is no path"):
+        with pytest.raises(InvalidError, match="is not a valid path"):
             below.search(filter={"eq": {'["a': 1}})
 
     def test_namespaces_are_listed_from_here_down(self, engram: Engram, session_id: str) -> None:

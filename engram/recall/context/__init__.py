@@ -1,6 +1,11 @@
-"""What goes into a context, and how it is written.
+"""Builds a prompt context within a token budget. `reader` does all I/O and runs these steps; the rest is pure.
 
-`reader` does the I/O; the rest is pure. `question` says what to search for. Within that search, from the indexes alone, `related` filters the
-hits and `selection` adds what they bring along. Once the texts are read, `memories` drops those that say nothing and cuts long ones to a
-`passage`. `choosing` and `packing` fill the budget, `render` writes the text, and `answer` says where each piece comes from.
+1. `recent_messages` takes the conversation, and `query` derives the search query from it (`find_question` locates a question in pasted text).
+2. During the search, from the indexes alone, `relevance` filters the hits and `memory_selection` adds related messages.
+3. Once the texts are read, `memories` drops uninformative ones and cuts long ones to a passage (`passage_extraction`).
+4. `facts`, `knowledge`, `instructions` and `sections` build the list sections, and `tool_calls` pairs calls with their results. Together
+   with the hits and the conversation these are the candidates (`inputs`).
+5. `budget_fill` allocates the budget (`budget`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
+   the text (`render`), and starts over if it is too long.
+6. `response` adds the source of each piece (`items`) and, on request, the messages for a model's API (`chat_messages`).
 """

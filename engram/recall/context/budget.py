@@ -1,4 +1,4 @@
-"""What was chosen for a context so far, and what the next piece would cost. Pure."""
+"""The state of budget allocation: what a context includes so far, and what the next piece would cost. Pure."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -21,7 +21,7 @@ from engram.recall.text.small_talk import only_agrees
 
 
 class TokenAllowance(NamedTuple):
-    """Tokens that a shortened message may cost, and what the whole one would."""
+    """The tokens granted to a shortened message, and the cost of the whole message."""
 
     given: int
     wanted: int
@@ -29,22 +29,22 @@ class TokenAllowance(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class Choice:
-    """What was chosen so far, and its cost without the joiners between sections."""
+    """The pieces included so far, and their cost without the joiners between sections."""
 
     budget: int
     costs: Costs
     material: ContextCandidates
     spent: int = 0
     listed: dict[SectionName, dict[int, int]] = field(default_factory=dict)
-    """What each piece that is shown costs, by the identity of its row."""
+    """For each list section, the cost of each included piece, by the `id()` of its row."""
     turns: set[tuple[int, int]] = field(default_factory=set)
     shortened: dict[tuple[int, int], TokenAllowance] = field(default_factory=dict)
-    """Those of `turns` that have no room as a whole, the most needed one first."""
+    """Those of `turns` that do not fit whole, the most important first."""
     beside: dict[tuple[int, int], TokenAllowance] = field(default_factory=dict)
-    """The same for messages that are shown next to a hit in the conversation."""
+    """The same for messages that are included next to a hit in the conversation."""
     memories: dict[tuple[int, int], MessageRow] = field(default_factory=dict)
     texts: set[str] = field(default_factory=set)
-    """Texts that are shown as a message already, or that were asked."""
+    """Texts of the messages already included, and of the question."""
 
     @property
     def room(self) -> int:
@@ -55,7 +55,7 @@ class Choice:
         return known in self.turns or known in self.memories or message.text.strip() in self.texts
 
     def lacks_anchor(self, hit: Hit) -> bool:
-        """Return whether a hit comes along with a message that the context does not have."""
+        """Return whether a hit depends on an anchor message that the context does not include."""
         if hit.anchor is None or hit.anchor in self.memories:
             return False
         anchor = self.material.offered(hit.anchor)
@@ -66,7 +66,7 @@ class Choice:
         return not (is_awaited and near_enough(anchor, self.material.similarity_threshold))
 
     def lacks_question(self, message: MessageRow) -> bool:
-        """Return whether a message is a mere yes or no, and the one that it answers is not among the memories."""
+        """Return whether a message is a bare yes or no whose question is not among the memories."""
         return only_agrees(message.text) and (message.session_key, message.ordinal - 1) not in self.memories
 
     def cost_of_memory(self, message: MessageRow) -> int:
@@ -101,7 +101,7 @@ class Choice:
         self.texts.add(message.text.strip())
 
     def add_turns(self, messages: Sequence[MessageRow], cost: int) -> None:
-        """Add messages to the conversation, which cost so much without its heading."""
+        """Add messages to the conversation; `cost` excludes its heading."""
         self.spent += self.cost_of_heading + cost
         self.turns.update(map(identity, messages))
         self.texts.update([message.text.strip() for message in messages])

@@ -1,7 +1,7 @@
-"""Choosing what goes into a context, by value and cost. Pure.
+"""Budget allocation: chooses what goes into a context, by value and cost. Pure.
 
-Facts, summaries and memories, as they are offered, are shown whole or not at all. Of the conversation, the user's last message and the newest exchange are
-always needed: if they do not fit, they are shortened.
+Facts, summaries and memories are included whole or not at all. The user's last message and the newest exchange are always included: if they
+do not fit, they are shortened.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,19 +29,19 @@ FACTS_SHARE: Final = 1 / 2
 """Share for core facts of the budget left after the user's last message, before the conversation and memories get theirs."""
 
 WISHES_SHARE: Final = 1 / 8
-"""Share of the budget for standing wishes."""
+"""Share of the budget for standing instructions."""
 
 TODAY_SHARE: Final = 1 / 4
 """Share of the budget for the date, which takes 14 tokens."""
 
 KNOWN_SHARE: Final = 1 / 10
-"""Share of the budget for what is true now, ..."""
+"""Share of the budget for the knowledge section, ..."""
 
 KNOWN_TOKENS: Final = 60
 """... the minimum, where half of the budget allows it: two or three lines, ..."""
 
 KNOWN_TOKENS_MAX: Final = 400
-"""... and the maximum, some twenty lines: each costs time in every context, and the question has chosen the first ones."""
+"""... and the maximum, about twenty lines: each costs time in every context, and the first ones match the question best."""
 
 TASK_SHARE: Final = 1 / 4
 """Share of the budget that is reserved for the user's last message before facts are added, ..."""
@@ -53,13 +53,13 @@ SHORTENED_SHARE: Final = 1 / 2
 """Share of the remaining budget that a long message gets at first. At the end it gets what is left over."""
 
 LONG_TOKENS: Final = 200
-"""A longer message is shortened before it ends the conversation: a pasted log, a long answer."""
+"""A longer message, such as a pasted log or a long answer, is shortened so that older messages still fit."""
 
 TURN_TOKENS_MIN: Final = 10
 """Minimum for a shortened message: fewer tokens show nothing of it."""
 
 OTHERS_TOKENS_MIN: Final = 32
-"""Minimum for a shortened message that the agent does not need to go on; with less room it is left out."""
+"""Minimum for a shortened message that the agent does not need to continue; with fewer tokens it is left out."""
 
 STEPS: Final = 64
 """Number of lengths that a shortened message can have in one budget."""
@@ -67,16 +67,16 @@ STEPS: Final = 64
 FIRST_HITS: Final = 10
 
 SHORT_TOKENS: Final = 50
-"""A message of up to so many tokens gets room right after the hit that brings it along."""
+"""A message of up to this many tokens is added right after its anchor hit."""
 
 NOTHING_SPOKEN: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
 
 LINE_TOKENS: Final = 20
-"""Estimated cost of a memory in addition to its text, for comparing worth and cost."""
+"""Estimated cost of a memory in addition to its text, for weighing rank against cost."""
 
 
 def choose(material: ContextCandidates, max_tokens: int, budget: int, costs: Costs) -> Choice:
-    """Return the most valuable choice with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
+    """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
     choice = Choice(budget=budget, costs=costs, material=material)
     is_asked = material.asked is None and bool(material.hits)
     _choose_listed(choice, "wishes", int(max_tokens * WISHES_SHARE))
@@ -101,7 +101,7 @@ def choose(material: ContextCandidates, max_tokens: int, budget: int, costs: Cos
         _choose_memories(choice, outside, material.memories_max, int(choice.room * MEMORIES_SHARE), spoken)
     else:
         newest = _least_of_newest(choice, material)
-        # An unanswered message of the user gets room for its whole text, if it is not too long.
+        # An unanswered message of the user gets tokens reserved for its whole text, if it is not too long.
         held = (
             min(
                 _cost_of_task(choice, material.task[-1:]), TASK_TOKENS if newest else max(choice.room // 2, TASK_TOKENS)
@@ -126,12 +126,12 @@ def choose(material: ContextCandidates, max_tokens: int, budget: int, costs: Cos
 
 
 def room_for_known(max_tokens: int) -> int:
-    """Return how many tokens of a budget are for what is true now."""
+    """Return how many tokens of a budget go to the knowledge section."""
     return min(max(int(max_tokens * KNOWN_SHARE), min(KNOWN_TOKENS, max_tokens // 2)), KNOWN_TOKENS_MAX)
 
 
 def share_out(room: int, wanted: Sequence[int]) -> list[int]:
-    """Fair split of `room`: small wants in full, the rest in equal shares."""
+    """Split `total_tokens` fairly: small costs are granted in full, the rest in equal shares."""
     given = [0] * len(wanted)
     for done, place in enumerate(sorted(range(len(wanted)), key=wanted.__getitem__)):
         given[place] = min(wanted[place], room // (len(wanted) - done))
@@ -140,7 +140,7 @@ def share_out(room: int, wanted: Sequence[int]) -> list[int]:
 
 
 def _shares(room: int, wanted: Sequence[int], leasts: Sequence[int]) -> list[int]:
-    """Split `room` fairly, but give the first up to half of it (at least `TASK_TOKENS`), if the others still get their `leasts`."""
+    """Split `total_tokens` fairly, but give the first up to half (at least `TASK_TOKENS_MIN`), if the others still get their `minimums`."""
     given = share_out(room, wanted)
     if not wanted[1:]:
         return given
@@ -152,9 +152,9 @@ def _shares(room: int, wanted: Sequence[int], leasts: Sequence[int]) -> list[int
 def _by_value(hits: Sequence[Hit]) -> list[Hit]:
     """Return `hits`, given best first, in order of their rank times the square root of their cost.
 
-    The product is squared, so that integers are compared. The first `FIRST_HITS` come before all others: otherwise many short, hardly
-    relevant ones would keep out a long one that answers. What a hit brings along comes right after it if it is short, since it may be a
-    correction; else after the first hits.
+    The product is squared, so that integers are compared. The first `PRIORITY_HITS` come before all others: otherwise many short, barely
+    relevant ones would crowd out a long one that has the answer. A short hit with an anchor comes right after that anchor, since it may be a
+    correction; a long one after the priority hits.
     """
     keys = {identity(hit.message) for hit in hits if hit.anchor is None}
     order: dict[tuple[int, int], tuple[bool, bool, int, int, bool]] = {}
@@ -182,7 +182,7 @@ def _cost_of_task(choice: Choice, task: Sequence[MessageRow]) -> int:
 
 
 def _choose_listed(choice: Choice, name: SectionName, most: int, held: int = 0) -> None:
-    """Add the pieces of a section that fit into `most` tokens, the most valuable first; `held` tokens of the budget stay free."""
+    """Add the pieces of a section that fit into `tokens_max`, the most valuable first; `reserved_tokens` of the budget stay free."""
     for listed in choice.material.listed:
         if listed.name != name:
             continue
@@ -200,7 +200,7 @@ def _choose_listed(choice: Choice, name: SectionName, most: int, held: int = 0) 
 
 
 def _drop_said(choice: Choice) -> None:
-    """Take out the wishes that the conversation shows whole."""
+    """Remove the standing instructions whose messages the conversation includes whole."""
     whole = choice.turns - choice.shortened.keys()
     for listed in choice.material.listed:
         shown = choice.listed.get(listed.name, {})
@@ -212,7 +212,7 @@ def _drop_said(choice: Choice) -> None:
 def _choose_last(
     choice: Choice, task: Sequence[MessageRow], parts: Sequence[Sequence[MessageRow]], share: float
 ) -> None:
-    """Add the user's last message and the newest part of the conversation, shortened to `share` of the room if they do not fit."""
+    """Add the user's last message and the newest part of the conversation, shortened to `share` of the remaining tokens if necessary."""
     spoken = {identity(message) for message in task}
     newest = [message for part in parts[:1] for message in part if identity(message) not in spoken]
     # The user's messages right before the last one are added later with the conversation, if it reaches back to them.
@@ -223,7 +223,7 @@ def _choose_last(
 
 
 def _choose_turns(choice: Choice, task: Sequence[MessageRow], parts: Iterable[Sequence[MessageRow]]) -> None:
-    """Add the parts of the conversation, the newest first, up to the first that has no room.
+    """Add the parts of the conversation, newest first, up to the first that does not fit.
 
     A long one is shortened, so that older parts still fit.
     """
@@ -249,10 +249,11 @@ def _add_turns(
     tokens_min: int = TURN_TOKENS_MIN,
     whole_max: int | None = None,
 ) -> bool:
-    """Add messages to the conversation, the most needed one first; return whether all of them are shown.
+    """Add messages to the conversation, the most important first; return whether all of them are included.
 
-    If they cost more than `whole_max` (None: the room), they are shortened to `share` of the room, or to all of it if they need that to
-    get `tokens_min` each; if there is still too little, the last ones are left out. Without a `share` none is added then.
+    If they cost more than `whole_max` (None: the remaining tokens), they are shortened to `share` of the remaining tokens, or to all of
+    these if that is needed for `tokens_min` each; if it is still too little, the last ones are left out. Without a `share`, messages that
+    cost too much are not added at all.
     """
     if not messages:  # then there is no heading either
         return True
@@ -280,9 +281,9 @@ def _add_turns(
 
 
 def _add_found(choice: Choice, found: MessageRow, part: Sequence[MessageRow], room: int) -> int:
-    """Add the part of the conversation that has the hit `found`, if it fits into `room`; return what it costs, or 0.
+    """Add the part of the conversation that contains `hit_message`, if it fits into `remaining_tokens`; return its cost, or 0.
 
-    The hit is shown whole; long messages around it are shortened.
+    The hit is included whole; long messages around it are shortened.
     """
     wanted = {message.ordinal: choice.cost_of_turn(message) for message in part}
     given = dict(wanted)
@@ -308,9 +309,9 @@ def _choose_memories(
     room: int,
     spoken: Mapping[tuple[int, int], Sequence[MessageRow]] = NOTHING_SPOKEN,
 ) -> None:
-    """Add the memories that fit into `room`, in their order, and that are not shown yet.
+    """Add the memories that are not included yet and fit into `remaining_tokens`, in their order.
 
-    A hit in the conversation is shown there, with the rest of its part; `spoken` has these parts.
+    A hit in the conversation is included there, with the rest of its part; `parts_by_key` has these parts.
     """
     for hit in hits:
         if len(choice.memories) == memories_max:
@@ -329,9 +330,9 @@ def _choose_memories(
 
 
 def _lengthen(choice: Choice, max_tokens: int) -> None:
-    """Give the unused tokens to shortened messages, the most needed one first.
+    """Give the unused tokens to shortened messages, the most important first.
 
-    They grow in steps: so a text is mostly the same in the next context, and need not be cut and counted again.
+    They grow in steps, so that a text is usually the same in the next context and need not be cut and counted again.
     """
     room = min(max_tokens, choice.budget) - choice.spent - choice.costs.heading(GAP) if choice.shortened else 0
     step = max(max_tokens // STEPS, 1)
@@ -346,7 +347,7 @@ def _lengthen(choice: Choice, max_tokens: int) -> None:
 
 
 def _is_whole(choice: Choice, messages: Sequence[MessageRow]) -> bool:
-    """Return whether with `messages` no group is shown in part."""
+    """Return whether adding `messages` leaves every group of a tool call and its results either complete or absent."""
     if not choice.material.groups:
         return True
     shown = {message.ordinal for message in messages} | {ordinal for _, ordinal in choice.turns}

@@ -22,7 +22,7 @@ FIRST_TURN = "(earlier messages are not shown)"
 """First turn for Anthropic's API if the conversation shown starts with the assistant: the API wants a user turn first."""
 
 _openai_name = re.compile(r"[^\s<|\\/>]{1,64}")
-"""What OpenAI takes as the name of a participant."""
+"""Participant names that OpenAI accepts."""
 
 _not_of_ids = re.compile(r"[^a-zA-Z0-9_-]")
 
@@ -31,7 +31,7 @@ _like_ours = re.compile(
     rf"(?:{'|'.join(HEADINGS)})\s*$)",
     re.MULTILINE,
 )
-"""Lines as engram writes them."""
+"""Matches lines that look like engram's own headings and prefixes."""
 
 NO_NOTES: Final[Mapping[int, str]] = {}
 NOTHING: Final[Mapping[int, int]] = {}
@@ -65,7 +65,8 @@ def openai_messages(
 ) -> list[Turn]:
     """Return the messages for OpenAI's chat API: the background as a system message, then the conversation.
 
-    `notes` has what engram says before some messages, by their ordinals.
+    `notes` has the gap and date markers that precede some messages, by their ordinals.
+
     Messages that were sent in a chat API's format come back in it. Other tool output becomes a user turn, since the API accepts a tool
     result only right after its call.
     """
@@ -108,11 +109,11 @@ def anthropic_messages(
     notes: Mapping[int, str] = NO_NOTES,
     left_out_tokens: Mapping[int, int] = NOTHING,
 ) -> list[Turn]:
-    """Return the messages for Anthropic's API: user and assistant in turn, the user first.
+    """Return the messages for Anthropic's API: user and assistant alternate, the user first.
 
-    Results of tools come first in the turn after their calls. What else a tool or the system said becomes part of the
-    user's turn, with its role before it; neighbours of one role are joined by a blank line. A final assistant turn loses its
-    trailing white space, which that API refuses.
+    Tool results come first in the turn after their calls. Other tool and system messages become part of the user's turn, prefixed with
+    their role; consecutive messages of one role are joined by a blank line. A final assistant turn loses its trailing white space, which
+    that API rejects.
     """
     said = _in_turn(_in_turn(_said(conversation, notes, left_out_tokens)))
     turns = [Turn(role=role, content=content) for role, content in _with_own_ids(said)]
@@ -134,7 +135,7 @@ def _in_turn(said: Iterable[tuple[str, Content]]) -> Iterator[tuple[str, Content
 
 
 def _without_last_thoughts(blocks: list[Block]) -> list[Block]:
-    """Return an answer without reasoning at its end: the API refuses that."""
+    """Return an assistant's blocks without trailing reasoning, which the API rejects."""
     return blocks[
         : max((place for place, block in enumerate(blocks, 1) if block.get("type") not in THOUGHTS), default=0)
     ]
@@ -158,7 +159,7 @@ def _renamed(block: Block, field: str, ids: Mapping[object, str]) -> Block:
 
 
 def _own_id(call_id: str, taken: set[str]) -> str:
-    """Return an id that is not `taken` yet, of the characters that Anthropic takes there, and take it."""
+    """Return an id that is not in `used_ids` and has only characters that Anthropic accepts, and add it to the set."""
     plain = _not_of_ids.sub("_", call_id)
     own = next(name for number in count(1) if (name := plain if number == 1 else f"{plain}_{number}") not in taken)
     taken.add(own)
@@ -190,7 +191,7 @@ def _said(
 
 
 def _names(conversation: Sequence[MessageRow]) -> Collection[str]:
-    """Return the names of the people in a conversation; none when there is only one, who needs none."""
+    """Return the names of the users in a conversation; none if there is only one, who needs no name."""
     names = {message.name for message in conversation if message.role == "user" and message.name}
     return names if len(names) > 1 else ()
 
@@ -202,7 +203,7 @@ def _words(message: MessageRow, names: Collection[str]) -> str:
 
 
 def _joined(contents: Sequence[Content]) -> Content:
-    """Return what one speaker says as one content; results of tools come first."""
+    """Join the contents of one speaker; tool results come first."""
     texts = [content for content in contents if isinstance(content, str)]
     if len(texts) == len(contents):
         return SECTION_JOINER.join(texts)

@@ -1,4 +1,4 @@
-"""Pinned facts in a context: those of other sessions, those that fit the question if there are too many to show all, and their section."""
+"""Pinned facts in a context: reading those of other sessions, ranking them by the question if there are too many, and their section."""
 
 import math
 from collections import Counter
@@ -18,7 +18,7 @@ FACTS_MAX: Final = 1_000
 """Facts that are considered, the newest first: more do not fit into any context that a model reads."""
 
 WORDS_MAX = 256
-"""Distinct words of a fact, and of a question, that are looked at."""
+"""Distinct words of a fact, and of a question, that are compared."""
 
 
 class FactReads(Protocol):
@@ -35,7 +35,7 @@ class CrossSessionFacts(NamedTuple):
     """Facts of several sessions."""
 
     facts: Sequence[FactRow] = ()
-    """In order of pinning; of facts with one text the newest alone."""
+    """In order of pinning; of facts with the same text only the newest."""
     session_ids: Mapping[int, str] = {}
     """Session ids by the facts' log index: a log entry belongs to one session. Empty for facts of the user, which are in none."""
 
@@ -43,13 +43,13 @@ class CrossSessionFacts(NamedTuple):
 async def home_of(
     reads: FactReads, tenant: str, user_id: str | None, sees: Callable[[SessionRow], bool]
 ) -> Sequence[SessionRow]:
-    """Return where the facts of a user are kept; nothing if there are none, or if `sees` hides them."""
+    """Return the session that stores a user's facts; empty if there is none, or if `is_visible` hides it."""
     home = None if user_id is None else await reads.session(home_id(user_id), tenant)
     return () if home is None or not sees(home) else (home,)
 
 
 async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Sequence[FactRow]) -> CrossSessionFacts:
-    """Return the facts of `sessions` whose text is not among the `known` facts."""
+    """Return the facts of `sessions` whose text is not among the `existing` facts."""
     session_ids = {
         row.session_key: row.session_id if is_of_client(row.session_id) else "" for row in sessions if row.fact_count
     }
@@ -70,7 +70,7 @@ async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Seq
 
 
 def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
-    """Return the facts that share words with the question: the rarer these are among the facts, the better; of equals the newest first."""
+    """Return the facts that share words with the question, best first: words that few facts have count more, and ties go to the newest."""
     asked = frozenset(query_terms(question, words_max=WORDS_MAX).values())
     if not asked:
         return ()
@@ -84,9 +84,9 @@ def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
 def core(
     facts: Sequence[FactRow], elsewhere: Sequence[FactRow] = (), question: str = "", max_tokens: int = 0
 ) -> ListSection:
-    """Return the section of facts, given in order of pinning: the session's own get room before those from `elsewhere`.
+    """Return the section of facts, which are given in order of pinning: the session's own have priority over `cross_session_facts`.
 
-    Those that fit the question come first, best first, where there may be too many for a budget of `max_tokens`.
+    If there may be too many for a budget of `max_tokens`, those that match the question come first, best first.
     """
     every = [*elsewhere, *facts]
     has_many = sum(fact.tokens for fact in every) > max_tokens * FACTS_SHARE / 2

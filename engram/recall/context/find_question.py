@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH_MARKS, SMALL_WORDS
 
 LINES_MAX: Final = 3
-"""If more lines than that read like speech, the text is prose, not a question with pasted text."""
+"""If more lines than this read like natural language, the text is prose, not a question with pasted text."""
 
 WORDS_MIN: Final = 4
 
 SMALL_SHARE: Final = 0.3
-"""Share of function words in speech. Logs, tables and code have almost none."""
+"""Share of function words in natural language. Logs, tables and code have almost none."""
 
 KNOWN_MAX: Final = 256
 """Texts whose result is cached, by length and hash; the texts themselves are not kept."""
@@ -31,7 +31,7 @@ _SMALL: Final = ENGLISH_MARKS.union(CYRILLIC_SMALL_WORDS, *SMALL_WORDS.values())
 
 
 class AskedPlace(NamedTuple):
-    """A part of a text."""
+    """A range of characters in a text."""
 
     start: int
     end: int
@@ -41,7 +41,7 @@ _known: dict[tuple[int, int], AskedPlace | None] = {}
 
 
 def asking(text: str) -> AskedPlace | None:
-    """Return the part of a text that is speech, when the rest is something else; None when there is no such part."""
+    """Return the span of a text that is natural language while the rest is not; None if there is no such span."""
     key = len(text), hash(text)
     if key not in _known:
         if len(_known) >= KNOWN_MAX:
@@ -65,7 +65,7 @@ def _found(text: str) -> AskedPlace | None:
 
 
 def _manner(said: str) -> str | None:
-    """Return how much a line is like speech: it asks, it has function words, or at least only words."""
+    """Classify a line: "asks" for a question, "speaks" if it has function words, "words" if it has only words, else None."""
     if said.endswith(_ASKS):
         return "asks"
     words = said.lower().split()
@@ -82,7 +82,7 @@ def _opening(line: re.Match[str]) -> str:
 
 
 def _last_lines(text: str, places: Sequence[AskedPlace]) -> AskedPlace:
-    """Return the last place, with those immediately before it."""
+    """Return the last span, merged with those immediately before it."""
     start, end = places[-1]
     for earlier in reversed(places[:-1]):
         if text[earlier.end : start].strip():

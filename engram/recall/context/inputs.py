@@ -1,4 +1,4 @@
-"""What a context can be made of."""
+"""The candidates that a context is packed from, and helpers for messages and exchanges."""
 
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
@@ -13,7 +13,7 @@ from engram.recall.search_types import Hit
 
 
 class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
-    """What a context can be made of."""
+    """Everything that a context may include."""
 
     recent: Sequence[MessageRow]
     """The conversation, oldest first."""
@@ -26,23 +26,23 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
     similarity_threshold: float | None
     """Hits below it, or without a vector, are left out; None: none are."""
     listed: Sequence[ListSection] = ()
-    """What is known besides, in the order in which it is shown."""
+    """The list sections (date, facts, knowledge, instructions, summaries), in display order."""
     reserve: Sequence[Hit] = ()
-    """Hits after all of `hits`, best first: shown where those have no room; the answer does not list them as left out."""
+    """Hits after all of `hits`, best first: included where those do not fit. The response does not list them as left out."""
     unrelated: Sequence[Hit] = ()
     """Hits that have too little to do with the question to be shown, best first."""
     task: Sequence[MessageRow] = ()
-    """What the user said last, oldest first: several messages when they follow one another. In `recent`, or before it."""
+    """The user's last message, or the last consecutive ones, oldest first. In `recent`, or before it."""
     groups: Sequence[frozenset[int]] = ()
     """Ordinals of messages of `recent` that are shown together or not at all."""
     structure_tokens: Mapping[int, int] = {}
-    """What messages cost beside their texts, by their ordinals."""
+    """What messages cost in addition to their texts, by their ordinals."""
     alone: Sequence[MessageRow] = ()
     """Messages that cannot be shown, as their calls or results are missing."""
     ahead_min: int = 0
     """Offset of the user's clock from UTC in minutes: days are counted by it."""
     times: Mapping[tuple[int, int], int] = {}
-    """How often the text of a hit was said, by the identity of its message; 1 if it is missing here."""
+    """How often the text of a hit was repeated, by message key; 1 if it is missing here."""
 
     def offered(self, key: tuple[int, int]) -> Hit | None:
         """Return the hit of a message, among `hits` or in the `reserve`."""
@@ -58,7 +58,7 @@ class ContextCandidates(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def parts(self) -> list[Sequence[MessageRow]]:
-        """The recent conversation in parts that are shown whole: an exchange, or more where a group reaches further."""
+        """The recent conversation in parts that are included whole: an exchange, or several if a tool call group spans them."""
         parts = exchanges(self.recent)
         for group in self.groups:
             there = [place for place, part in enumerate(parts) if any(message.ordinal in group for message in part)]
@@ -79,9 +79,9 @@ identity: Final[Callable[[MessageRow], tuple[int, int]]] = attrgetter("session_k
 
 
 def leading_hits(hits: Sequence[Hit], recent: Sequence[MessageRow], count: int) -> Sequence[Hit]:
-    """Return the best `count` hits outside the conversation, and those inside that are better than the next one.
+    """Return the best `count` hits outside the conversation, and those inside it that rank above the next one.
 
-    The conversation is often its own best hit: it must not take the places of older messages.
+    The conversation is often its own best hit, and must not displace older messages.
     """
     inside = set(map(identity, recent))
     outside = [position for position, hit in enumerate(hits) if identity(hit.message) not in inside]
@@ -89,7 +89,7 @@ def leading_hits(hits: Sequence[Hit], recent: Sequence[MessageRow], count: int) 
 
 
 def near_enough(hit: Hit, threshold: float | None) -> bool:
-    """Return whether a hit passes the threshold; one without a vector passes none, and one that comes along with another needs none."""
+    """Return whether a hit passes the threshold; one without a vector never does, and one with an anchor always does."""
     return threshold is None or hit.anchor is not None or (hit.similarity is not None and hit.similarity >= threshold)
 
 

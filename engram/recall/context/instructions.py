@@ -1,4 +1,4 @@
-"""The user's standing wishes, taken from what a search found. Pure."""
+"""The user's standing instructions, taken from a search result. Pure."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -15,7 +15,7 @@ from engram.recall.text.small_talk import is_remark
 
 
 def without_wishes(found: SearchResult, wishes: Sequence[MessageRow]) -> list[Hit]:
-    """Return the hits without those whose wishes are shown as such, and without wishes that were taken back."""
+    """Return the hits without those that the instructions section shows whole, and without revoked instructions."""
     whole = {(wish.session_key, wish.ordinal): wish.text for wish in wishes}
     doubtful = _doubtful(found.wished)
     said = {key: whole.get(key) for each in found.wished if each.is_wish and (key := each.message[:2]) not in doubtful}
@@ -27,7 +27,7 @@ def without_wishes(found: SearchResult, wishes: Sequence[MessageRow]) -> list[Hi
 
 
 def wishes_of(wished: Sequence[InstructionHit]) -> Sequence[MessageRow]:
-    """Return the messages whose wishes still hold, each with the wishes alone."""
+    """Return the messages whose instructions are still in force, each with its text reduced to these instructions."""
     said = [SaidText(each.message.text, place) for place, each in enumerate(wished) if user_speaks(each.message)]
     doubtful = _doubtful(wished)
     held: dict[int, list[str]] = {}
@@ -50,7 +50,7 @@ def _doubtful(wished: Sequence[InstructionHit]) -> set[tuple[int, int]]:
 
 
 def standing_wishes(wishes: Sequence[MessageRow], ahead_min: int = 0) -> ListSection:
-    """Return the section of standing wishes, oldest first: each is the message that has it, with the text of the wish alone."""
+    """Return the section of standing instructions, oldest first: each is its message, with only the text of the instruction."""
     return ListSection(
         name="wishes",
         heading=WISHES_HEADING,

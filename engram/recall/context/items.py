@@ -1,4 +1,4 @@
-"""The answer's items: the id and the origin of each piece of a context. Pure."""
+"""The items of a context response: the id and the origin of each piece. Pure."""
 
 from typing import Annotated, Protocol
 
@@ -11,15 +11,15 @@ from engram.recall.context.render import timestamp
 
 
 class Piece(Protocol):
-    """Something of any kind that a context can show."""
+    """Anything that a context can show: a message, fact, summary or statement."""
 
     @property
     def text(self) -> str:
-        """What is shown of it."""
+        """The text that is shown."""
 
     @property
     def tokens(self) -> int:
-        """Of that text."""
+        """Token count of that text."""
 
     @property
     def log_index(self) -> int:

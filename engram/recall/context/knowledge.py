@@ -1,6 +1,6 @@
-"""What clients have stated and what is true now, as lines of a context.
+"""The knowledge section of a context: the clients' statements that are currently valid, one line each.
 
-Nothing is stored for them: they are worked out from the statements, and kept until one changes or time ends one.
+The lines are not stored: they are derived from the statements, and cached until a statement changes or a validity period begins or ends.
 """
 
 import math
@@ -34,13 +34,13 @@ WORDS_MAX: Final = 64
 """Distinct words of a statement, and of a question, that are compared."""
 
 OTHERS_MAX: Final = 5
-"""Rows beyond those that can fit: the answer names them as left out."""
+"""Rows returned beyond those that fit: the response lists them as left out."""
 
 CHANGED_WORTH: Final = 2.0
-"""A value that has changed is worth so many times as much: memories may still tell the old one, and only its line corrects them."""
+"""Weight of a value that has changed: memories may still have the old one, and only this line corrects them."""
 
 JOINED_MAX: Final = 4
-"""Sessions with statements of their own for which a user's are kept together with theirs."""
+"""Sessions for which the merge of their statements with the user's is cached."""
 
 UNCOUNTED: Final = -1
 
@@ -51,22 +51,22 @@ class KnownReads(Protocol):
     """The part of the primary store that statements are read from."""
 
     async def of_records(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Answer]) -> Answer:
-        """Return what `work` makes of all records of a session."""
+        """Return the result of calling `work` with all records of a session."""
 
 
 class KnownRow(NamedTuple):
-    """Something that is true now, as a line."""
+    """A currently valid statement, formatted as a line."""
 
     statement_id: str
     text: str
     tokens: int
-    """UNCOUNTED until it is wanted for a context."""
+    """UNCOUNTED until a context needs the line."""
     log_index: int
     from_ms: int
 
 
 class Lines(NamedTuple):
-    """What is true from one time to another."""
+    """The lines that are valid from `from_ms` until `until_ms`."""
 
     from_ms: float
     until_ms: float
@@ -74,13 +74,13 @@ class Lines(NamedTuple):
     rows: list[KnownRow]
     """The newest first."""
     worths: Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]
-    """In which of the rows each term occurs, and what it is worth in each."""
+    """For each term, the rows in which it occurs and its weight in each."""
 
     def by_worth(self, question: str, room_tokens: int, count: Callable[[str], int]) -> Sequence[KnownRow]:
-        """Return the rows for a context that has so much room for them, and a few more: more would cost time and not be shown.
+        """Return the rows that fit into `remaining_tokens`, and a few more: further ones would cost time and not be shown.
 
-        Those that share words with the question come first: the rarer these are and the shorter the row, the better, and best if the
-        value has changed. Then the newest.
+        Rows that share words with the question come first: rare words, short rows and above all changed values score higher. The others
+        follow, newest first.
         """
         chosen: list[KnownRow] = []
         others = OTHERS_MAX
@@ -113,13 +113,13 @@ class Known:
     def __init__(self, said: Sequence[SourcedStatement]) -> None:
         self.said = said
         self.session_ids = dict.fromkeys([each.log_index for each in said], "")
-        """In place of session ids by the statements' log index, if they are about a user: they stand in no conversation."""
+        """An empty session id for each statement's log index; used for statements about a user, which belong to no conversation."""
         self._held = history(said)
         self._lines: Lines | None = None
         self._joined: dict[int, tuple[Sequence[SourcedStatement], Known]] = {}
 
     def joined(self, other: "Known", session_key: int) -> "Known":
-        """Return what this and a session say together: what one of them says can end what the other does."""
+        """Return these statements merged with those of a session: a statement of either can end one of the other."""
         kept = self._joined.pop(session_key, None)
         # Equal is enough: a session's statements are read anew after each of its messages.
         if kept is None or (kept[0] is not other.said and kept[0] != other.said):
@@ -130,7 +130,7 @@ class Known:
         return kept[1]
 
     def lines(self, now_ms: int, ahead_min: int) -> Lines:
-        """Return what is true at a time, with its days by a clock that is `ahead_min` ahead of UTC."""
+        """Return the lines that are valid at `now_ms`, with dates in the time zone of `utc_offset_min`."""
         lines = self._lines
         if lines is None or not lines.from_ms <= now_ms < lines.until_ms or lines.ahead_min != ahead_min:
             lines = self._lines = _lines(self._held, now_ms, ahead_min)
@@ -141,15 +141,15 @@ NOTHING: Final = Known(())
 
 
 class Stated(NamedTuple):
-    """What clients have stated."""
+    """The statements that apply to a context."""
 
     known: Known = NOTHING
-    """In a session and about its user."""
+    """Those of the session and those about its user."""
     of_user: Known = NOTHING
 
 
 async def stated(reads: KnownReads, homes: Sequence[SessionRow], session: SessionRow | None = None) -> Stated:
-    """Return what clients have stated about a user, whose home is in `homes` if it can be seen, and in a session."""
+    """Return the statements about a user and those of a session. `homes` has the user's home session if it is visible."""
     home = next((row for row in homes if is_home(row.session_id)), None)
     of_user, here = [
         NOTHING if row is None or not row.record_count else await reads.of_records(row, known_in)
@@ -161,7 +161,7 @@ async def stated(reads: KnownReads, homes: Sequence[SessionRow], session: Sessio
 
 
 def known_in(rows: Sequence[RecordRow]) -> Known:
-    """Return what the records of a session say."""
+    """Return the statements among the records of a session."""
     return Known([statement_from_row(row) for row in rows if row.collection == COLLECTION and row.value])
 
 
@@ -187,7 +187,7 @@ def _about(held: ValidityPeriod) -> tuple[str, str]:
 def _worths(
     rows: Sequence[KnownRow], factors: Sequence[float]
 ) -> Mapping[int, tuple[NDArray[np.intp], NDArray[np.float64]]]:
-    """Return `Lines.worths`: a term is worth more if it is rare, and if a row says little else."""
+    """Return `KnowledgeSnapshot.term_weights`: a term weighs more if it is rare, and if its row has few other terms."""
     places: defaultdict[int, list[int]] = defaultdict(list)
     weights = np.array(factors)
     for place, row in enumerate(rows):
@@ -205,7 +205,7 @@ def _row(held: ValidityPeriod, ahead_min: int) -> KnownRow:
 
 
 def _text(held: ValidityPeriod, ahead_min: int) -> str:
-    """Return `lives in: Porto (since 2026-05-01)`; another subject than the user stands before it."""
+    """Return `lives in: Porto (since 2026-05-01)`, preceded by the subject unless that is the user."""
     relation = relation_key(held.relation) if "_" in held.relation else held.relation
     days = f"since {_day(held.from_ms, ahead_min)}"
     if held.to_ms is not None:
@@ -219,7 +219,7 @@ def _day(at_ms: int, ahead_min: int) -> str:
 
 
 def true_now(by_worth: Sequence[KnownRow]) -> ListSection:
-    """Return the section of what is true now, the newest first."""
+    """Return the knowledge section, newest first."""
     return ListSection(
         name="knowledge",
         heading=KNOWN_HEADING,

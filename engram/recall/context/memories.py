@@ -1,4 +1,4 @@
-"""The selected messages as memories, once their texts are read: without those that say nothing, long ones cut to a passage. Pure."""
+"""Turns selected messages into memories once their texts are read: drops uninformative ones, and cuts long ones to a passage. Pure."""
 
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -19,13 +19,13 @@ OPEN_QUESTION_MAX: Final = 1.5
 """An assistant's question that is less specific explains no reply: "How can I help?"."""
 
 OFFERED_BUDGETS: Final = 1.5
-"""Once the memories would fill so many budgets, further long ones are left out: they would have no room, and cutting takes time."""
+"""Once the memories would fill the budget this many times, further long ones are left out: they would not fit, and cutting takes time."""
 
 
 def memories_of(
     hits: Sequence[Hit], question: str, max_tokens: int, count: Callable[[str], int]
 ) -> tuple[list[Hit], list[Hit]]:
-    """Return the hits that are offered as memories, in their order, and the matches that say nothing."""
+    """Return the hits that are offered as memories, in their order, and the uninformative matches."""
     by_key = {identity(hit.message): hit for hit in hits}
     empty = [hit for hit in hits if _says_nothing(hit, by_key.get((hit.message.session_key, hit.message.ordinal - 1)))]
     kept = by_key.keys() - map(identity, (hit.message for hit in empty)) - _before_last_subject(hits)

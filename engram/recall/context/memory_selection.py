@@ -1,9 +1,9 @@
-"""Which messages are offered as memories, and why. From the indexes alone, before a text is read. Pure.
+"""Selects the messages that are offered as memories, and records why. From the indexes alone, before any text is read. Pure.
 
-1. A question that names a time and little else gets what the user said then.
+1. A question that names a time and little else gets the user's messages of that time.
 2. A vague one, early in a conversation, gets the end of the user's previous conversation.
-3. The matches (`related`) bring their exchange, and the user's next message, which may correct them.
-4. The best ones also bring later messages that resemble them, which may change them.
+3. The matches (`relevance`) bring their exchange, and the user's next message, which may correct them.
+4. The best ones also bring similar later messages, which may supersede them.
 """
 
 import math
@@ -30,16 +30,16 @@ PERIOD_ANSWERS: Final = 4
 """... and their answers if it has no more messages than this."""
 
 PREVIOUS_DAYS: Final = 14
-"""An older conversation is not taken up."""
+"""An older conversation is not resumed."""
 
 PREVIOUS_EXCHANGES: Final = 3
-"""Of its end. Once the texts are read, `memories` keeps those from the last one with a subject on: most conversations end with thanks."""
+"""Exchanges taken from its end. `memories` later keeps them from the last one with a subject on: most conversations end with thanks."""
 
 SURE_FIT: Final = 4.5
 """A match with this fit answers the question: it is shown beside a past period, and in place of the previous conversation."""
 
 LEADING_RANKS: Final = 2
-"""So many matches come before the messages of a period, and are searched for among later messages."""
+"""This many matches come before the messages of a period, and are compared with later messages."""
 
 ANSWER_MARGIN: Final = 0.8
 FOLLOW_UP_MARGIN: Final = 1.0
@@ -80,7 +80,7 @@ BEST_ANSWER_PART: Final = 5
 
 READ_TERMS_MAX: Final = 200_000
 READ_ROWS_MIN: Final = 30
-"""Beyond so many messages no more than so many terms are read, besides those that the budget has room for: some 2 MB of text."""
+"""Beyond `READ_ROWS_MIN` messages, at most `READ_TERMS_MAX` terms (about 2 MB of text) plus the token budget are read."""
 
 
 class MemorySelector(NamedTuple):
@@ -100,7 +100,7 @@ class MemorySelector(NamedTuple):
     """Candidates that are reported as unrelated."""
 
     def select(self, candidates: Candidates) -> Sequence[Selected]:
-        """Return the rows to read, each once, the most needed one first."""
+        """Return the rows to read, each once, the most important first."""
         if self.foreign_sessions:
             candidates = candidates._replace(ranked=self._with_foreign_lowered(candidates))
         own = candidates.by_user & candidates.timeline.in_sessions(self.own_sessions)
@@ -180,7 +180,7 @@ class MemorySelector(NamedTuple):
         return selected
 
     def _with_exchange(self, match: Match, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
-        """Yield a match, and then what it brings along. `own` marks what else the user who asks has said."""
+        """Yield a match, and then the rows that it brings along. `is_own_row` marks the other messages of the user who asks."""
         timeline, row = candidates.timeline, match.row
         if row in candidates.conversation:
             yield Selected(row, "match")
@@ -251,7 +251,7 @@ def _merged(selected: Selected, as_match: Selected | None) -> Selected:
 
 
 def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) -> Iterator[Selected]:
-    """Yield what may change the best match in the conversation: an old conversation goes on, and another one came between."""
+    """Yield rows that may supersede the best match in the conversation: an old conversation is resumed, and another came in between."""
     timeline = candidates.timeline
     whens_ms = timeline.frame.whens_ms
     latest_ms = whens_ms.max(where=own, initial=0)
@@ -262,7 +262,7 @@ def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) ->
 
 
 def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
-    """Yield later statements among the `own` rows that resemble a row."""
+    """Yield the user's own later statements that resemble a row."""
     timeline = candidates.timeline
     if candidates.baseline is None or (candidates.names_speaker and timeline.frame.has_talk):
         return  # a question about talk between people gets all that fits its budget anyway

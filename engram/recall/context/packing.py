@@ -1,20 +1,20 @@
 """Packing: which facts, memories and messages go into a context, so that its text never exceeds the budget.
 
-Pure. Facts, summaries and memories are shown as they are offered, or left out with a reason. So is the conversation, but for what an agent
-needs to go on: what the user said last is always there, and so is the newest message; where they have no room, they are
-shortened, and say by how much. What is worth more is placed first:
+Pure. Facts, summaries and memories are included unchanged, or left out with a reason. So is the conversation, except for what an agent
+needs to continue: the user's last message and the newest message are always included; if they do not fit, they are shortened, with a note
+of how much is missing. Pieces are added in order of value:
 
-1. core facts, the session's own and then the newest first, beside room for what the user said last;
-2. that, and the last exchange of the conversation;
+1. core facts, the session's own and then the newest first, with tokens reserved for the user's last message;
+2. that message, and the last exchange of the conversation;
 3. memories, in a share of what is left, so that a long conversation cannot push them all out;
 4. the rest of the conversation, from the newest back;
-5. further memories in what is left, also hits in the conversation that had no room there.
+5. further memories in what is left, including hits in the conversation that did not fit there.
 
 If the client gives a query, memories come before the last exchange, in a larger share. Memories are taken by value and cost, so that one
 long answer of an assistant does not keep out five short messages that say more. Hits in the conversation are shown there.
 
 The cost of a line is known exactly before it is chosen, that of the joiners between sections is not. If the text exceeds
-the budget, the pieces are chosen again for a smaller one.
+the budget, the allocation is repeated with a smaller one.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -49,7 +49,7 @@ from engram.recall.search_types import Hit
 Reason = Literal["budget", "threshold", "duplicate", "unpaired"]
 
 ESTIMATE_ERROR_TOKENS = 3
-"""A choice is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
+"""An allocation is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
 
 
 class Omitted(NamedTuple):
@@ -61,7 +61,7 @@ class Omitted(NamedTuple):
 
 
 class Packed(msgspec.Struct, frozen=True, kw_only=True):
-    """A context that fits."""
+    """A context that fits its budget."""
 
     text: str
     tokens: int
@@ -69,26 +69,27 @@ class Packed(msgspec.Struct, frozen=True, kw_only=True):
     background: str
     """The sections before the conversation."""
     listed: Sequence[ListSection]
-    """With those of their pieces that are shown."""
+    """The list sections, with only the included pieces."""
     memories: list[Hit]
     """Oldest first, each followed by its continuations."""
     conversation: list[MessageRow]
     """Oldest first; one that is shortened has the text and the tokens that are shown."""
     left_out_tokens: Mapping[int, int]
-    """Of each message of the conversation that is shortened, by its ordinal."""
+    """Tokens cut from each shortened message of the conversation, by its ordinal."""
     gaps: Collection[int]
     """Ordinals of messages of the conversation before which others are left out."""
     days: Mapping[int, str]
-    """Ordinals of messages of the conversation that are shown with their day: those that begin one, where something else that is
-    shown was said later than the conversation began."""
+    """Dates by ordinal, for the messages of the conversation that begin a day. Empty unless another included message is of a later day
+    than the start of the conversation.
+    """
     section_tokens: Sequence[int]
-    """Of each of `listed`, memories and conversation, each with the blank line after it; they add up to `tokens`."""
+    """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
     omitted: list[Omitted]
-    """Each piece of the material is either shown or here, once; but of the reserve nothing is here."""
+    """Every candidate that is not included, once; except for hits of the reserve."""
 
     @property
     def notes(self) -> Mapping[int, str]:
-        """What is said before messages of the conversation, by their ordinals: that others are left out, and their day."""
+        """The markers before messages of the conversation, by their ordinals: a gap, a date, or both."""
         days = {ordinal: f"[{day}]" for ordinal, day in self.days.items()}
         return days | {ordinal: f"{GAP} {days.get(ordinal, '')}".rstrip() for ordinal in self.gaps}
 
@@ -153,7 +154,7 @@ def _written(material: ContextCandidates, choice: Choice, costs: Costs) -> Packe
 def _omitted(
     material: ContextCandidates, choice: Choice, hits: Sequence[Omitted], heard: Collection[int]
 ) -> list[Omitted]:
-    """Return what is not shown, section by section; `heard` has the ordinals of the messages that the conversation shows."""
+    """Return the omitted pieces, section by section; `included_ordinals` are those of the messages in the conversation."""
     messages = [message for message in material.conversation if message.ordinal not in heard]
     return [
         *(
@@ -171,7 +172,7 @@ def _omitted(
 
 
 def _days(others: Sequence[MessageRow], spoken: Sequence[MessageRow], ahead_min: int) -> Mapping[int, str]:
-    """Return which messages of the conversation need their day, so that one can tell what is newer: they, or the `others`."""
+    """Return the dates that messages of the conversation need, so that a reader can tell whether they or the `others` are newer."""
     if not spoken:
         return UNDATED
     began = day_of(spoken[0], ahead_min)
@@ -204,7 +205,7 @@ def _spoken(material: ContextCandidates, choice: Choice, costs: Costs) -> _Spoke
 
 
 def _fitting(message: MessageRow, room: int, costs: Costs) -> MessageRow:
-    """Return a message with as much of its text as its line has room for."""
+    """Return a message shortened so that its line costs at most `tokens_max`."""
     core = asking(message.text) if message.role == "user" else None
     short = shorten(message.text, message.tokens, room - costs.prefix(turn_prefix(message)), costs.text, core)
     return message._replace(text=short.text, tokens=message.tokens - short.left_out_tokens)
@@ -232,7 +233,7 @@ def _memories(material: ContextCandidates, choice: Choice) -> tuple[list[Hit], l
 
 
 def _in_order(hits: Mapping[tuple[int, int], Hit], ahead_min: int) -> Iterator[Hit]:
-    """Yield hits, which are given by their identity, oldest first, each followed by its continuations."""
+    """Yield hits, which are given by message key, oldest first, each followed by its continuations."""
     waiting = sorted(
         hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *identity(hit.message))
     )

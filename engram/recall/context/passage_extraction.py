@@ -13,21 +13,21 @@ from engram.recall.text.terms import query_terms
 from engram.recall.text.word_rarity import informativeness
 
 WORDS_MAX: Final = 32
-"""Of a question the rarest words are looked for."""
+"""This many of a question's rarest words are searched for."""
 
 STEM_CHARACTERS: Final = 5
 """A word is looked for by its beginning: that is much faster than stemming the text."""
 
 COMMON_WEIGHT: Final = 0.2
 IDENTIFIER_WEIGHT: Final = 10.0
-"""Beside the rarity of a word, which is 4.6 at most."""
+"""For comparison, the rarity of a word is at most 4.6."""
 
 OCCURRENCES_MAX: Final = 64
-"""A word that a text has more often does not say where its passage is."""
+"""A word that occurs more often in a text does not help to locate a passage."""
 
 SEARCHED_CHARACTERS_MAX: Final = 300_000
 BEGINNING_CHARACTERS: Final = 4_000
-"""So much text is searched for one question, which takes some 10 ms. Of further texts only the beginning is."""
+"""`SEARCHED_CHARACTERS_MAX` are searched for one question, which takes about 10 ms; of further texts only a beginning of this length."""
 
 NEXT_SHARE: Final = 0.7
 PREVIOUS_SHARE: Final = 0.5
@@ -62,7 +62,7 @@ class PassageFinder:
 
     @cached_property
     def _weights(self) -> Mapping[str, float]:
-        """What to look for, in lower case. Most contexts cut nothing."""
+        """Lower-case word prefixes and identifiers to search for, with their weights. Lazy, as most contexts cut nothing."""
         words = sorted(query_terms(self._question, words_max=8 * WORDS_MAX), key=informativeness)[-WORDS_MAX:]
         weights = {word[:STEM_CHARACTERS]: COMMON_WEIGHT + informativeness(word) for word in words}
         return weights | dict.fromkeys(query_identifiers(self._question, identifiers_max=WORDS_MAX), IDENTIFIER_WEIGHT)

@@ -35,7 +35,7 @@ TURN_CHARACTERS: Final = 600
 """Characters read from the end of each of them: an assistant asks there."""
 
 VAGUE_MAX: Final = 6.0
-"""A text that is less specific than this (`replies.specificity`) has hardly a subject: "can you make it more polite?", ..."""
+"""A text that is less specific than this (`small_talk.compute_specificity`) has hardly a subject: "can you make it more polite?", ..."""
 
 SUBJECTLESS_MAX: Final = 3.0
 """... and one below this has none: "where did we leave off?"."""
@@ -47,7 +47,7 @@ KEYWORD_MIN: Final = 1.5
 """A client's short query that is as specific as this names a subject: "tea", but not "go on"."""
 
 EARLY_MESSAGES: Final = 12
-"""In a longer conversation nothing takes up the previous one."""
+"""A conversation with more messages does not resume the previous one."""
 
 LONG_PERIOD_MS: Final = 14 * DAY_MS
 """A sample of a longer period seldom has the subject of a question: "where have I travelled this year?"."""
@@ -60,11 +60,11 @@ _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
 
 
 class Question(NamedTuple):
-    """What is asked."""
+    """The search query of a context, and what kind of question it is."""
 
     text: str
     asked: MessageRow | None
-    """The message that asks; None: the client gave a query."""
+    """The message with the question; None if the client gave a query."""
     is_personal: bool
     """Whether it is about the one who asks, so that memories are needed."""
     has_turns: bool = False
@@ -72,7 +72,7 @@ class Question(NamedTuple):
     period: Sequence[Span] = ()
     """The times that it names, if it is about little else."""
     may_resume: bool = False
-    """Whether it may take up the user's previous conversation."""
+    """Whether it may resume the user's previous conversation."""
     is_open: bool = False
     """Whether it opens a conversation by asking about the user, with no word to search for: "What do you know about me?"."""
 
@@ -80,9 +80,9 @@ class Question(NamedTuple):
 def question_of(
     query: str | None, messages: Sequence[MessageRow], before: Sequence[MessageRow], now_ms: int, ahead_min: int
 ) -> Question | None:
-    """Return what to search for: `query`, else the last of `messages`, which follow on those `before`; None: nothing.
+    """Return the search query: `query`, else the last of `messages`, which follow those `before`; None if there is nothing to search for.
 
-    Times are relative to `now_ms`, on a clock that is `ahead_min` minutes ahead of UTC.
+    Times are relative to `now_ms`, in the time zone of `utc_offset_min`.
     """
     if query is not None and query.strip():
         text, asked = query, None

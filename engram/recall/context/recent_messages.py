@@ -1,4 +1,4 @@
-"""Which of the latest messages are the conversation, and which of them say what the user wants. Pure."""
+"""Selects the latest messages that make up the conversation, and those that state the user's current task. Pure."""
 
 from collections.abc import Sequence
 
@@ -8,7 +8,7 @@ from engram.projections.primary.speaker import user_speaks
 from engram.recall.context.inputs import answer_end
 
 TASK_MESSAGES_MAX = 4
-"""What a user asks may be said in several messages; of a longer monologue the last ones are the question."""
+"""A user's request may span several messages; of a longer monologue only the last ones count."""
 
 
 def conversation_of(messages: Sequence[MessageRow], count: int) -> Sequence[MessageRow]:

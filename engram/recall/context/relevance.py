@@ -104,7 +104,7 @@ def self_statements(candidates: Candidates) -> list[Match]:
 
 
 def _matches(candidates: Candidates, base: float, floor: float) -> list[Match]:
-    """Return the candidates that have the `floor`, and `base` with what their rank adds to it."""
+    """Return the leading candidates whose fit reaches both `floor` and `base` plus a term that grows with their rank."""
     matches: list[Match] = []
     rank = 1
     for candidate in candidates.ranked:

@@ -1,4 +1,4 @@
-"""The answer to a request for a context: its text, the source of each piece, and what was left out. Pure."""
+"""The response to a context request: its text, the source of each piece, and what was left out. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
@@ -93,7 +93,7 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
 def explain_candidates(
     material: ContextCandidates, packed: Packed, tokens_left: int, tokens: TokenCounter
 ) -> list[CandidateExplained]:
-    """Return the outcome of each hit of `material`; packing left `tokens_left` of the budget unused."""
+    """Return the outcome of each hit of `candidates`; packing left `tokens_left` of the budget unused."""
     costs = Costs(tokens)
     messages = [hit.message for hit in packed.memories]
     prefixes = {
@@ -138,7 +138,7 @@ def _outcomes(material: ContextCandidates, packed: Packed) -> Iterator[tuple[Hit
     said.update(message.text.strip() for message in packed.conversation)
     asked = None if material.asked is None else material.asked.text.strip()
     in_reserve = [hit for hit in material.reserve if (hit.message.session_key, hit.message.ordinal) in memories]
-    # A hit of the reserve is shown only where another one had no room: then the budget was the limit, not `top_k`.
+    # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
     is_full = len(packed.memories) >= material.memories_max and not in_reserve
     for hit in (*material.hits, *in_reserve):
         identity, text = (hit.message.session_key, hit.message.ordinal), hit.message.text.strip()
@@ -175,7 +175,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The answer. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
+    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
 
     context: str
     tokens: int
@@ -201,7 +201,7 @@ def answer(
     form: ContextFormat,
     said_in: Mapping[int, str] = {},
 ) -> Context:
-    """Return the answer for the client. `said_in` has the session ids of facts and wishes of other sessions, by their log index."""
+    """Build the response. `session_ids_by_index` has the session ids of facts and instructions of other sessions, by their log index."""
     system, messages = _messages(packed, form)
     return Context(
         context=packed.text,
@@ -238,7 +238,7 @@ def _parts(packed: Packed, session_id: str, said_in: Mapping[int, str]) -> list[
 
 
 def with_excerpts(context: Context, packed: Packed) -> Context:
-    """Return the answer with an excerpt of each piece, for `explain`."""
+    """Return the response with an excerpt of each piece, for `explain`."""
     pieces: Mapping[SectionName, Sequence[Piece]] = {
         **{listed.name: listed.rows for listed in packed.listed},
         "memories": [hit.message for hit in packed.memories],

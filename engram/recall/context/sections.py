@@ -1,7 +1,7 @@
-"""Sections that list what is known beside the conversation. Each piece is shown whole or not at all. Pure.
+"""List sections: the parts of a context besides memories and conversation. Each piece is shown whole or not at all. Pure.
 
-A kind of memory makes its `ListSection` in its own module: `facts`, `known`, `wished`; those of summaries and of the date, which need no more, are here. To show
-another kind, make one more in `reader`, and give it its share of the budget in `choosing`.
+Each kind builds its `ListSection` in its own module: `facts`, `knowledge`, `instructions`. Those of summaries and of the date are simple and
+are built here. To add a kind, build its section in `reader`, and give it a share of the budget in `budget_fill`.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,19 +33,19 @@ class ListSection(msgspec.Struct, frozen=True, kw_only=True):
     rows: Sequence[Piece]
     """In the order in which they are shown."""
     by_worth: Sequence[Piece]
-    """In the order in which they get room; one may come twice."""
+    """In the order in which they get budget; a piece may occur twice."""
     prefix: Callable[[Any], str] = lambda _: "- "
-    """What stands before the text of a piece."""
+    """Returns the prefix of a piece's line."""
     id_of: Callable[[Any], str]
-    """What clients know a piece by."""
+    """Returns the id that clients know a piece by."""
     item: Callable[[Any, str], Item]
-    """What the answer says of a piece of a session."""
+    """Builds the response item of a piece, given its session id."""
     is_whole: bool = True
-    """Whether `tokens` of a piece are those of its text, and the answer names it where it is left out."""
+    """Whether the `tokens` of a piece are those of its text, and the response lists it when it is left out."""
 
     @property
     def section(self) -> Section:
-        """The text of all of them."""
+        """The heading and the lines of all pieces."""
         return Section(self.heading, [(self.prefix(row), row.text) for row in self.rows])
 
 

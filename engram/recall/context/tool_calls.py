@@ -44,7 +44,7 @@ SHORT_CHARACTERS: Final = 200
 def sendable(
     material: ContextCandidates, max_tokens: int, count: Callable[[str], int], dialect: Dialect | None = None
 ) -> ContextCandidates:
-    """Return the material for an API: tool calls paired with their results, and the cost of what is not text.
+    """Prepare the candidates for a chat API: pair tool calls with their results, and count the cost of what is not text.
 
     `dialect` defaults to the one in which the conversation was sent.
     """
@@ -127,13 +127,13 @@ def _sent_as(message: MessageRow, told: Message) -> MessageRow:
 
 
 class Paired(NamedTuple):
-    """The messages that an API takes, and which of them it takes only together."""
+    """The messages that an API accepts, and the groups that it accepts only together."""
 
     messages: Sequence[MessageRow]
     groups: Sequence[frozenset[int]]
     """Ordinals of a message that calls tools, and of those with the results."""
     alone: Sequence[MessageRow]
-    """Calls without all their results, results without their call, and messages that say nothing."""
+    """Calls without all their results, results without their call, and empty messages."""
 
 
 class _Said(NamedTuple):
@@ -219,7 +219,7 @@ def _stands_apart(original: str) -> bool:
 
 
 def _says_nothing(message: MessageRow, blocks: Sequence[Block]) -> bool:
-    """Return whether a message has nothing that an API takes: an answer that is empty, or data of yours alone."""
+    """Return whether a message has nothing that an API accepts: it is an empty answer, or has only the client's own data."""
     if message.text or message.original is None:
         return not message.text
     is_blank = all(block["type"] == "text" and not block["text"].strip() for block in blocks)
@@ -255,11 +255,11 @@ TOLD_CHARACTERS: Final = 200
 """Characters of a call's arguments that a text shows."""
 
 _SHOWN: Final = {"image": "[picture]", "document": "[file]"}
-"""The text of a message that has nothing else."""
+"""Placeholder texts for a message that has only attachments."""
 
 
 def with_calls_as_text(material: ContextCandidates, count: Callable[[str], int]) -> ContextCandidates:
-    """Return the material for a context as text; messages without text, calls and images are left out."""
+    """Prepare the candidates for a text context: calls and images are described in words, and messages with nothing to show are dropped."""
     if not [message for message in material.recent if message.original is not None or not message.text]:
         return material
     recent = [_told(message, count) for message in material.recent]

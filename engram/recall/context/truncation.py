@@ -1,4 +1,4 @@
-"""Texts that have no room as a whole: their beginning, how much is left out, and their end. Pure.
+"""Shortens a text that does not fit to its beginning, a note of how much is left out, and its end. Pure.
 
 Pasted text has its question before or after it, and the output of a tool has its result at the end.
 """
@@ -10,17 +10,17 @@ from engram.recall.context.find_question import AskedPlace
 
 MARK: Final = "[… {tokens} tokens left out …]"
 SMALL_MARK: Final = "[…]"
-"""Where there is no room for a number."""
+"""Used when there are too few tokens for the mark with a number."""
 
 MARK_TOKENS: Final = 12
 SMALL_MARK_TOKENS: Final = 4
 """What the marks take up at most, with the white space around them."""
 
 ENDS_TOKENS_MIN: Final = 4
-"""A shorter part of a text says nothing."""
+"""With fewer tokens than this, no text is kept."""
 
 NUMBER_TOKENS_MIN: Final = 32
-"""A text that is shown in less has the small mark."""
+"""A text that is shortened to fewer tokens gets the short mark."""
 
 TRIES_MAX: Final = 6
 """Attempts: a part of a text can have more tokens per character than the whole; then a shorter one is tried."""
@@ -37,10 +37,10 @@ class Shortened(NamedTuple):
 
 
 def shorten(text: str, tokens: int, room: int, cost: Callable[[str], int], core: AskedPlace | None = None) -> Shortened:
-    """Return the ends of `text`, which has about so many `tokens`, in a text that has no more than `room`.
+    """Shorten `text`, which has about `tokens` tokens, to its beginning and end, in at most `tokens_max` tokens.
 
-    `core` is a part of it that is shown, too, if it has room. `cost` counts the tokens of a text; it is called for little more text than
-    fits, however long `text` is. Where the room is too small for any text, only the mark is returned.
+    `keep_span` is a part that is kept as well, if it fits. `count_tokens` is called for little more text than fits, however long `text` is.
+    If `tokens_max` is too small for any text, only the mark is returned.
     """
     middle = len(text) // 2
     short = _around(text, tokens, room, cost, AskedPlace(middle, middle))
@@ -55,7 +55,7 @@ def shorten(text: str, tokens: int, room: int, cost: Callable[[str], int], core:
 def _around(
     text: str, tokens: int, room: int, cost: Callable[[str], int], core: AskedPlace, core_tokens: int = 0
 ) -> Shortened:
-    """Return the ends of a text and its `core` between them."""
+    """Return the beginning and the end of a text, with `keep_span` between them."""
     has_number = room - core_tokens >= NUMBER_TOKENS_MIN
     keep = room - core_tokens - (MARK_TOKENS if has_number else SMALL_MARK_TOKENS)
     before, after = text[: core.start], text[core.end :]

@@ -11,7 +11,7 @@ from engram.recall.documents.read_budget import ReadBudget
 Comparing = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
 
 CHARACTERS_PER_STEP: Final = 512
-"""Of a text that is searched for a part."""
+"""Characters of a substring search that count as one step of the read budget."""
 
 _ORDERS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "gt": operator.gt,
@@ -22,7 +22,7 @@ _ORDERS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 
 
 class Part:
-    """The part of a value at a path, compared with a JSON value."""
+    """A comparison of the value at a path with a JSON operand."""
 
     __slots__ = ("_containers", "_scalars", "comparing", "operand", "path")
 
@@ -50,7 +50,7 @@ class Every:
 
 @dataclass(frozen=True, slots=True)
 class AnyOf:
-    """One of them at least must hold."""
+    """At least one of them must hold."""
 
     conditions: Sequence["DocumentCondition"]
 
@@ -115,7 +115,7 @@ def _contains(value: Any, part: Part, budget: ReadBudget) -> bool:
 
 
 def _kind(value: Any) -> type | None:
-    """Return what a value can be ordered among: numbers or texts; nothing else has an order."""
+    """Return the type within which a value is ordered: float or str; None for all other values."""
     if isinstance(value, str):
         return str
     return float if isinstance(value, int | float) and not isinstance(value, bool) else None

@@ -21,11 +21,11 @@ class Version(NamedTuple):
 
     slot: int
     ordinal: int
-    """Its row; -1: it is not searched."""
+    """Its row; -1 if it is not searchable."""
 
 
 class DocumentIndex:
-    """Belongs to one thread at a time."""
+    """The search index of one namespace. Only one thread may use it at a time."""
 
     def __init__(self, labels: Sequence[str] = ()) -> None:
         """`labels`: those of the namespace, by which its documents are found, too."""
@@ -36,7 +36,7 @@ class DocumentIndex:
         self._names: dict[int, str] = {}
         """By the ordinal of a row."""
         self.seen_index = 0
-        """It has all changes of the namespace up to this log index."""
+        """The index contains all changes of the namespace up to this log index."""
         self.last_slot = 0
         """The latest version that it has seen."""
         self._next = 0
@@ -47,7 +47,7 @@ class DocumentIndex:
         return self.rows.size_bytes + 300 * len(self.versions)
 
     def document_at(self, row: int) -> tuple[str, int]:
-        """Return the name of the document at a place of `rows`, and the slot of its version."""
+        """Return the name of the document at a position of `rows`, and the slot of its version."""
         name = self._names[int(self.rows.rows.ordinals[row])]
         return name, self.versions[name].slot
 
@@ -92,7 +92,7 @@ def _vectors(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) -> lis
 
 
 def _as_message(row: RecordRow, ordinal: int, texts: Sequence[str]) -> MessageRow:
-    """Return what the index takes: a text without a speaker, at the time of the last change."""
+    """Return a document as a message for the index: a text without a speaker, at the time of the last change."""
     return MessageRow(
         row.session_key, ordinal, "", "system", None, "\n".join(texts), 0, None, row.changed_at_ms, row.log_index, {}, "done"
     )  # fmt: skip

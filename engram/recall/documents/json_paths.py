@@ -21,7 +21,7 @@ WHOLE: Final = "$"
 
 CHARACTERS_MAX: Final = 1024
 BRANCHES_MAX: Final = 64
-"""Plain paths that one with `{a,b}` stands for: they multiply."""
+"""Plain paths that a path with `{a,b}` may expand to: several such steps multiply."""
 
 INDEX_STEPS_MAX: Final = 500_000
 """Values that the paths of one document select, each counted once more for every 8 characters: overlapping paths multiply."""
@@ -38,7 +38,7 @@ def read_path(text: str) -> Path:
     """Return the steps of a path.
 
     Raises:
-        InvalidError: It is none, or over a limit.
+        InvalidError: The path is malformed, or exceeds a limit.
     """
     if text in {"", WHOLE}:
         return ()
@@ -47,20 +47,20 @@ def read_path(text: str) -> Path:
     path = _steps(text)
     branches = math.prod(len(step) for step in path if isinstance(step, tuple))
     if branches > BRANCHES_MAX:
-        raise InvalidError(f"the path {text!r} stands for {branches} paths; the limit is {BRANCHES_MAX}")
+        raise InvalidError(f"the path {text!r} expands to {branches} paths; the limit is {BRANCHES_MAX}")
     return path
 
 
 def _steps(text: str) -> Path:
     if not text:
-        raise InvalidError("a path has an empty place between its braces; it takes {a,b}")
+        raise InvalidError("a path has an empty alternative between its braces; expected {a,b}")
     steps: list[Step] = []
     place = 0
     while place < len(text):
         found = _STEP.match(text, place)
         if found is None:
             raise InvalidError(
-                f'{text!r} is no path: at {text[place:]!r} it takes a field, [0], [*], ["a.b"] or {{a,b}}'
+                f'{text!r} is not a valid path: at {text[place:]!r} expected a field, [0], [*], ["a.b"] or {{a,b}}'
             )
         item, several, quoted, field = found.groups()
         if item is not None:
@@ -80,11 +80,11 @@ def _unquoted(text: str) -> str:
     try:
         return msgspec.json.decode(text, type=str)
     except msgspec.DecodeError as error:
-        raise InvalidError(f"{text!r} is no field of a path: {error}") from None
+        raise InvalidError(f"{text!r} is not a valid quoted field name: {error}") from None
 
 
 def at_path(value: Any, path: Path, budget: ReadBudget | None = None) -> list[Any]:
-    """Return what stands at a path of a JSON value; nothing where the value has no such part."""
+    """Return the values at a path of a JSON value; empty if it has none there."""
     values = [value]
     for step in path:
         if isinstance(step, tuple):
@@ -134,7 +134,7 @@ def check_index_paths(value: Mapping[str, Any], paths: Sequence[str]) -> None:
             _texts_at(value, path, budget)
     except InvalidError:
         raise InvalidError(
-            f"index selects the same values again and again, more than {INDEX_STEPS_MAX} in all, which is the limit"
+            f"the paths of index overlap: they select more than the limit of {INDEX_STEPS_MAX} values"
         ) from None
 
 

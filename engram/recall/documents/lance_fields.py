@@ -1,4 +1,4 @@
-"""What documents are found by in the long-term store: the texts that a search looks at here, too, and one vector for all of them."""
+"""The searchable fields of documents in the long-term store: the same texts as in the local index, and one vector per document."""
 
 from collections.abc import Sequence
 from functools import cache

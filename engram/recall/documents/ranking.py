@@ -1,7 +1,7 @@
-"""Ranks documents for a query: by words and by meaning, without what a dialogue says about its messages. Pure.
+"""Ranks documents for a query by words and by meaning, without the conversational cues that messages have. Pure.
 
-Scores of messages say how far one stands out from the others. Those of documents have a fixed scale, because programs compare them with
-a threshold: about 1 for the very text of the query, and under 0.3 for most that have nothing to do with it, however few documents there are.
+The score of a message says how far it stands out from the others. Scores of documents have a fixed scale, because programs compare them with
+a threshold: about 1 for the exact text of the query, and under 0.3 for most unrelated documents, however few documents there are.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -18,20 +18,20 @@ from engram.recall.ranking.rank import best, dense, near_lift, understand
 from engram.recall.ranking.scope_rows import frame
 
 WORDS_SHARE: Final = 0.5
-"""Of a score; the rest is the cosine."""
+"""Share of the lexical score in the total; the rest is the cosine."""
 
 NEAR_SHARE: Final = 0.1
-"""Of what a score lacks to 1, for a document that was changed at a time that the query names."""
+"""Share of its distance to 1 that a score gains if the document was changed at a time that the query names."""
 
 IDENTIFIER_MARGIN: Final = 0.1
 """By so much a document with an identifier of the query is ahead of the best one without."""
 
 
 class Fit(NamedTuple):
-    """A version of a document, and how well it fits."""
+    """A version of a document, and its score."""
 
     place: int
-    """Of its namespace, among those that were ranked."""
+    """Position of its namespace among those that were ranked."""
     name: str
     slot: int
     score: float
@@ -44,7 +44,7 @@ def ranked(
     vectors_of: Callable[[Mapping[str, float]], Towards],
     top_k: int,
 ) -> list[Fit]:
-    """Return the documents of the namespaces that fit best, best first; all statistics are of all of them together."""
+    """Return the best matching documents of the namespaces, best first; all statistics are of all namespaces together."""
     places = [place for place, namespace in enumerate(namespaces) if len(namespace.rows)]
     indexes = [namespaces[place].rows for place in places]
     if not indexes or top_k <= 0:

@@ -1,4 +1,4 @@
-"""How much work and how large an answer the document reads of one request may cause. Pure."""
+"""Limits the work and the response size of the document reads of one request. Pure."""
 
 from typing import Final
 

@@ -29,7 +29,7 @@ DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
 
 PAGE: Final = 256
-"""Documents that are ranked or listed at least when the first ones were not enough; then four times as many each time."""
+"""Minimum number of documents that are ranked or listed when the first ones were not enough; then four times as many each time."""
 
 READ_ROWS: Final = 64
 """Documents read at a time, each of up to 256 KiB."""
@@ -44,7 +44,7 @@ SLICE: Final = 256
 """Documents that an index takes at a time: other searches get their turn in between."""
 
 CACHE_SHARE: Final = 4
-"""Documents get one part in so many of the memory that recall indexes may take."""
+"""The limit of recall index memory divided by this is the limit for document indexes."""
 
 SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 """A search within these limits is ranked on the event loop: the way to the thread and back would cost more."""
@@ -53,13 +53,13 @@ Ranks = Callable[..., Sequence[Fit]]
 """Ranks the documents of some indexes for the query of a search."""
 
 _OTHER_FIELDS: Final = " " * 200
-"""Stands for the field names, times and version of a document in an answer."""
+"""Stands for the field names, times and version of a document in a response."""
 
 _value = msgspec.json.Decoder(dict[str, Any])
 
 
 class DocumentSearchRequest(NamedTuple):
-    """What to find."""
+    """The parameters of a document search."""
 
     query: str | None
     """None: the documents that changed last."""
@@ -122,7 +122,7 @@ class DocumentSearcher:
                 self._cut_meanwhile.add(session_key)
 
     async def _cut(self, session_key: int) -> None:
-        """Take out what was deleted or replaced. A search adds the new versions."""
+        """Remove deleted and replaced documents from a cached index. The next search adds the new versions."""
         index = self.indexes.get(session_key)
         if index is None:
             return
@@ -208,7 +208,7 @@ class DocumentSearcher:
             yield [hits[fit.slot]._replace(score=fit.score) for fit in best]
 
     async def _current(self, session: SessionRow) -> DocumentIndex:
-        """Return the index of a namespace, with all that the row says has happened to it."""
+        """Return the index of a namespace, at least as recent as the session row."""
         key = session.session_key
         index = self.indexes.get(key)
         if index is not None and index.seen_index >= session.updated_index:
@@ -274,14 +274,14 @@ async def _page(batches: HitBatches, asked: DocumentSearchRequest, budget: ReadB
 
 
 def count_in_answer(budget: ReadBudget, session_id: str, row: RecordRow) -> None:
-    """Count a document towards the size of an answer; raises what `AnswerSize.add` does."""
+    """Count a document towards the size of a response; raises what `AnswerSize.add` does."""
     budget.answer.add(session_id, row.key, row.value, _OTHER_FIELDS)
 
 
 async def _filter(
     hits: Sequence[DocumentHit], asked: DocumentSearchRequest, budget: ReadBudget
 ) -> Sequence[DocumentHit]:
-    """Return the hits that may be found."""
+    """Return the hits that are live documents and match the request's condition."""
     characters = sum(len(hit.row.value) for hit in hits)
     budget.spend_steps(len(hits) + characters // CHARACTERS_PER_STEP)
     hits = [hit for hit in hits if hit.row.value and not (hit.row.collection or hit.row.is_over(asked.now_ms))]

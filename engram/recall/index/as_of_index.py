@@ -1,4 +1,4 @@
-"""A session's recall index as it was: the present one, cut before what came later."""
+"""A session's recall index at an earlier log index: the current one without what came later."""
 
 from collections.abc import Collection, Hashable, Sequence
 from functools import cached_property
@@ -17,7 +17,7 @@ from engram.recall.text.neighbour_turns import TalkTurns
 
 
 def as_it_was(index: SessionIndex, cut: Cut) -> Index:
-    """Return `index` without what `cut` says came later; a view, which is stale when `index` changes."""
+    """Return `index` limited to the state of `cut`; a view, which is stale when `index` changes."""
     size = int(index.rows.ordinals.searchsorted(cut.next_ordinal))
     return index if size == len(index) and not cut.hidden else PastIndex(index, cut, size)
 
@@ -89,7 +89,7 @@ class PastIndex:
         return self._index.spoken_by(name)[: self._size]
 
     def _give_earlier(self, table: SpaceVectors) -> None:
-        """Give rows the vectors that they had in place of those they have now, which `table` does not hold."""
+        """Add to `table` the earlier vectors of the rows whose vectors were replaced since."""
         for space, ordinals, vectors in tables(self._cut.vectors):
             places, there = self._places(ordinals.tolist())
             table.replace(space, vectors[there], places)

@@ -1,9 +1,9 @@
 """Loads a session's recall index, from the cache or else from its blob, and adds the messages and vectors that came since.
 
-From a cached index deleted messages are taken out (`removal`). Blobs from before a deletion are gone.
+Deleted messages are removed from a cached index (`removal`). Blobs from before a deletion no longer exist.
 
-Long work on indexes runs in a thread of its own (`owner`), so it never blocks the event loop. A long rebuild runs there in slices, so that
-other searches can run in between.
+Long work on indexes runs in a thread of its own (`index_thread`), so it never blocks the event loop. A long rebuild runs there in slices, so
+that other searches can run in between.
 """
 
 import asyncio
@@ -45,14 +45,15 @@ SMALL_CHARS = 8192
 them to the thread would take longer."""
 
 CUT_ROWS = 1024
-"""From an index of up to so many rows deleted messages are taken out in the event loop: that takes about a millisecond."""
+"""Up to this many rows, deleted messages are removed from an index in the event loop: that takes about a millisecond."""
 
 CUTS_MAX = 8
-"""An index from which messages were taken so often without a search in between is dropped at the next deletion: a client that deletes one
-after the other would wait for each cut, and all of them together could take longer than building the index once."""
+"""After this many removals without a search in between, an index is dropped at the next deletion: a client that deletes messages one
+by one would wait for each removal, and together they could take longer than building the index once.
+"""
 
 FORGET_S = 2.0
-"""Cached indexes from which deleted messages cannot be taken in this time are dropped: whoever deleted them waits."""
+"""Cached indexes from which deleted messages cannot be removed within this time are dropped: the deleting request is waiting."""
 
 KEPT_ROWS_MIN = 32
 """If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one."""
@@ -61,7 +62,7 @@ Keep: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
 """Takes a session's key and its index, to be stored in the background."""
 
 Rest: TypeAlias = Callable[[float], float]
-"""Returns how many seconds to pause after work that took so many seconds."""
+"""Returns how many seconds to pause after work that took the given seconds."""
 
 _log = logging.getLogger(__name__)
 
@@ -79,7 +80,7 @@ class Cursors(NamedTuple):
     deletions: int
 
     def cover(self, session: SessionRow) -> bool:
-        """Whether nothing happened to the session since; an index may be ahead of an older row."""
+        """Return whether the index has all changes that the session row has; an index may be ahead of an older row."""
         return (
             self.next_ordinal >= session.next_ordinal
             and self.vectors_index >= session.vectors_index
@@ -94,7 +95,7 @@ class CachedIndex:
     index: SessionIndex
     cursors: Cursors
     cuts: int = 0
-    """How often deleted messages were taken out since the last search."""
+    """How often deleted messages were removed since the last search."""
 
 
 class _Loading:
@@ -138,11 +139,11 @@ class Indexes(IndexThread):
         """Keys of sessions whose cached indexes may hold deleted messages."""
         self._forgetting = asyncio.Lock()
         self.keep: Keep | None = None
-        """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than stay in memory."""
+        """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than the cache holds."""
         self._begun: Callable[[], int] = lambda: 0
 
     def let_pass(self, begun: Callable[[], int]) -> None:
-        """Pause between two slices of an index if a request came meanwhile; `begun` returns the number of requests so far."""
+        """Pause between two slices of an index if a request arrived meanwhile; `count_requests` returns the number of requests so far."""
         self._begun = begun
 
     @property
@@ -151,11 +152,11 @@ class Indexes(IndexThread):
         return self._cache.size
 
     def limit(self, cache_bytes_max: int) -> None:
-        """Hold no more than that from now on."""
+        """Set the size limit of the cache."""
         self._cache.limit(cache_bytes_max)
 
     def drop(self) -> None:
-        """Forget every index: the read models were built again."""
+        """Drop every index, because the read models were rebuilt."""
         self._cache.clear()
         self.dropped += 1
 
@@ -178,9 +179,10 @@ class Indexes(IndexThread):
                 self._drop(waiting)
 
     async def current(self, session: SessionRow, rest: Rest | None = None) -> CachedIndex:
-        """Return the index of a session, holding everything that the row says has happened to it.
+        """Return the index of a session, at least as recent as the session row.
 
-        With `rest`, loading yields to requests until a search needs the index. Only `run` and `run_small` may touch the index itself.
+        With a `pause_policy`, loading yields to requests until a search needs the index. The index itself may only be used through `run`
+        and `run_inline_if_idle`.
         """
         cached = self._cached(session) or await self._renewed(session, rest)
         cached.cuts = 0
@@ -215,7 +217,7 @@ class Indexes(IndexThread):
                     self._cache.drop(session_key)
 
     async def _cut(self, session_key: int, cached: CachedIndex) -> bool:
-        """Take deleted messages out of a cached index. If that cannot be done, or leaves nothing, drop it and return False."""
+        """Remove deleted messages from a cached index. If that is impossible, or leaves it empty, drop it and return False."""
         is_small = len(cached.index) <= CUT_ROWS
         question = partial(present, session_key=session_key, deletions=cached.cursors.deletions)
         now = await self._reads.ask(question, is_small=is_small)
@@ -247,20 +249,20 @@ class Indexes(IndexThread):
         return cached
 
     async def _offer(self, session_key: int, cached: CachedIndex, loading: _Loading) -> None:
-        """Store an index that a search waited for; one that was loaded with `rest` is stored by the caller."""
+        """Queue an index that a search waited for to be stored; one that was loaded in the background is stored by the caller."""
         if self.keep is not None and not loading.is_at_leisure:
             cursors = cached.cursors
             data = await self.run([session_key], cached.index.to_bytes)
             await self.keep(session_key, RecallBlob(*cursors, data))
 
     async def _open(self, session: SessionRow) -> CachedIndex:
-        """Return what the session's blob holds, or an empty index when there is none that can be used."""
+        """Return the index in the session's blob, or an empty one if there is no usable blob."""
         blob = await self._reads.recall_blob(session.session_key)
         if blob is not None and blob.deletions >= session.deletions:
             try:
                 index = await self.run([], SessionIndex.from_bytes, blob.data)
             except BlobError as error:
-                _log.warning("recall index is built afresh: %s", error, extra={"session_key": session.session_key})
+                _log.warning("rebuilding the recall index: %s", error, extra={"session_key": session.session_key})
             else:
                 return CachedIndex(index, Cursors(blob.next_ordinal, blob.vectors_index, blob.deletions))
         return CachedIndex(SessionIndex.empty(), Cursors(0, 0, session.deletions))
@@ -336,7 +338,7 @@ class Present(NamedTuple):
 
 
 def present(connection: Connection, session_key: int, deletions: int) -> Present | None:
-    """Return the messages of a session, none if it is gone; None if there were only `deletions` so far."""
+    """Return the remaining messages of a session (empty if it is deleted); None if it has had no more than `deletions` deletions."""
     with snapshot(connection):
         row = connection.execute(_DELETIONS, (session_key,)).fetchone()
         if row is not None and row[0] <= deletions:

@@ -19,14 +19,15 @@ UNNAMED: Final = ""
 """The model of vectors whose model is not given."""
 
 DRAWN_ROWS: Final = 8
-"""A model's mean and deviation are computed as if it had so many average rows more. Otherwise the first row that was
-moved would be its own mean, and count as average whatever it says."""
+"""A model's mean and deviation are computed as if it had this many additional average rows. Otherwise the first row that was
+re-embedded would be its own mean, and count as average whatever it says.
+"""
 
 DEVIATIONS_MAX: Final = 4.0
 """Limit for rows of several models: without it one outlier would make all others alike."""
 
 Towards = Mapping[Space, Floats]
-"""A query's vectors, L2-normalized: one of each model that answered."""
+"""A query's vectors, L2-normalized: one for each model that responded."""
 
 
 def by_space(vectors: Towards | Floats | None) -> Towards:
@@ -46,7 +47,7 @@ class SpaceVectors:
     def parts(self) -> dict[Space, Chunks]:
         """All vectors by space, in an order that does not depend on that of the writes; not to be written to.
 
-        A space without vectors is left out: whether one was ever asked for must not make a difference.
+        Spaces without vectors are left out, so that the result does not depend on whether they were ever used.
         """
         parts = ((space, self._parts[space].chunks) for space in sorted(self._parts))
         return {space: chunks for space, chunks in parts if len(chunks.owners)}
@@ -74,14 +75,14 @@ class SpaceVectors:
         self._parts[space].replace(vectors, owners)
 
     def compare(self, query: Towards, into: Similarities) -> None:
-        """Write each row's best cosine with the query's vector of the same model to the row's place."""
+        """Write each row's best cosine with the query's vector of the same model to the row's position in `into`."""
         for number, space in enumerate(sorted(query)):
             if space in self._parts:
                 self._parts[space].compare(query[space], into, number)
 
 
 def common_scale(similarities: Similarities) -> Floats:
-    """Return a similarity to the query that is comparable between rows of different models; 0 for unknown rows.
+    """Return a similarity to the query that is comparable between rows of different models; 0 for rows without a vector.
 
     With one model it is the cosine itself. Else it is the distance from the model's mean, in the model's standard
     deviations.

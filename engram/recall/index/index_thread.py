@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class _Given(NamedTuple):
-    """Work that the thread was given, and may not have done yet."""
+    """A job that was submitted to the thread, and may not have finished yet."""
 
     done: Future[Any]
     sessions: frozenset[int]
@@ -46,7 +46,7 @@ class IndexThread:
     async def run_small(
         self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Call `function`, which takes a millisecond or two: here, unless the thread has work on one of `sessions`."""
+        """Call `function`, which takes a millisecond or two: inline, unless the thread has work on one of `sessions`."""
         self._forget_done()
         if all(given.sessions.isdisjoint(sessions) for given in self._given):
             return function(*args, **kwargs)

@@ -1,4 +1,4 @@
-"""Sealing: storing recall indexes, so that after a restart a search opens them instead of building them.
+"""Stores recall indexes as blobs, so that after a restart a search opens them instead of building them.
 
 Searches never write. This runs in the background; what it writes is derived, and may be lost.
 """
@@ -20,7 +20,7 @@ SHARE = 16
 """A long session's blob is written when 1/16 of its messages came since the last one, so that writing stays cheap per message."""
 
 SESSIONS_MAX = 1000
-"""Sessions that are looked at in one round."""
+"""Sessions that are checked in one round."""
 
 INTERVAL_S = 5.0
 """Between two rounds."""
@@ -29,7 +29,7 @@ RESTS = 16.0
 """Pause after each piece of work, as a multiple of the time it took: during an import the CPU core is left to the import."""
 
 QUIET_S = 1.0
-"""After so long without a write an import is over, and sealing no longer pauses: the next search would wait for an unsealed index."""
+"""After this long without a write an import is taken to be over, and the pauses end: the next search would have to build the index."""
 
 WAITING_BYTES_MAX = 64 * 1024 * 1024
 """Limit of indexes that searches had to build and that are not stored yet. Further ones are not stored, but built again when needed."""
@@ -65,7 +65,7 @@ class IndexPersister:
         indexes.keep = self.keep
 
     async def run(self) -> None:
-        """Until cancelled, seal in rounds, and store at once the indexes that searches had to build."""
+        """Until cancelled, store due indexes in rounds, and those that searches had to build at once."""
         while True:
             await self.seal_due()
             until_s = self._clock.monotonic_s() + self._interval_s
@@ -93,7 +93,7 @@ class IndexPersister:
             await self._blobs.save_recall_blob(session_key, blob)
 
     async def seal_due(self) -> int:
-        """Seal every session that is due now; return how many."""
+        """Store the index of every session that is due now; return how many."""
         sealed = 0
         if self._dropped != self._indexes.dropped:  # the blobs are gone as well
             self._sealed_ordinals.clear()
@@ -140,5 +140,5 @@ class IndexPersister:
         blob = RecallBlob(next_ordinal, vectors_index, deletions, data)
         if await self._blobs.save_recall_blob(session.session_key, blob):
             self._sealed_ordinals.pop((session.session_key, session.deletions), None)
-            _log.debug("recall index sealed", extra={"session_key": session.session_key, "size_bytes": len(data)})
+            _log.debug("recall index stored", extra={"session_key": session.session_key, "size_bytes": len(data)})
         await self._rest(self._clock.monotonic_s() - began_s)

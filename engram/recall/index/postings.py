@@ -52,7 +52,7 @@ class Column(Generic[T]):
         self._size = size
 
     def put(self, places: npt.NDArray[np.integer], values: npt.ArrayLike) -> None:
-        """Overwrite the values at `places`."""
+        """Overwrite the values at `positions`."""
         if not self._owned:
             self._grow(self._size)
         self._data[places] = values
@@ -88,7 +88,7 @@ class Matches(NamedTuple):
     """Which rows of one session hold the terms of a query, and how often: arrays of one length, by term, then by row."""
 
     slots: Numbers
-    """The terms' places in the query."""
+    """The positions of the terms in the query."""
     rows: Numbers
     counts: Uint8s
 

@@ -1,4 +1,4 @@
-"""What ranking reads of a recall index, as it is or as it was."""
+"""The read-only interface of a recall index that ranking uses."""
 
 from collections.abc import Collection, Hashable
 from typing import Protocol
@@ -15,7 +15,7 @@ from engram.recall.text import neighbour_turns
 
 
 class Index(Protocol):
-    """What ranking reads of a session: its recall index as it is, or as it was."""
+    """A session's recall index, current or as of an earlier log index."""
 
     def __len__(self) -> int:
         """Return how many rows there are."""
@@ -26,11 +26,11 @@ class Index(Protocol):
 
     @property
     def rows(self) -> IndexRows:
-        """What is known of each row; not to be written to."""
+        """The per-row columns; not to be written to."""
 
     @property
     def speakers(self) -> Collection[str]:
-        """Who speaks."""
+        """The names of the speakers."""
 
     @property
     def episodes(self) -> Episodes:
@@ -44,7 +44,7 @@ class Index(Protocol):
         """Return the postings of the terms of `query`, which are distinct."""
 
     def compare(self, query: Towards, into: Similarities) -> None:
-        """Write each row's best cosine with the query's vector of the same model to its place."""
+        """Write each row's best cosine with the query's vector of the same model to the row's position in `into`."""
 
     def vectors_of(self, space: Space) -> Chunks | None:
         """Return the vectors of one model, if there are any; not to be written to."""

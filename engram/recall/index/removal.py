@@ -1,7 +1,7 @@
-"""Taking rows out of a recall index, without reading a text again.
+"""Removes rows from a recall index, without reading any text again.
 
-What is left equals, to the byte, an index that was built of the other rows alone. To replace a row, take it out and fold its successor:
-that has a new ordinal, above all others.
+The result equals, byte for byte, an index built from the other rows alone. To replace a row, remove it and fold its successor, which has a
+new ordinal above all others.
 """
 
 from collections.abc import Collection
@@ -26,7 +26,7 @@ from engram.recall.index.vectors import Chunks
 def without(index: SessionIndex, ordinals: Collection[int]) -> SessionIndex | None:
     """Return an index without the rows with these ordinals: `index` itself if it has none of them, else one that shares no memory with it.
 
-    None: the index must be built afresh, since a speaker for whom there was no place (SPEAKERS_MAX) would get one now.
+    None: the index must be rebuilt, since a speaker who was left unnamed (SPEAKERS_MAX) would now get a number.
     """
     rows = index.rows
     gone = _places_of(np.fromiter(ordinals, np.uint32, len(ordinals)), rows.ordinals)
@@ -49,13 +49,13 @@ def without(index: SessionIndex, ordinals: Collection[int]) -> SessionIndex | No
 
 
 def only(index: SessionIndex, ordinals: npt.NDArray[np.uint32]) -> SessionIndex | None:
-    """Return an index with no other rows than those with these ordinals; else as `without`."""
+    """Return an index with only the rows with these ordinals; otherwise like `remove_rows`."""
     own = index.rows.ordinals
     return without(index, own[~np.isin(own, ordinals)].tolist())
 
 
 def _places_of(wanted: npt.NDArray[Any], among: npt.NDArray[Any]) -> Numbers:
-    """Return the places in `among` that hold one of the wanted values."""
+    """Return the positions in `array` that hold one of `targets`."""
     places: Numbers = np.flatnonzero(np.isin(among, wanted))
     return places
 
@@ -85,9 +85,9 @@ def _chunks_left(chunks: Chunks, gone: Numbers, moved: Numbers) -> Chunks:
 
 
 def _in_order(speakers: npt.NDArray[np.uint16]) -> tuple[npt.NDArray[np.uint16], list[int]] | None:
-    """Number speakers by their first row, as folding does; return also their old numbers in the new order.
+    """Number speakers by their first row, as folding does; also return their old numbers in the new order.
 
-    None: a nameless one is no longer preceded by as many others as can have a name.
+    None: an unnamed speaker is now among the first SPEAKERS_MAX, and so would have a name.
     """
     there, firsts = np.unique(speakers, return_index=True)
     order = there[firsts.argsort()].tolist()

@@ -16,7 +16,7 @@ import numpy.typing as npt
 
 MAGIC = b"EGRI"
 VERSION = 11
-"""Raised whenever old blobs must not be used any more: another layout, but also other terms for the same text."""
+"""Incremented whenever old blobs must no longer be used: after a change of the layout, or of the terms that a text gets."""
 
 _PREFIX = struct.Struct("<4sII4x")
 _LENGTH = struct.Struct("<Q")
@@ -66,10 +66,10 @@ def unpack(data: bytes) -> tuple[dict[str, npt.NDArray[Any]], list[str]]:
         BlobError: `data` is not what `pack` of this version returned.
     """
     if len(data) < _PREFIX.size:
-        raise BlobError(f"{len(data)} bytes are no recall index")
+        raise BlobError(f"{len(data)} bytes are too few for a recall index")
     magic, version, checksum = _PREFIX.unpack_from(data)
     if magic != MAGIC or version != VERSION:
-        raise BlobError(f"a recall index of version {version}, not {VERSION}")
+        raise BlobError(f"the recall index has version {version}, expected {VERSION}")
     if google_crc32c.value(data[_PREFIX.size :]) != checksum:
         raise BlobError(f"a recall index of {len(data)} bytes fails its checksum")
     (header_bytes,) = _LENGTH.unpack_from(data, _PREFIX.size)

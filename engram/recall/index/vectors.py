@@ -19,8 +19,9 @@ block of `allocator.MMAP_BYTES_MIN` may be mapped anew for each session, and its
 FLOAT_BYTES = 4
 
 WARM_BYTES: Final = 8 * 1024 * 1024
-"""Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched again
-and again, and some eight of a thousand messages have room."""
+"""Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched
+repeatedly, and the cache holds about eight sessions of a thousand messages.
+"""
 
 WARM_PART: Final = 4
 """One session may take up to 1/4 of that cache."""
@@ -31,7 +32,7 @@ Numbers = npt.NDArray[np.integer]
 
 
 class Chunks(NamedTuple):
-    """Vectors in order of their rows: three arrays of one length."""
+    """Vectors in order of their rows: three arrays of one length. The field names are part of the blob format."""
 
     numbers: npt.NDArray[np.int8]
     """One vector a line."""
@@ -85,7 +86,7 @@ class RowVectors:
 
     @property
     def chunks(self) -> Chunks:
-        """What there is; not to be written to."""
+        """The stored vectors; not to be written to."""
         return Chunks(self._numbers.array, self._scales.array, self._owners.array)
 
     def replace(self, vectors: Floats, owners: Numbers) -> None:
@@ -106,14 +107,14 @@ class RowVectors:
             self._rebuild(added, rows)
 
     def drop(self, owners: Numbers) -> None:
-        """Take rows' vectors away."""
+        """Remove the vectors of these rows."""
         numbers, scales, held = self.chunks
         kept = ~np.isin(held, owners)
         if not kept.all():
             self._open(Chunks(numbers[kept], scales[kept], held[kept]))
 
     def compare(self, query: Floats, into: Similarities, number: int = 0) -> None:
-        """Write each row's best cosine with `query` to its place, and `number` as its space.
+        """Write each row's best cosine with `query` to the row's position in `into`, and `number` as its space.
 
         `query` is L2-normalized; for one of another dimension nothing is written. Rows without a vector are left as they are.
         Due to quantization a cosine may exceed 1 by a hundredth.
@@ -140,7 +141,7 @@ class RowVectors:
         return self._floats is not None
 
     def cool(self) -> None:
-        """Keep no floats."""
+        """Drop the cached floats."""
         self._floats: Column[np.float32] | None = None
 
     def _as_floats(self, numbers: npt.NDArray[np.int8]) -> Floats:
@@ -216,7 +217,7 @@ class _Warm:
         self._lock = Lock()
 
     def is_again(self, vectors: RowVectors, size_bytes: int) -> bool:
-        """Note that `vectors` are compared, whose floats take so much; return whether they were lately."""
+        """Record a comparison of `vectors`, whose floats take `size_bytes`; return whether they were also compared recently."""
         if size_bytes * WARM_PART > WARM_BYTES:
             return False
         with self._lock:

@@ -19,7 +19,7 @@ LATEST_ROWS: Final = 1_024
 """Messages of users that make the baseline: only their vectors are copied, however large the scope is."""
 
 PRIOR_ROWS: Final = 8
-"""The mean of a few messages may be the answer itself, so it is computed as if there were so many zero vectors more."""
+"""The mean of a few messages may be the answer itself, so it is computed as if there were this many additional zero vectors."""
 
 
 class Baseline(NamedTuple):

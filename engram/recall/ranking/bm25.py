@@ -59,7 +59,7 @@ def split(postings: QueryPostings, slot: int) -> tuple[QueryPostings, QueryPosti
 
 
 def joined(found: QueryPostings, slots: Sequence[int]) -> QueryPostings:
-    """Return postings with the given slot for each term: a row has a word as often as the most frequent of its forms there."""
+    """Merge the postings of word forms into the given slot of each: a row's count of a word is that of its most frequent form there."""
     own = np.asarray(slots, np.intp)[found.slots]
     order = np.lexsort((found.rows, own))
     own, rows, counts = own[order], found.rows[order], found.counts[order]
@@ -70,7 +70,7 @@ def joined(found: QueryPostings, slots: Sequence[int]) -> QueryPostings:
 
 
 def evidence(found: QueryPostings, rows: Frame, term_idf: Floats, assistant_weight: float) -> dict[str, Floats]:
-    """Return what adds up to each row's evidence, each in BM25's units."""
+    """Return the components of each row's lexical score, each in BM25's units."""
     row = row_bm25(found, rows, term_idf, assistant_weight)
     return {
         "row": row,
@@ -160,5 +160,5 @@ def episode_bm25(found: QueryPostings, rows: Frame, terms: int) -> Floats:
 
 
 def sums_at(places: Numbers, gains: Floats, size: int) -> Floats:
-    """Return the sum of the gains at each place; `bincount` of nothing would be integers."""
+    """Return the sum of the gains at each position, always as floats: `bincount` of empty input returns integers."""
     return np.bincount(places, gains, minlength=size).astype(np.float64, copy=False)

@@ -1,4 +1,4 @@
-"""What a context selects its memories from, and what it selects. Rows are counted through the scope."""
+"""The input and output of a context's memory selection. Rows are numbered across the whole scope."""
 
 from collections.abc import Callable, Collection, Sequence
 from typing import Literal, NamedTuple
@@ -18,7 +18,7 @@ class Candidate(NamedTuple):
     is_query: bool
     """Whether it says what the query says, word for word or nearly."""
     shared: float = 0.0
-    """How rare in general the words are that it shares with the query."""
+    """The general rarity of the words that it shares with the query."""
 
 
 class Candidates(NamedTuple):
@@ -51,4 +51,4 @@ class Selected(NamedTuple):
 
 
 Selector = Callable[[Candidates], Sequence[Selected]]
-"""Returns each row once, the most needed one first. It runs in the thread of the indexes."""
+"""Returns each row once, the most important first. It runs in the index thread."""

@@ -66,7 +66,7 @@ def deduplicate(
 
 
 def _said_again(shapes: Uint32s, wanted: set[int], marked: Numbers | None) -> Mapping[int, Numbers]:
-    """Return the rows of the repeats of each wanted shape, ascending, if there are `TIMES_MIN` or more."""
+    """Return for each of `target_shapes` the rows of its repeats, ascending, if there are `REPEATS_MIN` or more."""
     words = shapes >> NUMBERS_BITS
     some = np.zeros(PLACES, np.bool_)
     some[[(shape >> NUMBERS_BITS) % PLACES for shape in wanted]] = True

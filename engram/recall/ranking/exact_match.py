@@ -19,7 +19,7 @@ SAME, LONGER, SHORTER = 3, 2, 1
 """Grades of a match: the row has the query's identifier, one that contains it, or one that it contains."""
 
 RARE_ROWS_MAX: Final = 16
-"""What more rows have is a topic, such as "node.js": only the best of them is sure to come first, or they would bury an answer without it."""
+"""An identifier in more rows is a topic, such as "node.js": only the best of them is sure to come first, or they would bury the answer."""
 
 QUESTION_WORDS_MAX: Final = 40
 """A longer query is a pasted text, which is seldom about each identifier in it: its lifts shrink in proportion."""

@@ -55,7 +55,7 @@ class All:
 
 @dataclass(frozen=True, slots=True)
 class Some:
-    """One part at least must hold."""
+    """At least one part must hold."""
 
     parts: Sequence["Condition"]
 
@@ -71,7 +71,7 @@ Condition = Comparison | All | Some | Not
 
 
 class Labels(NamedTuple):
-    """What a client said about each message of a session; sequences of one length, in order of ordinals."""
+    """Role, name and metadata of each message of a session; sequences of one length, in order of ordinals."""
 
     ordinals: npt.NDArray[np.uint32]
     roles: Sequence[str]
@@ -131,12 +131,12 @@ def mask(condition: Condition, session: SessionRow, rows: IndexRows, labels: Lab
 
 
 def may_hold(condition: Condition, session: SessionRow) -> bool:
-    """Return whether `condition` can hold for any message of a session, as far as the session itself tells."""
+    """Return whether `condition` can hold for any message of a session, judging by the session's own fields."""
     return _verdict(condition, session) is not False
 
 
 def _verdict(condition: Condition, session: SessionRow) -> bool | None:
-    """Return what the session alone says of a condition; None: that depends on the message."""
+    """Evaluate a condition on the session's fields alone; None if the result depends on the message."""
     match condition:
         case Comparison(field):
             return _fits(condition, getattr(session, field)) if field in SESSION_FIELDS else None
@@ -188,7 +188,7 @@ def _column(field: str, labels: Labels) -> Iterator[object]:
 
 
 def _aligned(held: Booleans, ordinals: npt.NDArray[np.uint32], wanted: npt.NDArray[np.uint32]) -> Booleans:
-    """Return what holds for the messages with the ordinals `wanted`; False for those that are not there."""
+    """Return `matches` reordered for the messages with `row_ordinals`; False for those that are not in `ordinals`."""
     if np.array_equal(ordinals, wanted):
         return held
     places = ordinals.searchsorted(wanted)
@@ -200,7 +200,7 @@ def _aligned(held: Booleans, ordinals: npt.NDArray[np.uint32], wanted: npt.NDArr
 
 
 def _fits(leaf: Comparison, found: object) -> bool:
-    """Return whether a comparison holds for a value; a list equals and contains what one of its items equals."""
+    """Return whether a comparison holds for a value; for a list, `eq`, `in` and `contains` hold if one of its items is equal."""
     match leaf.operator:
         case "eq" | "in":
             items = found if isinstance(found, tuple) else (found,)
@@ -221,7 +221,7 @@ def _is_equal(found: object, wanted: Scalar) -> bool:
 
 
 def _kind(value: object) -> type | None:
-    """Return what a value can be ordered among: numbers or texts; nothing else has an order."""
+    """Return the type within which a value is ordered: float or str; None for all other values."""
     if isinstance(value, str):
         return str
     return float if isinstance(value, int | float) and not isinstance(value, bool) else None

@@ -1,7 +1,7 @@
-"""What clients said about messages (role, name, metadata), read once for the filters that ask for it.
+"""Cache of the labels of messages (role, name, metadata), which are read once for the filters that need them.
 
-Labels never change, so what was read stays valid until the message is deleted. Sessions in use
-are kept within a bound of bytes, the least recently used one is dropped first. Belongs to the event loop.
+Labels never change, so what was read stays valid until the message is deleted. The cache is bounded in bytes, and drops the least
+recently used session first. Only the event loop may use it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -48,7 +48,7 @@ class LabelCache:
         return self._known.size
 
     async def of(self, session: SessionRow) -> Labels:
-        """Return the labels of every message that the row says is there, and maybe of later ones."""
+        """Return the labels of all messages that the session row covers, and possibly of later ones."""
         known = self._known.get(session.session_key)
         if known is None or known.deletions < session.deletions:
             known = _Known(NONE_READ, 0, session.deletions, 0)
@@ -58,7 +58,7 @@ class LabelCache:
         return known.labels
 
     def forget(self, session_keys: Iterable[int]) -> None:
-        """Drop those of some sessions."""
+        """Drop the labels of these sessions."""
         for session_key in session_keys:
             self._known.drop(session_key)
 

@@ -43,10 +43,10 @@ ASSISTANT_PENALTY: Final = 2.3
 """An assistant's long answers have many rare words by chance, and it could give most of them again."""
 
 NO_STATEMENT_PENALTY: Final = 0.4
-"""Users say what lasts in statements about themselves, seldom in questions."""
+"""Lasting facts about users are in their statements about themselves, seldom in questions."""
 
 PRIOR_ROWS: Final = 3
-"""The usual cosine of a few messages may be that of the answer, so it is drawn towards 0 by so many."""
+"""The usual cosine of a few messages may be that of the answer, so it is shrunk towards 0 as if by this many additional rows."""
 
 USUAL_SPREAD_MAX: Final = 0.1
 """The usual cosine is at most so much above that of the most distant messages, ..."""
@@ -59,7 +59,7 @@ RARITY_ROWS_MIN: Final = 20
 """A smaller memory counts as one of so many rows: the words of its only message are in all of it, and yet not common."""
 
 CHARACTER_SHARE: Final = 0.2
-"""Of its rarity, what a single Chinese or Japanese character counts: unrelated texts share many, and related ones share pairs."""
+"""Share of its rarity that a single Chinese or Japanese character counts: unrelated texts share many, and related ones share pairs."""
 
 SAME: Final = 0.97
 """From this cosine on a message is a repeat of the query."""

@@ -1,8 +1,7 @@
-"""A reranker reads the first hits once more, together with the query, and lifts those that answer it.
+"""Reranking: a model reads the first hits together with the query, and lifts those that answer it.
 
-It is a model that looks at both at once, and so sees what neither words nor vectors show; but it takes a hundred milliseconds for ten texts.
-Of a long text it reads the part with most of the query's rare words. Its mark is added to our own score, since alone it ranks no
-better than we do.
+Reading both at once, it sees what neither words nor vectors show; but it takes a hundred milliseconds for ten texts. Of a long text it reads
+the part with most of the query's rare words. Its logit is added to our own score, since alone it ranks no better than that score does.
 """
 
 import asyncio
@@ -22,14 +21,14 @@ from engram.recall.text.query_cues import NAME_CHARS_MAX, asks_assistant, name_b
 from engram.recall.text.terms import MONTHS, counted, words
 
 HITS: Final = 10
-"""So many of the first hits are read."""
+"""This many of the first hits are reranked."""
 
 WEIGHT: Final = 0.3
 ASSISTANT_SHARE: Final = 0.5
-"""Of the lift of an assistant's message, unless the query asks what the assistant said: whatever it says reads like an answer."""
+"""Share of the lift that an assistant's message gets, unless the query asks what the assistant said: all of them read like answers."""
 
 LOGIT_MIN: Final = -4.0
-"""Lower marks all say that this is no answer; how low says nothing."""
+"""Lower logits all mean that the text is no answer; their differences carry no information."""
 
 PASSAGE_BYTES: Final = 240
 """Some 55 tokens of English."""
@@ -50,20 +49,20 @@ class Reranker(Protocol):
     """Compares a query with texts."""
 
     async def logits(self, query: str, texts: Sequence[str]) -> Sequence[float]:
-        """Return for each text how well it answers the query: above 0 if it rather does.
+        """Return for each text how well it answers the query: above 0 if it probably does.
 
         Raises:
-            UnavailableError: Not now.
+            UnavailableError: The reranker is temporarily unavailable.
         """
 
     def close(self) -> None:
-        """Start nothing more. Does not wait."""
+        """Accept no more work. Does not wait."""
 
 
 async def lifts(
     reranker: Reranker, query: str, messages: Sequence[MessageRow], weights: Mapping[int, float]
 ) -> Sequence[float] | None:
-    """Return what the reranker adds to the score of each hit, 0 or more; None if it does not answer in time.
+    """Return what the reranker adds to the score of each hit, 0 or more; None if it does not respond in time.
 
     `weights` are those of the query's terms.
     """
@@ -72,25 +71,25 @@ async def lifts(
             passages = await asyncio.to_thread(lambda: [as_read(message, weights) for message in messages])
             marks = await reranker.logits(query, passages)
     except (UnavailableError, TimeoutError):
-        _log.warning("the reranker has too much to do: hits stay in their order", extra={"limit_s": TIMEOUT_S})
+        _log.warning("the reranker is overloaded: hits keep their order", extra={"limit_s": TIMEOUT_S})
         return None
     return [lift(mark, query, message.role) for mark, message in zip(marks, messages, strict=True)]
 
 
 def lift(mark: float, query: str, role: Role) -> float:
-    """Return what a mark of the reranker adds to the score of a message.
+    """Return what a logit of the reranker adds to the score of a message.
 
-    Marks are rounded, as processors differ in the last digits, and all nodes should give one order.
+    Logits are rounded, as processors differ in the last digits, and all nodes should give the same order.
     """
     share = ASSISTANT_SHARE if role == "assistant" and not asks_assistant(query) else 1.0
     return round(share * WEIGHT * (max(round(mark, 1), LOGIT_MIN) - LOGIT_MIN), 6)
 
 
 def as_read(message: MessageRow, weights: Mapping[int, float]) -> str:
-    """Return what the reranker reads of a message.
+    """Return the text of a message as the reranker gets it.
 
-    A question about somebody names that person, and often asks when. So what is said under a name gets its day, and the name in place of
-    "I": the model has learned from encyclopedias, not from talk.
+    A question about somebody names that person, and often asks when. So a message with a speaker's name gets its date, and the name in place
+    of "I": the model was trained on encyclopedias, not on conversations.
     """
     name = message.name or name_before(message.text)
     if not name:

@@ -42,7 +42,7 @@ class Frame:
     turns: neighbour_turns.TalkTurns
     whens_ms: npt.NDArray[np.int64]
     shapes: Uint32s
-    """Equal for rows that say the same again."""
+    """Equal for rows that repeat one another."""
     sizes: Sequence[int]
     """Rows of each session."""
 
@@ -64,7 +64,7 @@ class Frame:
 
     @cached_property
     def has_wishes(self) -> bool:
-        """Whether a row says a standing wish."""
+        """Whether any row has a standing instruction."""
         return bool(np.count_nonzero(self.flags & WISHES))
 
     @cached_property
@@ -118,7 +118,7 @@ def mean(lengths: Numbers) -> float:
 
 
 def frame(indexes: Sequence[Index]) -> Frame:
-    """Lay the rows of the indexes one after the other."""
+    """Concatenate the rows of the indexes."""
     if len(indexes) == 1:
         only = indexes[0]
         rows = only.rows

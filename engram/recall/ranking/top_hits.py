@@ -1,4 +1,4 @@
-"""What the indexes of a scope answer to a search: the best rows or those that a context selects, why, and where wishes are. Pure."""
+"""Runs a search on the indexes of a scope: the best rows or a context's selection, their explanations, and rows with instructions. Pure."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import accumulate, compress
@@ -30,14 +30,14 @@ from engram.recall.ranking.scope_rows import Frame, Frames
 from engram.recall.ranking.timeline import MessageKey, Timeline
 
 WISHES_MAX: Final = 64
-"""Limit of messages with wishes that are read, the latest first; twice as many are read that may take one back."""
+"""Limit of messages with instructions that are read, the latest first; twice as many are read that may revoke one."""
 
 NOTHING: Final[Mapping[tuple[int, int], bool]] = {}
 NO_WEIGHTS: Final[Mapping[int, float]] = {}
 
 
 class RankRequest(NamedTuple):
-    """What a search asks of the indexes."""
+    """The parameters of ranking a scope."""
 
     query: str
     now_ms: int | None
@@ -68,22 +68,22 @@ class ScopePart(NamedTuple):
 
 
 class Best(NamedTuple):
-    """What the indexes answer."""
+    """The result of ranking a scope."""
 
     messages: int
     """In the scope."""
     fitting: int
-    """Those of them that fit the filter."""
+    """Those of them that match the filter."""
     wished: Mapping[tuple[int, int], bool] = NOTHING
-    """Session keys and ordinals, and whether they say a wish, or may only take one back."""
+    """By session key and ordinal: True if the message has an instruction, False if it may only revoke one."""
     rows: Sequence[Ranked] = ()
     explained: Sequence[HitExplained] = ()
     weights: Mapping[int, float] = NO_WEIGHTS
     """How rare each of the query's terms is in the scope."""
     ranked: int = 0
-    """How many were the best `top_k`, before those that are not relevant were left out, or others selected."""
+    """Number of rows in the best `top_k`, before irrelevant ones were left out or others selected."""
     selected: Sequence[Selected] = ()
-    """With a selector: why each of `rows` is there, ..."""
+    """With a selector: why each of `rows` was selected, ..."""
     fits: Sequence[float | None] = ()
     """... and its fit, if it was among the best."""
 
@@ -94,7 +94,7 @@ def answer(
     vectors_of: Callable[[Mapping[str, float]], Towards],
     frames: Frames,
 ) -> Best:
-    """Return the combined answer of the indexes of all `parts`."""
+    """Rank the indexes of all `parts` together."""
     indexes = [part.whole if part.cut is None else as_it_was(part.whole, part.cut) for part in parts]
     messages = sum(map(len, indexes))
     among = _among(parts, indexes, asked.where)
@@ -180,7 +180,7 @@ def _selected(best: Best, search: _Search, asked: RankRequest, selector: Selecto
 def _wishes(
     session_keys: Sequence[int], indexes: Sequence[Index], rows: Frame, of: Collection[int]
 ) -> Mapping[tuple[int, int], bool]:
-    """Return the messages with wishes, and those after the first of them that may take one back, the latest of each."""
+    """Return the latest messages with instructions, and the latest of those after the first of them that may revoke one."""
     places = np.flatnonzero(rows.flags & (WISHES | MAY_END_WISH))
     is_answered = np.append(rows.by_assistant[1:] & rows.follows, False)
     # The message after the answer to an instruction may withdraw it in any words.

@@ -1,1 +1,12 @@
-"""What words say: terms, languages, times, cues."""
+"""Text analysis for indexes and queries, by rules and word lists. Pure.
+
+* `terms` turns text into words, stems and 32-bit hashes. `languages` and `alphabets` detect the language and choose the stemmer (Snowball,
+  `python_stemmer`, `slavic_stemmers`); `confusables` normalizes look-alike letters.
+* `term_weights` weights the parts of a message, `identifiers` gives versions, paths and the like terms of their own, and `word_rarity`
+  estimates how informative a word is.
+* `date_parsing` finds the times that a query names; `date_words` and `date_translation` add languages other than English.
+* `query_cues`, `first_person` and `small_talk` classify messages: question, speaker, about the author, greeting, short reply.
+* `instructions` recognizes standing instructions by the `instruction_phrases`, and `neighbour_turns` finds talk between people.
+
+A change to the terms or flags of a text invalidates stored indexes: increment `VERSION` in `index/serialization.py`.
+"""

@@ -1,5 +1,5 @@
 # ruff: noqa: RUF001 - letters of other scripts
-"""Languages that are told from their neighbours by their letters. A short text may fit several, and then has the word forms of each."""
+"""Languages that are distinguished from related ones by their letters. A short text may fit several, and then gets the word forms of each."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -74,5 +74,5 @@ def is_written_in(word: str, language: str) -> bool:
 
 
 def words_of(found: Collection[str], language: str) -> int:
-    """Return how many of the words have letters that speak for `language`."""
+    """Return how many distinct words have letters that indicate `language`."""
     return sum(1 for word in set(found) if _ALPHABETS[language].script.search(word))

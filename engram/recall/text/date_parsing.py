@@ -22,12 +22,12 @@ MINUTE_MS = 60_000
 
 
 def local_ms(message: MessageRow) -> int:
-    """Return when a message was said, as its client's clock showed it; as UTC has it when that is not known."""
+    """Return the time of a message in its client's time zone; in UTC if that is unknown."""
     return message.when_ms + MINUTE_MS * (message.utc_offset_min or 0)
 
 
 def utc_offset_minutes(messages: Iterable[MessageRow]) -> int:
-    """Return how many minutes the user's clock is ahead of UTC, by the latest of `messages` that says so; else 0.
+    """Return the user's UTC offset in minutes, from the latest of `messages` that has one; else 0.
 
     Messages of the user count first: others have the time of a server, which may be in another time zone.
     """
@@ -95,7 +95,7 @@ class Named(NamedTuple):
 def read(query: str, now_ms: int, ahead_min: int = 0) -> Named:
     """Return the times that `query` names, relative to `now_ms`; none if that is outside the years 1 to 9999.
 
-    Days begin where clocks are `ahead_min` minutes ahead of UTC.
+    Days begin at midnight in the time zone of `utc_offset_min`.
     """
     ahead_ms = ahead_min * MINUTE_MS
     try:
@@ -148,7 +148,7 @@ def names_time(query: str) -> bool:
 
 
 def _read_words(query: str) -> tuple[str, AbstractSet[str]]:
-    """Return the beginning of a query in lower case, its words for times in a language that the readers know, and its words."""
+    """Return the beginning of a query in lower case, with time words translated for the patterns, and the set of its words."""
     text = query[:QUERY_CHARS_MAX].lower()
     words = set(_word.findall(text))
     translated = in_english(text, words)
@@ -283,12 +283,12 @@ _MONTH_WORDS = frozenset({*MONTHS, *MONTH_NUMBERS, *_SHORT.replace("sept?", "sep
 
 
 class _Reader(NamedTuple):
-    """A pattern for one way to name a time, with the function that reads it."""
+    """A pattern for one way to name a time, with the function that parses a match."""
 
     pattern: re.Pattern[str]
     read: Callable[[re.Match[str], date], _Days | None]
     words: Collection[str]
-    """One of these is in every text that it reads, if there are any: looking for them is faster than for the pattern."""
+    """If not empty, every matching text has one of these words: checking for them is faster than running the pattern."""
 
 
 READERS = tuple(
@@ -322,6 +322,6 @@ READERS = tuple(
 """Finer patterns first."""
 
 _HINTS = frozenset(word for reader in READERS for word in reader.words)
-"""One of these words, or a digit, is in every query that one of the readers reads; most queries hold nothing of the kind."""
+"""Every query that a pattern matches has one of these words or a digit; most queries have neither."""
 
 _FROM_TODAY = frozenset({_ago, _weekday, _near_day})

@@ -1,7 +1,6 @@
-"""Times in further languages, as the English words that `times` reads: "7 января" becomes "7 january", 昨天 "yesterday".
+"""Translates time words of further languages into the English that `date_parsing` reads: "7 января" becomes "7 january", 昨天 "yesterday".
 
-`calendar_words` has those of the languages whose phrases are read as they are. Words that mean something else in another language are left
-out.
+`date_words` has the languages whose phrases are parsed directly. Words that mean something else in another language are left out.
 """
 
 # ruff: noqa: RUF001 - letters of other scripts
@@ -106,7 +105,7 @@ _ELSEWHERE = frozenset(
         "mayo",
     ]
 )
-"""Words that are another one in some language, or that are read already."""
+"""Words that mean something else in some language, or that are parsed without translation."""
 
 _WORDS: Final[Mapping[str, str]] = {
     word: english

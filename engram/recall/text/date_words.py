@@ -1,6 +1,6 @@
-"""Words for times in the languages of `languages` that are written in Latin letters, beside the English ones of `times`.
+"""Time words of the Latin-script languages of `languages`, in addition to the English ones of `date_parsing`.
 
-Left out is what means something else in another of these languages, or in English: "hier" is yesterday in French and
+Words that mean something else in another of these languages, or in English, are left out: "hier" is yesterday in French and
 here in German.
 """
 
@@ -64,7 +64,7 @@ AGO_BEGINS = "vor il hace há för"
 AGO_ENDS = "fa geleden"
 LAST_BEGINS = "letzte letzten letzter letztes vorig vorige förra"
 LAST_ENDS = "dernier dernière passé passée pasado pasada passado passada scorso scorsa"
-"""Of the words that each of these patterns begins or ends with, one is in every text that it reads."""
+"""Hint words: every text that one of the patterns above matches has a word of the corresponding list."""
 
 IN_MONTH = r"(?:im|seit|en|depuis|em|desde|nel|sinds|i|sedan)"
 """Words before a month without a day or a year."""

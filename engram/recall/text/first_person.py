@@ -1,4 +1,4 @@
-"""Whether a text is about the one who writes it: "my rent", "where did we stay?"; "the capital of Peru" is not."""
+"""Whether a text is about its author: "my rent", "where did we stay?"; "the capital of Peru" is not."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -47,7 +47,7 @@ _ADDRESSED = re.compile(
 
 
 def is_of_writer(text: str) -> bool:
-    """Return whether a text speaks of the one who writes it."""
+    """Return whether a text is about its author."""
     plain = text[:CHARACTERS_MAX].lower().replace("’", "'")  # noqa: RUF001
     found = _WORD.findall(plain)
     if not _speaks_of_self(plain, found):
@@ -68,5 +68,5 @@ def _speaks_of_self(plain: str, found: Sequence[str]) -> bool:
 
 
 def is_of_reader(text: str) -> bool:
-    """Return whether a text speaks of the one it is said to: an assistant's "the hotel that you liked" is about the user."""
+    """Return whether a text is about its addressee: an assistant's "the hotel that you liked" is about the user."""
     return _ADDRESSED.search(text[:CHARACTERS_MAX].lower()) is not None

@@ -1,4 +1,4 @@
-"""Phrases of standing wishes, in the languages of `languages` that are written in Latin letters.
+"""Phrases of standing instructions, in the Latin-script languages of `languages`.
 
 Each field but the last two has the alternatives of a regular expression, for lower-case text.
 """
@@ -19,15 +19,15 @@ class Language(NamedTuple):
     asking: str
     """Before the verb, in place of an imperative."""
     outright: str
-    """Phrases that are always a standing wish, without any of the others."""
+    """Phrases that are a standing instruction by themselves."""
     again: str
     """That something holds no longer, or again."""
     fillers: str
     """What may stand before all of this."""
     marks: str
-    """Every wish has one of these words."""
+    """Every instruction has one of these words."""
     turns: str
-    """Every sentence that takes a wish back has one of these words."""
+    """Every sentence that revokes an instruction has one of these words."""
 
 
 LANGUAGES: Final[Sequence[Language]] = (

@@ -1,8 +1,8 @@
-"""Standing wishes, such as "From now on answer in French", and messages that take them back. Pure.
+"""Recognizes standing instructions, such as "From now on answer in French", and messages that revoke them. Pure.
 
 Only explicit wording is recognized: a sentence that tells the assistant what to do (an imperative, "can you") and says that it
-holds for more than now ("always", "from now on"), or one that cannot mean anything else ("call me Sam"). What is pasted or quoted is
-none. A missed instruction is still a memory, while a false one is in every later context: in doubt, a sentence is none.
+holds for more than now ("always", "from now on"), or one that cannot mean anything else ("call me Sam"). Pasted or quoted text does not
+count. A missed instruction is still a memory, while a false one is in every later context: so doubtful sentences are rejected.
 """
 
 import re
@@ -22,13 +22,13 @@ CHARACTERS_MAX: Final = 800
 SENTENCE_CHARACTERS_MAX: Final = 300
 
 ENDING_WORDS: Final = 12
-"""A sentence that takes something back is short: "English again, please"."""
+"""A sentence that revokes an instruction is short: "English again, please"."""
 
 SAME_SHARE: Final = 0.75
-"""A later wish replaces an earlier one if they share at least this part of the terms of the shorter one."""
+"""A later instruction replaces an earlier one if they share at least this part of the terms of the shorter one."""
 
 CONJUNCTION_RARITY_MAX: Final = 1.0
-"""By `rarity.told_by`: "before" has 0.5, "proofread" several times that."""
+"""By `word_rarity.informativeness`: "before" has 0.5, "proofread" several times that."""
 
 _SENTENCE = re.compile(r"(?:[^.!?\n;:]|:(?=\d))+[.!?;:]*")
 _QUOTED = re.compile(r"[\"“„«`][^\"”“»`]*[\"”“»`]?|(?<!\w)['‘].*?(?:['’](?!\w)|\Z)", re.DOTALL)  # noqa: RUF001
@@ -51,7 +51,7 @@ _LANGUAGES_NAMED = (
 )
 _LANGUAGE_NAMES = frozenset(folded(name) for name in _LANGUAGES_NAMED.split())
 LANGUAGE, NAME, ADDRESS, LENGTH = "(language)", "(name)", "(address)", "(length)"
-"""Topics for which only the latest wish holds, whatever it says."""
+"""Topics for which only the latest instruction applies, whatever it says."""
 
 _LENGTHS_NAMED = (
     "short shorter brief briefly concise concisely long longer detailed detail kurz kurze kürzer kürzere knapp lang "
@@ -70,7 +70,7 @@ _ADDRESSES = re.compile(
 
 _split = re.compile(r"[\w'-]+").findall
 _COURTESIES = frozenset(["please", "bitte", "mich", "mir", "moi", "alsjeblieft", "mig", "snälla"])
-"""Ignored between the verb and the word that says how long a wish holds."""
+"""Ignored between the verb and the word that says how long an instruction applies."""
 
 
 class Patterns(NamedTuple):
@@ -89,7 +89,7 @@ class Patterns(NamedTuple):
 
 
 class SaidText(NamedTuple):
-    """A message that may hold a wish, or take one back."""
+    """A message that may contain an instruction, or revoke one."""
 
     text: str
     place: int
@@ -97,7 +97,7 @@ class SaidText(NamedTuple):
 
 
 class Wish(NamedTuple):
-    """A wish that holds."""
+    """An instruction that is in force."""
 
     text: str
     """The sentence that says it."""
@@ -143,18 +143,18 @@ _marks, _turns = frozenset(_marks_of), frozenset(_turns_of)
 
 
 class WishFlags(NamedTuple):
-    """Whether a message has standing wishes, or may take one back."""
+    """Whether a message has standing instructions, or may revoke one."""
 
     says: bool
     may_end: bool
-    """Whether it may take back an earlier one."""
+    """Whether it may revoke an earlier one."""
 
 
 NONE: Final = WishFlags(says=False, may_end=False)
 
 
 def find(text: str, found: Collection[str]) -> WishFlags:
-    """Return whether a user's message with these words (of `terms.words`) has standing wishes, or may take one back."""
+    """Return whether a user's message with these words (of `terms.split_words`) has standing instructions, or may revoke one."""
     if len(text) > CHARACTERS_MAX or (_marks.isdisjoint(found) and _turns.isdisjoint(found)):
         return NONE
     says = not _marks.isdisjoint(found) and bool(_instructions(text))
@@ -163,7 +163,7 @@ def find(text: str, found: Collection[str]) -> WishFlags:
 
 
 def standing(said: Iterable[SaidText]) -> Sequence[Wish]:
-    """Return the wishes that hold after all that was `said`, oldest first."""
+    """Return the instructions that are in force after all `messages`, oldest first."""
     held: list[tuple[Wish, frozenset[str]]] = []
     for message in said:
         for start, end, is_wish, about in _told(message.text):
@@ -174,7 +174,7 @@ def standing(said: Iterable[SaidText]) -> Sequence[Wish]:
 
 
 class _Told(NamedTuple):
-    """A sentence that says a wish, or may take one back. Nothing of its text is kept."""
+    """A sentence that gives an instruction, or may revoke one. None of its text is kept."""
 
     start: int
     end: int
@@ -183,7 +183,7 @@ class _Told(NamedTuple):
 
 
 KNOWN_MAX: Final = 1024
-"""Messages with wishes whose result is cached."""
+"""Messages whose parsed sentences are cached."""
 
 _known: dict[tuple[int, int], Sequence[_Told]] = {}
 
@@ -327,7 +327,7 @@ def _may_end(plain: str) -> bool:
 
 
 def _about(sentence: str) -> frozenset[str]:
-    """Return what a wish is about: its words but those that any wish has."""
+    """Return the topics of an instruction: its terms, without those common to all instructions."""
     plain = sentence.lower().replace("’", "'")  # noqa: RUF001
     found = {folded(bare(word)) for word in words(plain)}
     about = {str(term) for word, term in query_terms(sentence, words_max=64).items() if word not in _common}
@@ -343,7 +343,7 @@ def _about(sentence: str) -> frozenset[str]:
 
 
 def _replaces(new: frozenset[str], old: frozenset[str], *, is_wish: bool) -> bool:
-    """Return whether what was said later ends an earlier wish: by what both are about."""
+    """Return whether a later sentence ends an earlier instruction, judging by their topics."""
     both = new & old
     if not both:
         return False

@@ -9,12 +9,12 @@ from engram.recall.text.terms import STOP_WORDS, bare, words
 from engram.recall.text.word_rarity import informativeness
 
 SHORT_WORDS: Final = 2
-"""So few words mean something by themselves only if they tell much: "Explain quicksort."."""
+"""A text of so few words is self-contained only if they are very specific: "Explain quicksort."."""
 
 SHORT_TELLS: Final = 6.0
 LONGER_WORDS: Final = 12
 LONGER_TELLS: Final = 4.5
-"""Minimum sum of `rarity.told_by` over the words of a message that can be understood without the turns before it."""
+"""Minimum sum of `word_rarity.informativeness` over the words of a message that can be understood without the turns before it."""
 
 CHARACTERS_MAX: Final = 200
 """A longer text says enough by itself."""
@@ -57,7 +57,7 @@ _POINTING = (
     "första båda"
 )
 _POINTERS = frozenset(_POINTING.split())
-"""Words that point at what was said before."""
+"""Words that refer to something said before."""
 
 _greetings = frozenset(word for group in _GREETINGS for word in group.split())
 _pleasantries = _greetings.union(*(group.split() for group in _PLEASANTRIES), {"good", "night"})

@@ -29,7 +29,7 @@ class WeightedWords(NamedTuple):
     main: list[str]
     """Count whole."""
     rest: list[str]
-    """Count a quarter; those of a tail are there twice."""
+    """Count a quarter; those of an assistant's tail are listed twice."""
 
 
 def weighted_words(text: str, role: Role) -> WeightedWords:

@@ -317,7 +317,7 @@ def terms_among(found: Sequence[str], *, words_max: int, is_foreign: bool = Fals
 def english_forms(found: Sequence[str], chosen: Mapping[str, int]) -> dict[int, int]:
     """Return the terms that words of a query have in a text that is taken for English, or for a language with the same letters.
 
-    `chosen` are the query's words with their terms. Each term comes with the one that is chosen.
+    `terms_by_word` are the query's words with their terms. Each returned term maps to the query's own term for that word.
     """
     taken = set(chosen.values())
     forms: dict[int, int] = {}

@@ -13,7 +13,7 @@ from engram.inference.tokens import load_encoding
 from engram.recall.text.terms import STOP_WORDS
 
 COMMON_TOKEN: Final = 1_000
-"""A word whose token has a lower number tells nothing: "about", "time", "work"."""
+"""A word whose token has a lower number is uninformative: "about", "time", "work"."""
 
 RARE_TOKEN: Final = 100_000
 """What a word of several tokens counts as: the end of the table."""
@@ -26,7 +26,7 @@ WORD_CHARACTERS_MAX: Final = 64
 
 
 def informativeness(word: str) -> float:
-    """Return what a lower-case word tells: 0 for the commonest and for numbers, up to 4.6 for a rare one."""
+    """Return how informative a lower-case word is: 0 for the commonest and for numbers, up to 4.6 for a rare one."""
     return _told_by(word) if len(word) <= WORD_CHARACTERS_MAX else log(RARE_TOKEN / COMMON_TOKEN)
 
 

@@ -300,7 +300,7 @@ async def test_a_document_that_expires_can_be_made_to_last(http: ClientSession) 
         (f"/documents/{'.'.join('a' * 17)}/k", FARO, "17 labels"),
         ("/documents/a/k", {"value": [1]}, "it takes an object"),
         ("/documents/a/k", {}, "value"),
-        ("/documents/a/k", {"value": {}, "index": ["a["]}, "is no path"),
+        ("/documents/a/k", {"value": {}, "index": ["a["]}, "is not a valid path"),
         ("/documents/a/k", {"value": {}, "index": ["a"] * 65}, "65 paths"),
         ("/documents/a/k", {"value": {}, "expires_in_s": 0}, "expires_in_s"),
         ("/documents/a/k", {"value": {"text": "x" * 262_144}}, "the limit is 262144 bytes"),

@@ -42,7 +42,7 @@ def test_a_path_leads_to_the_parts_of_a_value(path: str, found: Sequence[Any]) -
 
 @pytest.mark.parametrize("path", ["a[", "a[x]", "[1", "a{b", "a]b", ".", '["a', '["a"b]'])
 def test_what_is_no_path_is_named(path: str) -> None:
-    with pytest.raises(InvalidError, match="is no path"):
+    with pytest.raises(InvalidError, match="is not a valid path"):
         read_path(path)
 
 
@@ -79,7 +79,7 @@ def test_a_document_is_found_by_its_texts(value: dict[str, Any], paths: Sequence
     [
         ("a[" + "9" * 5000 + "]", "5003 characters; the limit is 1024"),
         ("{a,a}" * 7, "128 paths; the limit is 64"),
-        ("{,}", "an empty place"),
+        ("{,}", "an empty alternative"),
     ],
     ids=["long", "many", "empty"],
 )

@@ -271,7 +271,7 @@ async def test_a_damaged_blob_is_not_used(caplog: pytest.LogCaptureFixture) -> N
         cached = await indexes.current(reads.row())
 
     assert len(cached.index) == 1
-    assert "built afresh" in caplog.text
+    assert "rebuilding the recall index" in caplog.text
 
 
 async def test_a_blob_without_the_terms_of_identifiers_is_built_afresh() -> None:
