@@ -7,21 +7,25 @@ import type { MessageView } from "./wire.ts";
 /** A message in the format of Chat Completions. */
 export type ChatMessage = { role: string; content: string | any[] | null; tool_calls?: any[]; tool_call_id?: string };
 
-/** Base64 of the files in one message: a node keeps 2 MiB of a message. */
+/** Maximum Base64 length of the files in one message: a node stores up to 2 MiB per message. */
 const FILES_LENGTH_MAX = 1_500_000;
 
-/** Return the engram messages for one of a prompt, or for an answer; none if it says nothing. */
+/** Convert a prompt message or a model's answer to engram messages; none if it is empty. */
 export function toChatMessages({ role, content }: { role: string; content: any }): ChatMessage[] {
   if (role === "tool") {
     const results = content.filter((part: any) => part.type === "tool-result");
-    return results.map(({ toolCallId, output }: any) => ({ role, tool_call_id: toolCallId, content: outputContent(output) }));
+    return results.map(({ toolCallId, output }: any) => ({
+      role,
+      tool_call_id: toolCallId,
+      content: convertToolOutput(output),
+    }));
   }
   if (role === "user") {
     const converted = toChatContent(content);
     return converted ? [{ role, content: converted }] : [];
   }
   if (role !== "assistant") return [];
-  const text = textOf(content);
+  const text = extractText(content);
   const tool_calls = content.filter((part: any) => part.type === "tool-call" && !part.providerExecuted).map((part: any) => ({
     id: part.toolCallId,
     type: "function",
@@ -32,23 +36,29 @@ export function toChatMessages({ role, content }: { role: string; content: any }
 }
 
 /** Return the text of a message's content, in either format. */
-export function textOf(content: string | any[] | null = []): string {
+export function extractText(content: string | any[] | null = []): string {
   if (typeof content === "string") return content;
   return (content ?? []).filter((part) => part.type === "text" && part.text.trim()).map((part) => part.text).join("\n");
 }
 
 /** Return a stored message as it was sent. */
-export function fromStored({ role, content, original }: MessageView): ChatMessage {
+export function fromStoredMessage({ role, content, original }: MessageView): ChatMessage {
   const { tool_calls, tool_call_id, content: parts } = (original ?? {}) as Partial<ChatMessage>;
   const files = Array.isArray(parts) ? parts.filter(isChatFile) : [];
   return { role, content: [{ type: "text", text: content }, ...files], tool_calls, tool_call_id };
 }
 
 /** Return a key that a message of a prompt shares with the one that stores it. The SDK may join or split parts of text. */
-export function keyOf({ role, content, tool_calls = [], tool_call_id }: ChatMessage): string {
+export function buildMatchKey({ role, content, tool_calls = [], tool_call_id }: ChatMessage): string {
   const files = Array.isArray(content) ? content.filter(isChatFile) : [];
   const sizes = files.map((part) => (part.image_url?.url ?? part.file?.file_data)?.length);
-  return JSON.stringify([role, textOf(content).replace(/\s/g, ""), sizes, tool_call_id, tool_calls.map((call) => call.id)]);
+  return JSON.stringify([
+    role,
+    extractText(content).replace(/\s/g, ""),
+    sizes,
+    tool_call_id,
+    tool_calls.map((call) => call.id),
+  ]);
 }
 
 /** Return messages for a prompt. Models accept a tool call only with its results right after it: others become text, or are dropped. */
@@ -57,10 +67,10 @@ export function toPromptMessages(messages: readonly ChatMessage[]): any[] {
   let toolNames = new Map<string, string>();
   for (const [position, message] of messages.entries()) {
     const { role, tool_call_id: toolCallId = "" } = message;
-    const text = replayedText(message);
+    const text = formatReplayText(message);
     const parts = (text: string) => text.trim() ? [{ type: "text", text }] : [];
     if (role === "assistant") {
-      const calls = answeredCalls(message, messages.slice(position + 1));
+      const calls = findAnsweredCalls(message, messages.slice(position + 1));
       toolNames = new Map(calls.map((call) => [call.toolCallId, call.toolName]));
       prompt.push({ role, content: [...parts(text), ...calls] });
     } else if (toolNames.has(toolCallId)) {
@@ -87,19 +97,19 @@ export function appendMerging(prompt: any[], message: any): any[] {
   return prompt;
 }
 
-function answeredCalls({ tool_calls = [] }: ChatMessage, following: readonly ChatMessage[]): any[] {
+function findAnsweredCalls({ tool_calls = [] }: ChatMessage, following: readonly ChatMessage[]): any[] {
   const end = following.findIndex((message) => !tool_calls.some((call) => call.id === message.tool_call_id));
   const results = new Set((end < 0 ? following : following.slice(0, end)).map((message) => message.tool_call_id));
   return tool_calls.filter((call) => call.function && results.has(call.id)).map((call) => ({
     type: "tool-call",
     toolCallId: call.id,
     toolName: call.function.name,
-    input: parsedArguments(call.function.arguments),
+    input: parseToolArguments(call.function.arguments),
   }));
 }
 
-/** A model wrote them, and APIs accept only an object. */
-function parsedArguments(text: string): object {
+/** Parse the arguments of a tool call. A model wrote them, so they may be malformed, and APIs accept only an object. */
+function parseToolArguments(text: string): object {
   try {
     const value = JSON.parse(text || "{}");
     return value?.constructor === Object ? value : { input: value };
@@ -108,17 +118,17 @@ function parsedArguments(text: string): object {
   }
 }
 
-/** Files are only named: each version of the SDK has another form for them, and the model may not take their type. */
-function replayedText({ content }: ChatMessage): string {
+/** Return the text with placeholders for files: each SDK version represents files differently, and the model may not support them. */
+function formatReplayText({ content }: ChatMessage): string {
   const files = Array.isArray(content) ? content.filter(isChatFile) : [];
-  return [textOf(content), ...files.map((part) => part.image_url ? "[picture]" : "[file]")].filter(Boolean).join("\n");
+  return [extractText(content), ...files.map((part) => part.image_url ? "[picture]" : "[file]")].filter(Boolean).join("\n");
 }
 
 function isChatFile(part: any): boolean {
   return part.type === "image_url" || part.type === "file";
 }
 
-function outputContent(output: any): string | any[] {
+function convertToolOutput(output: any): string | any[] {
   if (output?.type === "execution-denied") return output.reason ? `denied: ${output.reason}` : "denied";
   if (output?.type === "content") return toChatContent(output.value);
   const value = output?.value ?? null;
@@ -131,7 +141,7 @@ function toChatContent(content: any[]): string | any[] {
   const parts = content.flatMap((part): any[] => {
     if (part.type === "text") return part.text.trim() ? [{ type: "text", text: part.text }] : [];
     if (part.type === "custom") return [];
-    const { data, url, text } = fileSource(part);
+    const { data, url, text } = getFileSource(part);
     const { mediaType = "", filename } = part;
     const isImage = part.type.startsWith("image") || mediaType.startsWith("image");
     if (text?.trim()) return [{ type: "text", text }];
@@ -145,21 +155,21 @@ function toChatContent(content: any[]): string | any[] {
       return [{ type: "text", text: name ? `[file not stored: ${name}]` : "[file not stored]" }];
     }
     remaining -= length;
-    const encoded = `data:${mediaType};base64,${typeof data === "string" ? data : base64(data)}`;
+    const encoded = `data:${mediaType};base64,${typeof data === "string" ? data : encodeBase64(data)}`;
     return [
       isImage ? { type: "image_url", image_url: { url: encoded } } : { type: "file", file: { filename, file_data: encoded } },
     ];
   });
-  return parts.some(isChatFile) ? parts : textOf(parts);
+  return parts.some(isChatFile) ? parts : extractText(parts);
 }
 
 /** Version 7 of the SDK tags `data`. Before, it was bytes, Base64 or a URL, and a tool's file could have `url` instead. */
-function fileSource({ data, url }: any): { data?: string | Uint8Array; url?: string; text?: string } {
+function getFileSource({ data, url }: any): { data?: string | Uint8Array; url?: string; text?: string } {
   if (data?.type) return { data: data.data, url: data.url?.toString(), text: data.text };
   return data instanceof URL ? { url: data.href } : { data, url };
 }
 
-function base64(bytes: Uint8Array): string {
+function encodeBase64(bytes: Uint8Array): string {
   let text = "";
   for (let start = 0; start < bytes.length; start += 8192) text += String.fromCharCode(...bytes.subarray(start, start + 8192));
   return btoa(text);

@@ -5,7 +5,7 @@
  * send a prompt again after a failure or to get another answer. Prompts have no message ids, so messages are compared by content.
  */
 
-import { type ChatMessage, fromStored, keyOf } from "./ai_sdk_messages.ts";
+import { buildMatchKey, type ChatMessage, fromStoredMessage } from "./ai_sdk_messages.ts";
 import type { MessageView } from "./wire.ts";
 
 export interface Overlap {
@@ -13,24 +13,24 @@ export interface Overlap {
   earlier: MessageView[];
   /** Messages of the prompt that are not stored yet. */
   unstored: ChatMessage[];
-  /** What answered this very prompt before. */
+  /** The stored answer to an earlier call with the same prompt. */
   previousAnswer: MessageView[];
 }
 
 /** Return how a prompt, without its system messages, relates to the latest stored messages. */
-export function overlapOf(prompt: readonly ChatMessage[], stored: readonly MessageView[]): Overlap {
-  const keys = stored.map((message) => keyOf(fromStored(message)));
+export function findOverlap(prompt: readonly ChatMessage[], stored: readonly MessageView[]): Overlap {
+  const keys = stored.map((message) => buildMatchKey(fromStoredMessage(message)));
   const split = prompt.map((message) => message.role).lastIndexOf("assistant") + 1;
   const matches: number[] = []; // positions in `stored` of the prompt's messages up to its last answer, descending
   const unmatched = new Set<string>();
-  for (const key of prompt.slice(0, split).map(keyOf).reverse()) {
+  for (const key of prompt.slice(0, split).map(buildMatchKey).reverse()) {
     const end = matches.at(-1) ?? keys.length;
     const position = end ? keys.lastIndexOf(key, end - 1) : -1;
     if (position < 0) unmatched.add(key);
     else matches.push(position);
   }
   const latest = prompt.slice(split);
-  const { start, count } = storedPart(latest.map(keyOf), stored, keys, matches[0]);
+  const { start, count } = findStoredRange(latest.map(buildMatchKey), stored, keys, matches[0]);
   return {
     earlier: stored.slice(0, matches.at(-1) ?? start).filter((_, position) => !unmatched.has(keys[position]!)),
     unstored: latest.slice(count),
@@ -39,7 +39,7 @@ export function overlapOf(prompt: readonly ChatMessage[], stored: readonly Messa
 }
 
 /** Return where the messages after the prompt's last answer are stored, and how many of them. */
-function storedPart(
+function findStoredRange(
   latest: readonly string[],
   stored: readonly MessageView[],
   keys: readonly string[],

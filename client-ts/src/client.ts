@@ -1,40 +1,40 @@
 /** The client: sessions, and searches and contexts across them. */
 
-import { CALL, checkNoMore, checkOptions, checkType, listOf, OWNER_IDS, READ } from "./arguments.ts";
-import { type CallOptions, shown } from "./call.ts";
+import { CALL_OPTIONS, checkNoExtraArguments, checkOptions, checkType, OWNER_IDS, READ_OPTIONS, toArray } from "./arguments.ts";
+import { type CallOptions, formatValue } from "./call.ts";
 import { Documents } from "./documents.ts";
 import { InvalidError } from "./errors.ts";
 import { Events } from "./events.ts";
-import { Exchange } from "./exchange.ts";
+import { Transport } from "./transport.ts";
 import { SharedGraph } from "./graph.ts";
 import { newId } from "./identifiers.ts";
-import { Pages } from "./pages.ts";
+import { Pages } from "./pagination.ts";
 import {
+  buildContextCall,
+  buildSearchCall,
   CONTEXT_OPTIONS,
-  contextOf,
   type ContextOptions,
   type ModelContext,
   type OwnerIds,
-  readyFor,
   SEARCH_OPTIONS,
-  searchOf,
   type SearchOptions,
-} from "./questions.ts";
+  toModelContext,
+} from "./search_context.ts";
 import * as routes from "./routes.ts";
 import { Session } from "./session.ts";
 import { User } from "./user.ts";
 import type * as wire from "./wire.ts";
 
-const URL_USUAL = "http://127.0.0.1:3000";
+const DEFAULT_URL = "http://127.0.0.1:3000";
 
 const OWNER_OPTIONS = [...OWNER_IDS, "metadata"];
 
 export interface EngramOptions {
-  /** The address of a node, or those of several of a cluster; else ENGRAM_URL, with commas; else http://127.0.0.1:3000. */
+  /** The URL of a node, or of several nodes of a cluster. Defaults to ENGRAM_URL (comma-separated), then http://127.0.0.1:3000. */
   url?: string | URL | readonly string[];
-  /** Else ENGRAM_KEY. A function is called for each request, for tokens that expire. */
+  /** Defaults to ENGRAM_KEY. A function is called for each request, for tokens that expire. */
   key?: string | (() => string | Promise<string>);
-  /** Whose memory an operator's key is used for. */
+  /** The tenant to use with an operator's key. */
   tenant?: string;
   /** How long a call may take, including retries: 30 000 if left out. */
   timeoutMs?: number;
@@ -44,7 +44,7 @@ export interface EngramOptions {
   seesOwnWrites?: boolean;
   /** Your own `fetch`, for proxies and certificate authorities. */
   fetch?: typeof fetch;
-  /** Gets warnings, and a line when a call takes more than a second; else `console.warn`. */
+  /** Receives warnings, and a line when a call takes more than a second. Defaults to `console.warn`. */
   log?: (line: string) => void;
 }
 
@@ -54,57 +54,57 @@ export interface EngramOptions {
  * Every call is retried if a node does not answer, is busy, or has no leader; retries never write anything twice.
  */
 export class Engram {
-  /** What the sessions know together whose visibility is `Shared`. */
+  /** The combined knowledge of all sessions whose visibility is `Shared`. */
   readonly shared: SharedGraph;
-  #exchange: Exchange;
+  #transport: Transport;
 
   constructor(options?: EngramOptions);
   constructor(url: string | URL | readonly string[] | undefined, options?: Omit<EngramOptions, "url">);
   constructor(first?: EngramOptions | string | URL | readonly string[], second?: EngramOptions) {
-    const options = clientOptions(first, second);
+    const options = parseClientOptions(first, second);
     const { consistency = "local", seesOwnWrites = true } = options;
-    const url = options.url ?? (environment("ENGRAM_URL") || URL_USUAL);
-    this.#exchange = new Exchange({
-      urls: typeof url === "string" || url instanceof URL ? String(url).split(",") : listOf("url", url),
-      headers: headersOf(options.key || environment("ENGRAM_KEY"), options.tenant),
+    const url = options.url ?? (readEnv("ENGRAM_URL") || DEFAULT_URL);
+    this.#transport = new Transport({
+      urls: typeof url === "string" || url instanceof URL ? String(url).split(",") : toArray("url", url),
+      headers: createHeaderProvider(options.key || readEnv("ENGRAM_KEY"), options.tenant),
       readHeaders: consistency === "local" ? {} : { "Engram-Consistency": consistency },
       timeoutMs: options.timeoutMs ?? 30_000,
       seesOwnWrites,
       fetch: options.fetch,
       log: options.log ?? ((line) => console.warn(line)),
     });
-    this.shared = new SharedGraph(this.#exchange);
+    this.shared = new SharedGraph(this.#transport);
   }
 
   /** Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist. */
   session(id: string, owner: wire.Owner = {}): Session {
-    return new Session(this.#exchange, id, checkOptions("engram.session", owner, OWNER_OPTIONS));
+    return new Session(this.#transport, id, checkOptions("engram.session", owner, OWNER_OPTIONS));
   }
 
   /** Create a session, with a generated id if none is given. */
   async createSession(options: { session_id?: string } & wire.Owner & CallOptions = {}): Promise<Session> {
-    options = checkOptions("engram.createSession", options, ["session_id", ...OWNER_OPTIONS, ...CALL]);
+    options = checkOptions("engram.createSession", options, ["session_id", ...OWNER_OPTIONS, ...CALL_OPTIONS]);
     const { session_id = newId(), signal, timeoutMs, ...owner } = options;
     const body = { session_id, ...owner };
-    await this.#exchange.ask({ route: routes.CREATE_SESSION, body, written: [session_id], signal, timeoutMs });
+    await this.#transport.request({ route: routes.CREATE_SESSION, body, writtenIds: [session_id], signal, timeoutMs });
     return this.session(session_id, owner);
   }
 
   /** The sessions of a user or agent, or all, in the order in which they were created. `prefix` is what their ids begin with. */
   sessions(options: OwnerIds & { prefix?: string; order?: "asc" | "desc" } & CallOptions = {}): Pages<wire.SessionView> {
-    options = checkOptions("engram.sessions", options, [...OWNER_IDS, "prefix", "order", "preview", ...READ]);
+    options = checkOptions("engram.sessions", options, [...OWNER_IDS, "prefix", "order", "preview", ...READ_OPTIONS]);
     const { signal, timeoutMs, ...query } = options;
     return new Pages(
-      this.#exchange,
+      this.#transport,
       { route: routes.LIST_SESSIONS, query, signal, timeoutMs },
       (page: wire.SessionList) => page.sessions,
     );
   }
 
-  /** Return the messages that fit a question best, of all sessions of a user, an agent, or both; best first. */
+  /** Search all sessions of a user, an agent, or both; return the most relevant messages, best first. */
   async search(query: string, options: OwnerIds & SearchOptions = {}): Promise<wire.SearchResults> {
     options = checkOptions("engram.search", options, [...OWNER_IDS, "everybody", ...SEARCH_OPTIONS]);
-    return await this.#exchange.ask(searchOf(routes.SEARCH_OF_OWNER, [], query, options));
+    return await this.#transport.request(buildSearchCall(routes.SEARCH_OF_OWNER, [], query, options));
   }
 
   /** Return a context from all sessions of a user, an agent, or both, in at most `max_tokens`: for a new conversation. */
@@ -115,7 +115,10 @@ export class Engram {
   context(query?: string, options?: OwnerIds & ContextOptions): Promise<wire.Context>;
   async context(query?: string, options: OwnerIds & ContextOptions = {}): Promise<wire.Context | ModelContext> {
     options = checkOptions("engram.context", options, [...OWNER_IDS, ...CONTEXT_OPTIONS]);
-    return readyFor(options, await this.#exchange.ask(contextOf(routes.GET_CONTEXT_OF_OWNER, [], query, options)));
+    return toModelContext(
+      options,
+      await this.#transport.request(buildContextCall(routes.GET_CONTEXT_OF_OWNER, [], query, options)),
+    );
   }
 
   /**
@@ -123,19 +126,19 @@ export class Engram {
    * namespace, for this user and agent: it is forgotten with them. Searches and lists may have no labels, for all namespaces.
    */
   documents(namespace: readonly string[] = [], owner: OwnerIds = {}): Documents {
-    return new Documents(this.#exchange, namespace, owner);
+    return new Documents(this.#transport, namespace, owner);
   }
 
-  /** Return a user without sending a request: facts and knowledge for all sessions of that user, and what is kept. */
+  /** Return a user without sending a request: the facts, knowledge and stored data of all sessions of that user. */
   user(id: string, ...extra: never[]): User {
-    checkNoMore("engram.user", extra);
-    return new User(this.#exchange, id);
+    checkNoExtraArguments("engram.user", extra);
+    return new User(this.#transport, id);
   }
 
   /** Return the ids of the users who have sessions, facts or documents, in no particular order. */
   users(options: CallOptions = {}): Pages<string> {
     const call = { ...checkOptions("engram.users", options), route: routes.LIST_USERS };
-    return new Pages(this.#exchange, call, (page: wire.UserList) => page.users.map((user) => user.user_id));
+    return new Pages(this.#transport, call, (page: wire.UserList) => page.users.map((user) => user.user_id));
   }
 
   /**
@@ -143,12 +146,12 @@ export class Engram {
    * have `vectors`, and `refused`: events that changed nothing.
    */
   events(options: { after?: number | string; session_id?: string; include?: readonly string[] } & CallOptions = {}): Events {
-    options = checkOptions("engram.events", options, ["after", "session_id", "include", ...CALL]);
+    options = checkOptions("engram.events", options, ["after", "session_id", "include", ...CALL_OPTIONS]);
     checkType("after", options.after, "number", "string");
     const { after = 0, session_id, include, signal, timeoutMs } = options;
     return new Events(
-      this.#exchange,
-      { session_id, include: listOf("include", include ?? []).join() || undefined },
+      this.#transport,
+      { session_id, include: toArray("include", include ?? []).join() || undefined },
       String(after),
       {
         signal,
@@ -159,24 +162,24 @@ export class Engram {
 
   /** Return the state of the node's dependencies. */
   async ready(options: CallOptions = {}): Promise<wire.Ready> {
-    return await this.#exchange.ask({ ...checkOptions("engram.ready", options), route: routes.READY });
+    return await this.#transport.request({ ...checkOptions("engram.ready", options), route: routes.READY });
   }
 
   /** Return the cluster, as one of its nodes knows it. */
   async cluster(options: CallOptions = {}): Promise<wire.ClusterView> {
-    return await this.#exchange.ask({ ...checkOptions("engram.cluster", options), route: routes.GET_CLUSTER });
+    return await this.#transport.request({ ...checkOptions("engram.cluster", options), route: routes.GET_CLUSTER });
   }
 }
 
 /** Return the checked options of a client. The address may come first, as in Python. */
-function clientOptions(first: unknown, second: EngramOptions | undefined): EngramOptions {
+function parseClientOptions(first: unknown, second: EngramOptions | undefined): EngramOptions {
   const names = ["key", "tenant", "timeoutMs", "consistency", "seesOwnWrites", "fetch", "log"];
   let options: EngramOptions;
   if (first === undefined || typeof first === "string" || first instanceof URL || Array.isArray(first)) {
     options = { ...checkOptions("new Engram(url)", second, names), url: first };
   } else {
     options = checkOptions("new Engram", first as EngramOptions, ["url", ...names]);
-    checkNoMore("new Engram({...})", [second]);
+    checkNoExtraArguments("new Engram({...})", [second]);
   }
   checkType("key", options.key || undefined, "string", "function");
   checkType("tenant", options.tenant, "string", "number");
@@ -185,27 +188,27 @@ function clientOptions(first: unknown, second: EngramOptions | undefined): Engra
   checkType("log", options.log, "function");
   const { consistency = "local" } = options;
   if (consistency === "local" || consistency === "linearizable") return options;
-  throw new InvalidError(`consistency is ${shown(consistency)}; it takes "local" or "linearizable"`);
+  throw new InvalidError(`consistency is ${formatValue(consistency)}; it takes "local" or "linearizable"`);
 }
 
-/** Return what gives the headers of each request. */
-function headersOf(key: EngramOptions["key"], tenant: string | undefined): () => Promise<Record<string, string>> {
-  if (typeof key === "string") checked("key", key);
-  const fixed: Record<string, string> = tenant === undefined ? {} : { "Engram-Tenant": checked("tenant", tenant) };
+/** Return a function that builds the headers for each request. */
+function createHeaderProvider(key: EngramOptions["key"], tenant: string | undefined): () => Promise<Record<string, string>> {
+  if (typeof key === "string") checkHeaderValue("key", key);
+  const fixed: Record<string, string> = tenant === undefined ? {} : { "Engram-Tenant": checkHeaderValue("tenant", tenant) };
   return async () => {
-    const now = typeof key === "function" ? checked("key", await key()) : key;
-    return now ? { ...fixed, Authorization: `Bearer ${now}` } : { ...fixed };
+    const currentKey = typeof key === "function" ? checkHeaderValue("key", await key()) : key;
+    return currentKey ? { ...fixed, Authorization: `Bearer ${currentKey}` } : { ...fixed };
   };
 }
 
-/** Return what goes into a header. The error does not repeat it: it may be a secret. */
-function checked(name: string, value: string): string {
+/** Check a header value and return it. The error omits the value, which may be a secret. */
+function checkHeaderValue(name: string, value: string): string {
   if (/^[!-~]+$/.test(value)) return value;
   throw new InvalidError(`${name} has ${value.length} characters; it takes printable ASCII without spaces`);
 }
 
-/** Return a variable of the environment, if there is one and it may be read: Deno asks for permission. */
-function environment(name: string): string | undefined {
+/** Read an environment variable; undefined if it is unset or unreadable (Deno requires a permission). */
+function readEnv(name: string): string | undefined {
   try {
     return (globalThis as { process?: { env?: Record<string, string> } }).process?.env?.[name];
   } catch {

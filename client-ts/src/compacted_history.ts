@@ -10,7 +10,7 @@
 
 // deno-lint-ignore-file no-explicit-any -- the SDK's `AgentInputItem`, without a dependency on it
 
-import type { Drafted } from "./drafts.ts";
+import type { Drafted } from "./message_batches.ts";
 import { newId } from "./identifiers.ts";
 import type { Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
@@ -18,14 +18,14 @@ import type { MessageView } from "./wire.ts";
 export type Item = any;
 
 /** The field of a boundary that has its references. */
-const BOUNDARY = "openai_agents_history";
+const BOUNDARY_FIELD = "openai_agents_history";
 
 /** In a template, `{ $from: path }` stands for the string at this path in the message. */
-const LINK = "$from";
+const LINK_FIELD = "$from";
 
-const PAGE = 200;
+const PAGE_SIZE = 200;
 
-interface Reference {
+interface MessageReference {
   id: string;
   /** A template, if compaction gave the item another shape. Python's SDK has other item types, and its own field. */
   js?: unknown;
@@ -34,7 +34,7 @@ interface Reference {
 type Path = readonly (string | number)[];
 
 /** An item of the history, and the message that stores it. */
-export interface Entry {
+export interface HistoryEntry {
   messageId: string;
   item: Item;
 }
@@ -52,42 +52,49 @@ export class CompactedHistory {
   }
 
   /** Return the last `count` entries, oldest first. */
-  async latest(count = Infinity): Promise<Entry[]> {
-    const entries: Entry[] = [];
-    for await (const entry of this.#entries(Math.min(count, PAGE))) {
+  async latest(count = Infinity): Promise<HistoryEntry[]> {
+    const entries: HistoryEntry[] = [];
+    for await (const entry of this.#iterateEntries(Math.min(count, PAGE_SIZE))) {
       if (entries.push(entry) >= count) break;
     }
     return entries.reverse();
   }
 
-  /** Make `items` the whole history. Only those whose key no message of the session has become messages. */
-  async replace(items: readonly Item[], keyOf: (item: Item) => string = matchKey): Promise<void> {
-    const stored = new Map<string, [MessageView, Item][]>(items.map((item) => [keyOf(item), []]));
+  /** Make `items` the whole history. An item is stored as a new message only if no existing message has the same key. */
+  async replace(items: readonly Item[], getKey: (item: Item) => string = matchKey): Promise<void> {
+    const stored = new Map<string, [MessageView, Item][]>(items.map((item) => [getKey(item), []]));
     for (const message of items.length ? await this.#session.messages().all() : []) {
       const item = this.#toItem(message);
-      if (item) stored.get(keyOf(item))?.push([message, item]);
+      if (item) stored.get(getKey(item))?.push([message, item]);
     }
     const messages: Drafted[] = [];
-    const references = [...items].reverse().map((item): Reference => { // of equal messages, compaction retains the newest
-      const [message, original] = stored.get(keyOf(item))!.pop() ?? [];
-      if (message) return { id: message.id, js: exactKey(item) === exactKey(original) ? undefined : link(item, message) };
+    const references = [...items].reverse().map((item): MessageReference => { // of equal messages, compaction retains the newest
+      const [message, original] = stored.get(getKey(item))!.pop() ?? [];
+      if (message) {
+        return { id: message.id, js: exactKey(item) === exactKey(original) ? undefined : buildTemplate(item, message) };
+      }
       const id = newId();
       messages.push({ ...this.#toMessage(item), id });
       return { id };
     });
-    const boundary = { role: "assistant", content: null, [BOUNDARY]: references.reverse(), data: { carries: BOUNDARY } };
+    const boundary = {
+      role: "assistant",
+      content: null,
+      [BOUNDARY_FIELD]: references.reverse(),
+      data: { carries: BOUNDARY_FIELD },
+    };
     await this.#session.addAll([...messages.reverse(), boundary]);
   }
 
   /** Yield the history, newest first. */
-  async *#entries(firstPage: number): AsyncGenerator<Entry, void, undefined> {
-    const messages = this.#messages(firstPage);
+  async *#iterateEntries(firstPageSize: number): AsyncGenerator<HistoryEntry, void, undefined> {
+    const messages = this.#iterateMessages(firstPageSize);
     const next = async () => (await messages.next()).value ?? undefined;
-    let references: Reference[] | undefined;
+    let references: MessageReference[] | undefined;
     while (!references) {
       const message = await next();
       if (!message) return;
-      references = (message.original as any)?.[BOUNDARY];
+      references = (message.original as any)?.[BOUNDARY_FIELD];
       const item = this.#toItem(message);
       if (item) yield { messageId: message.id, item };
     }
@@ -95,17 +102,17 @@ export class CompactedHistory {
     for (const { id, js } of references.reverse()) {
       for (let message; !older.has(id) && (message = await next());) older.set(message.id, message);
       const source = older.get(id); // none if it was erased
-      const item = source && (js ? resolve(js, source) : this.#toItem(source));
+      const item = source && (js ? resolveTemplate(js, source) : this.#toItem(source));
       if (item) yield { messageId: id, item };
     }
   }
 
-  async *#messages(firstPage: number): AsyncGenerator<MessageView, undefined, undefined> {
+  async *#iterateMessages(firstPageSize: number): AsyncGenerator<MessageView, undefined, undefined> {
     const pages = this.#session.messages({ order: "desc" });
-    let page = await pages.page(null, { limit: firstPage });
+    let page = await pages.page(null, { limit: firstPageSize });
     yield* page.items;
     while (page.next_cursor) {
-      page = await pages.page(page.next_cursor, { limit: PAGE });
+      page = await pages.page(page.next_cursor, { limit: PAGE_SIZE });
       yield* page.items;
     }
   }
@@ -113,8 +120,8 @@ export class CompactedHistory {
 
 /** Return a key that only equal items share. */
 export function exactKey(item: Item): string {
-  const sorted = (value: object) => Object.fromEntries(Object.entries(value).sort(([one], [other]) => one < other ? -1 : 1));
-  return JSON.stringify(item, (_, value) => isObject(value) && !Array.isArray(value) ? sorted(value) : value);
+  const sortKeys = (value: object) => Object.fromEntries(Object.entries(value).sort(([a], [b]) => a < b ? -1 : 1));
+  return JSON.stringify(item, (_, value) => isObject(value) && !Array.isArray(value) ? sortKeys(value) : value);
 }
 
 /** Return what identifies an item across `responses.compact`, which gives messages new ids and turns their texts into parts. */
@@ -125,29 +132,29 @@ function matchKey(item: Item): string {
 }
 
 /** Return the template of an item: links in place of the strings that the message has. */
-function link(item: Item, { content, original }: MessageView): unknown {
-  const paths = new Map(strings({ content, original }, []));
-  const linked = (value: unknown): unknown => {
-    if (isObject(value)) return mapValues(value, linked);
-    return typeof value === "string" && paths.has(value) ? { [LINK]: paths.get(value) } : value;
+function buildTemplate(item: Item, { content, original }: MessageView): unknown {
+  const paths = new Map(walkStrings({ content, original }, []));
+  const replaceWithLinks = (value: unknown): unknown => {
+    if (isObject(value)) return mapValues(value, replaceWithLinks);
+    return typeof value === "string" && paths.has(value) ? { [LINK_FIELD]: paths.get(value) } : value;
   };
-  return linked(JSON.parse(JSON.stringify(item)));
+  return replaceWithLinks(JSON.parse(JSON.stringify(item)));
 }
 
-function* strings(value: unknown, path: Path): Generator<[string, Path], void, undefined> {
+function* walkStrings(value: unknown, path: Path): Generator<[string, Path], void, undefined> {
   if (typeof value === "string") yield [value, path];
-  for (const [key, each] of isObject(value) ? Object.entries(value) : []) yield* strings(each, [...path, key]);
+  for (const [key, child] of isObject(value) ? Object.entries(value) : []) yield* walkStrings(child, [...path, key]);
 }
 
-function resolve(template: any, message: MessageView): unknown {
+function resolveTemplate(template: any, message: MessageView): unknown {
   if (!isObject(template)) return template;
-  if (LINK in template) return (template[LINK] as Path).reduce((value: any, key) => value[key], message);
-  return mapValues(template, (each) => resolve(each, message));
+  if (LINK_FIELD in template) return (template[LINK_FIELD] as Path).reduce((value: any, key) => value[key], message);
+  return mapValues(template, (child) => resolveTemplate(child, message));
 }
 
-function mapValues(value: object, convert: (each: unknown) => unknown): object {
-  if (Array.isArray(value)) return value.map((each) => convert(each));
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, convert(each)]));
+function mapValues(value: object, convert: (child: unknown) => unknown): object {
+  if (Array.isArray(value)) return value.map((child) => convert(child));
+  return Object.fromEntries(Object.entries(value).map(([key, child]) => [key, convert(child)]));
 }
 
 function isObject(value: unknown): value is object {

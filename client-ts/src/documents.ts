@@ -1,47 +1,47 @@
 /** Documents: JSON values under keys, which change in place. */
 
-import { CALL, checkNumber, checkOptions, checkType, listOf, OWNER_IDS } from "./arguments.ts";
-import { type AsOf, type CallOptions, identifierOf, shown } from "./call.ts";
+import { CALL_OPTIONS, checkNumber, checkOptions, checkType, OWNER_IDS, toArray } from "./arguments.ts";
+import { type AsOf, type CallOptions, checkIdentifier, formatValue } from "./call.ts";
 import { InvalidError, NotFoundError, TooLargeError } from "./errors.ts";
-import type { Exchange } from "./exchange.ts";
-import { Pages } from "./pages.ts";
-import { type OwnerIds, ownerIdsOf } from "./questions.ts";
+import type { Transport } from "./transport.ts";
+import { Pages } from "./pagination.ts";
+import { type OwnerIds, pickOwnerIds } from "./search_context.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 
-const PART_OPS_MAX = 500;
+const BATCH_OPS_MAX = 500;
 /** Size of the JSON: a node accepts 2 MiB. */
-const PART_BYTES_MAX = 1_500_000;
+const BATCH_BYTES_MAX = 1_500_000;
 
-/** Documents that fit one answer of a node, however large they are. */
-const LARGE_PAGE = 50;
+/** A number of documents that always fits into one response, however large they are. */
+const SAFE_PAGE_SIZE = 50;
 
-const READS = new Set(["get", "search", "namespaces"]);
+const READ_OPERATIONS = new Set(["get", "search", "namespaces"]);
 
-/** Return the fields of a request: these, and the owner's. */
-const fieldsOf = <T>(fields: Record<Exclude<keyof T, keyof OwnerIds>, true>) => [...Object.keys(fields), ...OWNER_IDS];
+/** Return the given field names plus the owner ids. */
+const withOwnerFields = <T>(fields: Record<Exclude<keyof T, keyof OwnerIds>, true>) => [...Object.keys(fields), ...OWNER_IDS];
 
-const PUT_FIELDS = fieldsOf<Omit<wire.PutOp, "namespace" | "key" | "value">>({
+const PUT_FIELDS = withOwnerFields<Omit<wire.PutOp, "namespace" | "key" | "value">>({
   index: true,
   expires_in_s: true,
   if_index: true,
 });
 
 /** The fields of each operation. */
-const OPERATIONS: Record<keyof wire.DocumentOp, readonly string[]> = {
-  get: fieldsOf<wire.DocumentName>({ namespace: true, key: true }),
+const OPERATION_FIELDS: Record<keyof wire.DocumentOp, readonly string[]> = {
+  get: withOwnerFields<wire.DocumentName>({ namespace: true, key: true }),
   put: ["namespace", "key", "value", ...PUT_FIELDS],
-  delete: fieldsOf<wire.DeleteOp>({ namespace: true, key: true, if_index: true }),
-  touch: fieldsOf<wire.TouchOp>({ namespace: true, key: true, expires_in_s: true }),
-  search: fieldsOf<wire.DocumentsQuery>({ filter: true, offset: true, limit: true, prefix: true, query: true }),
-  namespaces: fieldsOf<wire.NamespacesQuery>({ prefix: true, suffix: true, max_depth: true, limit: true, offset: true }),
+  delete: withOwnerFields<wire.DeleteOp>({ namespace: true, key: true, if_index: true }),
+  touch: withOwnerFields<wire.TouchOp>({ namespace: true, key: true, expires_in_s: true }),
+  search: withOwnerFields<wire.DocumentsQuery>({ filter: true, offset: true, limit: true, prefix: true, query: true }),
+  namespaces: withOwnerFields<wire.NamespacesQuery>({ prefix: true, suffix: true, max_depth: true, limit: true, offset: true }),
 };
 
-/** An operation as the API has it, without a namespace if it is in this one: `{ get: { key: "home" } }`. */
+/** An operation in the API's format. Without a namespace it applies to this one: `{ get: { key: "home" } }`. */
 export type Operation = { readonly [Name in keyof wire.DocumentOp]?: Partial<NonNullable<wire.DocumentOp[Name]>> };
 
 export interface PutOptions extends Omit<wire.NewDocument, "value" | "user_id" | "agent_id">, CallOptions {
-  /** The version that must be there; 0: there must be none. */
+  /** The version that the document must have; 0: it must not exist. */
   if_index?: number;
 }
 
@@ -58,29 +58,29 @@ export interface DocumentSearchOptions extends Omit<wire.DocumentsQuery, "prefix
  */
 export class Documents {
   readonly namespace: readonly string[];
-  #exchange: Exchange;
+  #transport: Transport;
   #owner: OwnerIds;
 
   /** `owner` is for the namespace, if a write creates it. */
-  constructor(exchange: Exchange, namespace: readonly string[], owner: OwnerIds) {
-    this.namespace = namespaceOf(namespace);
-    this.#exchange = exchange;
-    this.#owner = ownerIdsOf(checkOptions("engram.documents", owner, OWNER_IDS));
+  constructor(transport: Transport, namespace: readonly string[], owner: OwnerIds) {
+    this.namespace = checkNamespace(namespace);
+    this.#transport = transport;
+    this.#owner = pickOwnerIds(checkOptions("engram.documents", owner, OWNER_IDS));
   }
 
   /**
-   * Give a document a value, in place of the one that it had; return its version, which is a log index. A search finds it by every
-   * text in the value, or only by those at the paths in `index`, such as `a.b` or `a[*].b`.
+   * Create or replace a document, and return its version, which is a log index. Every string in the value is searchable, or only
+   * those at the paths in `index`, such as `a.b` or `a[*].b`.
    */
   async put(key: string, value: wire.NewDocument["value"], options: PutOptions = {}): Promise<number> {
-    options = checkOptions("documents.put", options, [...PUT_FIELDS, ...CALL]);
+    options = checkOptions("documents.put", options, [...PUT_FIELDS, ...CALL_OPTIONS]);
     const { signal, timeoutMs, if_index, ...rest } = options;
-    const { headers } = await this.#exchange.settle({
+    const { headers } = await this.#transport.requestWithOutcome({
       route: routes.PUT_DOCUMENT,
-      inside: this.#inside(key),
+      pathParams: this.#pathParams(key),
       body: { value, ...rest, ...this.#owner },
-      headers: conditional(if_index),
-      written: [key],
+      headers: buildConditionalHeaders(if_index),
+      writtenIds: [key],
       signal,
       timeoutMs,
     });
@@ -89,51 +89,57 @@ export class Documents {
 
   /** Return a document; undefined if there is none, or if it has expired. */
   async get(key: string, options: { as_of?: AsOf } & CallOptions = {}): Promise<wire.DocumentView | undefined> {
-    options = checkOptions("documents.get", options, ["as_of", ...CALL]);
+    options = checkOptions("documents.get", options, ["as_of", ...CALL_OPTIONS]);
     const { as_of, ...rest } = options;
-    const call = { ...rest, route: routes.GET_DOCUMENT, inside: this.#inside(key), owner: this.#owner, query: { as_of } };
+    const call = {
+      ...rest,
+      route: routes.GET_DOCUMENT,
+      pathParams: this.#pathParams(key),
+      owner: this.#owner,
+      query: { as_of },
+    };
     try {
-      return await this.#exchange.ask(call);
+      return await this.#transport.request(call);
     } catch (error) {
       if (error instanceof NotFoundError && error.code === "document_not_found") return undefined;
       throw error;
     }
   }
 
-  /** Erase a document with all its versions, and return whether it was there. `if_index`: only if it has this version. */
+  /** Erase a document with all its versions, and return whether it existed. `if_index`: only if it has this version. */
   async delete(key: string, options: { if_index?: number } & CallOptions = {}): Promise<boolean> {
-    options = checkOptions("documents.delete", options, ["if_index", ...CALL]);
+    options = checkOptions("documents.delete", options, ["if_index", ...CALL_OPTIONS]);
     const { if_index, ...rest } = options;
-    const headers = conditional(if_index);
-    return await this.#exchange.delete({
+    const headers = buildConditionalHeaders(if_index);
+    return await this.#transport.delete({
       ...rest,
       route: routes.DELETE_DOCUMENT,
       owner: this.#owner,
-      inside: this.#inside(key),
+      pathParams: this.#pathParams(key),
       headers,
-      written: [key],
+      writtenIds: [key],
     });
   }
 
   /**
-   * Return the documents that fit a question best, best first; without a question those that changed last. `filter` says what the
-   * value must be: `{ eq: { city: "Porto" } }`.
+   * Return the most relevant documents, best first; without a query, the most recently changed. `filter` is a condition on the
+   * value: `{ eq: { city: "Porto" } }`.
    */
   async search(query?: string, options: DocumentSearchOptions = {}): Promise<wire.DocumentResults> {
-    options = checkOptions("documents.search", options, ["top_k", "as_of", ...OPERATIONS.search, ...CALL]);
+    options = checkOptions("documents.search", options, ["top_k", "as_of", ...OPERATION_FIELDS.search, ...CALL_OPTIONS]);
     const { signal, timeoutMs, as_of, top_k = 10, ...rest } = options;
     checkType("query", query, "string");
     const body = { prefix: this.namespace, query, limit: top_k, ...rest, ...this.#owner };
     const call = { route: routes.SEARCH_DOCUMENTS, query: { as_of }, signal, timeoutMs };
     try {
-      return await this.#exchange.ask({ ...call, body });
+      return await this.#transport.request({ ...call, body });
     } catch (error) {
       if (!(error instanceof TooLargeError && error.code === "answer_too_large")) throw error;
     }
     const pages: wire.DocumentResults[] = [];
-    for (let start = 0; start < body.limit; start += LARGE_PAGE) {
-      const page = { limit: Math.min(LARGE_PAGE, body.limit - start), offset: (body.offset ?? 0) + start };
-      pages.push(await this.#exchange.ask({ ...call, body: { ...body, ...page } }));
+    for (let start = 0; start < body.limit; start += SAFE_PAGE_SIZE) {
+      const page = { limit: Math.min(SAFE_PAGE_SIZE, body.limit - start), offset: (body.offset ?? 0) + start };
+      pages.push(await this.#transport.request({ ...call, body: { ...body, ...page } }));
       if (pages.at(-1)!.results.length < page.limit) break;
     }
     // Writes can shift the pages.
@@ -142,15 +148,15 @@ export class Documents {
   }
 
   /**
-   * Return the namespaces that have documents, in order, from this one down; `*` stands for any label. `suffix` are their last
-   * labels. With `max_depth` they are cut to so many labels, and each is returned once.
+   * List the non-empty namespaces at and below this one, in order; `*` matches any label. `suffix` filters by the last labels.
+   * `max_depth` truncates them to that many labels and removes duplicates.
    */
   namespaces(options: { suffix?: readonly string[]; max_depth?: number } & CallOptions = {}): Pages<string[]> {
-    options = checkOptions("documents.namespaces", options, ["suffix", "max_depth", ...CALL]);
+    options = checkOptions("documents.namespaces", options, ["suffix", "max_depth", ...CALL_OPTIONS]);
     const { signal, timeoutMs, suffix = [], max_depth } = options;
-    const query = { prefix: this.namespace.join(".") || null, suffix: namespaceOf(suffix).join(".") || null, max_depth };
+    const query = { prefix: this.namespace.join(".") || null, suffix: checkNamespace(suffix).join(".") || null, max_depth };
     return new Pages(
-      this.#exchange,
+      this.#transport,
       { route: routes.LIST_NAMESPACES, owner: this.#owner, query, signal, timeoutMs },
       (page: wire.NamespaceList) => page.namespaces,
     );
@@ -158,98 +164,112 @@ export class Documents {
 
   /** Return what happened to the documents of this namespace, without those below it: each version is an event. */
   history(options: { order?: "asc" | "desc" } & CallOptions = {}): Pages<wire.EventView> {
-    options = checkOptions("documents.history", options, ["order", ...CALL]);
+    options = checkOptions("documents.history", options, ["order", ...CALL_OPTIONS]);
     const { order, ...rest } = options;
-    const call = { ...rest, route: routes.GET_DOCUMENTS_HISTORY, inside: [this.#path()], owner: this.#owner, query: { order } };
-    return new Pages(this.#exchange, call, (page: wire.EventHistory) => page.events);
+    const call = {
+      ...rest,
+      route: routes.GET_DOCUMENTS_HISTORY,
+      pathParams: [this.#namespacePath()],
+      owner: this.#owner,
+      query: { order },
+    };
+    return new Pages(this.#transport, call, (page: wire.EventHistory) => page.events);
   }
 
   /** Return which documents of this namespace changed between two moments, with both values. */
   async diff(since: AsOf, until?: AsOf, options: CallOptions = {}): Promise<wire.DocumentsDifferenceView> {
     options = checkOptions("documents.diff", options);
     const query = { from: since, to: until };
-    const call = { ...options, route: routes.GET_DOCUMENTS_DIFFERENCE, inside: [this.#path()], owner: this.#owner, query };
-    return await this.#exchange.ask(call);
+    const call = {
+      ...options,
+      route: routes.GET_DOCUMENTS_DIFFERENCE,
+      pathParams: [this.#namespacePath()],
+      owner: this.#owner,
+      query,
+    };
+    return await this.#transport.request(call);
   }
 
   /**
-   * Carry out several operations, and return their results in order. Reads see what was there before the writes; of two writes to
-   * one document the last counts. What the node refuses has a `problem` in its result. More than 500 operations (or 1.5 MB) are sent
-   * in parts.
+   * Run several operations, and return their results in order. Reads see the state before the writes; of two writes to one document
+   * the last wins. A rejected operation has a `problem` in its result. More than 500 operations (or 1.5 MB) are split into several
+   * requests.
    */
   async batch(operations: readonly Operation[], options: CallOptions = {}): Promise<wire.OpResult[]> {
     options = checkOptions("documents.batch", options);
     const results: wire.OpResult[] = [];
-    for (const part of parts(listOf("operations", operations).map((each) => this.#placed(each)))) {
-      const body = `{"ops":[${part.map((each) => each.json).join()}]}`;
-      const done = await this.#exchange.ask<wire.DocumentsDone>({ ...options, route: routes.CHANGE_DOCUMENTS, body });
-      done.results.forEach((result, number) => results[part[number]!.place] = result);
+    for (
+      const batch of splitIntoBatches(toArray("operations", operations).map((operation) => this.#withNamespace(operation)))
+    ) {
+      const body = `{"ops":[${batch.map((operation) => operation.json).join()}]}`;
+      const response = await this.#transport.request<wire.DocumentsDone>({ ...options, route: routes.CHANGE_DOCUMENTS, body });
+      response.results.forEach((result, index) => results[batch[index]!.position] = result);
     }
     return results;
   }
 
-  #inside(key: string): string[] {
-    return [this.#path(), key];
+  #pathParams(key: string): string[] {
+    return [this.#namespacePath(), key];
   }
 
-  #path(): string {
+  #namespacePath(): string {
     if (this.namespace.length) return this.namespace.join(".");
     throw new InvalidError('a document has a namespace of 1 to 16 labels: engram.documents(["users", "ann"])');
   }
 
-  /** Return an operation with its namespace: without one of its own, with this one and its owner. */
-  #placed(operation: Operation): object {
+  /** Fill in this namespace and its owner, unless the operation names a namespace itself. */
+  #withNamespace(operation: Operation): object {
     if (typeof operation !== "object" || operation === null) {
-      throw new InvalidError(`an operation is ${shown(operation)}; it takes an object, such as { get: { key: "home" } }`);
+      throw new InvalidError(`an operation is ${formatValue(operation)}; it takes an object, such as { get: { key: "home" } }`);
     }
-    checkOptions("an operation", operation, Object.keys(OPERATIONS));
-    const placed = Object.entries(operation).filter(([, asked]) => asked !== undefined).map(([name, asked]) => {
-      const fields = checkOptions(`the operation ${name}`, asked, OPERATIONS[name as keyof Operation]);
-      const place = name === "search" || name === "namespaces" ? "prefix" : "namespace";
-      const hasOwnNamespace = (fields as Record<string, unknown>)[place];
-      return [name, hasOwnNamespace ? fields : { ...fields, [place]: this.namespace, ...this.#owner }];
+    checkOptions("an operation", operation, Object.keys(OPERATION_FIELDS));
+    const entries = Object.entries(operation).filter(([, parameters]) => parameters !== undefined).map(([name, parameters]) => {
+      const fields = checkOptions(`the operation ${name}`, parameters, OPERATION_FIELDS[name as keyof Operation]);
+      const namespaceField = name === "search" || name === "namespaces" ? "prefix" : "namespace";
+      const hasOwnNamespace = (fields as Record<string, unknown>)[namespaceField];
+      return [name, hasOwnNamespace ? fields : { ...fields, [namespaceField]: this.namespace, ...this.#owner }];
     });
-    return Object.fromEntries(placed);
+    return Object.fromEntries(entries);
   }
 }
 
-interface Placed {
-  /** Among all operations. */
-  place: number;
+interface EncodedOperation {
+  /** Position in the caller's list of operations. */
+  position: number;
   json: string;
 }
 
-/** Yield the operations in as few requests as a node accepts, the reads first: they see what was there before the writes. */
-function* parts(operations: readonly object[]): Generator<Placed[], void, undefined> {
-  const isRead = (place: number) => Object.keys(operations[place]!).every((name) => READS.has(name));
-  const places = [...operations.keys()];
-  let part: Placed[] = [];
+/** Split the operations into as few requests as possible. Reads come first, so that they see the state before the writes. */
+function* splitIntoBatches(operations: readonly object[]): Generator<EncodedOperation[], void, undefined> {
+  const isRead = (position: number) => Object.keys(operations[position]!).every((name) => READ_OPERATIONS.has(name));
+  const positions = [...operations.keys()];
+  let batch: EncodedOperation[] = [];
   let size = 0;
-  for (const place of [...places.filter(isRead), ...places.filter((each) => !isRead(each))]) {
-    const json = JSON.stringify(operations[place]);
+  for (const position of [...positions.filter(isRead), ...positions.filter((position) => !isRead(position))]) {
+    const json = JSON.stringify(operations[position]);
     const length = new TextEncoder().encode(json).length;
-    if (part.length === PART_OPS_MAX || (part.length && size + length > PART_BYTES_MAX)) {
-      yield part;
-      [part, size] = [[], 0];
+    if (batch.length === BATCH_OPS_MAX || (batch.length && size + length > BATCH_BYTES_MAX)) {
+      yield batch;
+      [batch, size] = [[], 0];
     }
-    part.push({ place, json });
+    batch.push({ position, json });
     size += length;
   }
-  if (part.length) yield part;
+  if (batch.length) yield batch;
 }
 
-/** Return the labels of a namespace, which have no dots: in a path dots separate them. */
-function namespaceOf(labels: readonly string[]): readonly string[] {
-  if (!Array.isArray(labels)) throw new InvalidError(`namespace is ${shown(labels)}; it takes an array of labels`);
+/** Check the labels of a namespace and return them. They must not contain dots, which separate labels in a path. */
+function checkNamespace(labels: readonly string[]): readonly string[] {
+  if (!Array.isArray(labels)) throw new InvalidError(`namespace is ${formatValue(labels)}; it takes an array of labels`);
   for (const label of labels) {
-    if (identifierOf("a label of the namespace", label) && !label.includes(".")) continue;
-    throw new InvalidError(`a label of the namespace is ${shown(label)}; it takes a text without dots`);
+    if (checkIdentifier("a label of the namespace", label) && !label.includes(".")) continue;
+    throw new InvalidError(`a label of the namespace is ${formatValue(label)}; it takes a text without dots`);
   }
   return labels;
 }
 
-/** Return the headers that let a write depend on the version that is there; 0: on there being none. */
-function conditional(ifIndex: number | undefined): Record<string, string> {
+/** Return the headers that make a write conditional on a version; 0: on the document not existing. */
+function buildConditionalHeaders(ifIndex: number | undefined): Record<string, string> {
   if (ifIndex === undefined) return {};
   checkNumber("if_index", ifIndex ?? 0);
   return ifIndex ? { "If-Match": `"${ifIndex}"` } : { "If-None-Match": "*" };

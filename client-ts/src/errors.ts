@@ -13,7 +13,7 @@
  *         StrangerError           the answer does not come from an engram node
  */
 
-/** What is known of an error besides its text. */
+/** The fields of an error other than its message. */
 export interface ErrorDetails {
   code?: string;
   status?: number;
@@ -23,15 +23,15 @@ export interface ErrorDetails {
 
 /** Base of all errors of engram. */
 export class EngramError extends Error {
-  // A text, because minifiers rename classes.
+  // A string literal, because minifiers rename classes.
   override name = "EngramError";
-  /** For people. */
+  /** The human-readable description. */
   readonly detail: string;
-  /** For programs, and stable: docs/api.md lists all of them. Empty if no node answered. */
+  /** The stable, machine-readable code: docs/api.md lists all of them. Empty if no node responded. */
   readonly code: string;
   /** 0 if no node answered. */
   readonly status: number;
-  /** Finds the request in the node's log. */
+  /** Identifies the request in the node's log. */
   readonly requestId: string;
   /** The ids of what was to be written, in order; a write that is repeated with them takes effect once. */
   readonly ids: readonly string[];
@@ -76,17 +76,17 @@ export class DeniedError extends RequestError {
   override name = "DeniedError";
 }
 
-/** No node accepted the request in time; the message has the last answer of each. Nothing was written. */
+/** No node accepted the request in time; the message has the last response of each. Nothing was written. */
 export class UnavailableError extends EngramError {
   override name = "UnavailableError";
 }
 
-/** The outcome of a write is unknown, because its answer was lost. Retried with the same `ids`, it takes effect once. */
+/** The outcome of a write is unknown, because its response was lost. Retried with the same `ids`, it takes effect once. */
 export class OutcomeUnknownError extends EngramError {
   override name = "OutcomeUnknownError";
 }
 
-/** The answer does not come from an engram node, but from another program or a proxy. */
+/** The response does not come from an engram node, but from another program or a proxy. */
 export class StrangerError extends EngramError {
   override name = "StrangerError";
 }

@@ -1,18 +1,18 @@
 /** The stream of events in the log: after a broken connection it resumes where it ended, on any node. */
 
-import { parsed, stranger } from "./answers.ts";
+import { foreignResponseError, tryParseJson } from "./responses.ts";
 import type { CallOptions, Query } from "./call.ts";
 import { StrangerError } from "./errors.ts";
-import type { Exchange } from "./exchange.ts";
-import { WAIT_MS } from "./retry.ts";
+import type { Transport } from "./transport.ts";
+import { BACKOFF_MS } from "./retry.ts";
 import { LIST_EVENTS } from "./routes.ts";
-import { pause, type Stream } from "./transport.ts";
+import { type BodyStream, sleep } from "./http.ts";
 import type { EventView } from "./wire.ts";
 
-const STREAM = "text/event-stream";
+const SSE_CONTENT_TYPE = "text/event-stream";
 
 /** A node sends a heartbeat every 15 seconds. */
-const SILENCE_MS = 45_000;
+const IDLE_TIMEOUT_MS = 45_000;
 
 /**
  * All events after a position in the log, then new ones as they happen, each event once; it never ends by itself.
@@ -22,12 +22,12 @@ const SILENCE_MS = 45_000;
 export class Events implements AsyncIterable<EventView> {
   /** The id of the last event that was returned: another stream with `after: lastId` resumes there. */
   lastId: string;
-  #exchange: Exchange;
+  #transport: Transport;
   #query: Query;
   #options: CallOptions;
 
-  constructor(exchange: Exchange, query: Query, lastId: string, options: CallOptions) {
-    this.#exchange = exchange;
+  constructor(transport: Transport, query: Query, lastId: string, options: CallOptions) {
+    this.#transport = transport;
     this.#query = query;
     this.lastId = lastId;
     this.#options = options;
@@ -35,10 +35,10 @@ export class Events implements AsyncIterable<EventView> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<EventView, void, undefined> {
     while (true) {
-      const headers = { Accept: STREAM, "Last-Event-ID": this.lastId };
-      const stream = await this.#exchange.open({ ...this.#options, route: LIST_EVENTS, query: this.#query, headers });
+      const headers = { Accept: SSE_CONTENT_TYPE, "Last-Event-ID": this.lastId };
+      const stream = await this.#transport.openStream({ ...this.#options, route: LIST_EVENTS, query: this.#query, headers });
       try {
-        for await (const [id, event] of blocks(stream)) {
+        for await (const [id, event] of parseEventStream(stream)) {
           this.lastId = id;
           if (event) yield event;
         }
@@ -48,25 +48,25 @@ export class Events implements AsyncIterable<EventView> {
       } finally {
         stream.close();
       }
-      await pause(WAIT_MS, this.#options.signal);
+      await sleep(BACKOFF_MS, this.#options.signal);
     }
   }
 }
 
 /** Yield the id of each block, and its event; heartbeats have none. */
-async function* blocks(stream: Stream): AsyncGenerator<[string, EventView | undefined], void, undefined> {
-  const kind = stream.headers.get("Content-Type") ?? "";
-  if (!kind.startsWith(STREAM)) throw stranger("/events", 200, kind);
+async function* parseEventStream(stream: BodyStream): AsyncGenerator<[string, EventView | undefined], void, undefined> {
+  const contentType = stream.headers.get("Content-Type") ?? "";
+  if (!contentType.startsWith(SSE_CONTENT_TYPE)) throw foreignResponseError("/events", 200, contentType);
   const decoder = new TextDecoder();
-  let rest = "";
-  for (let data = await stream.read(SILENCE_MS); data; data = await stream.read(SILENCE_MS)) {
-    const whole = (rest + decoder.decode(data, { stream: true })).split("\n\n");
-    rest = whole.pop()!;
-    for (const block of whole) {
+  let buffer = "";
+  for (let data = await stream.read(IDLE_TIMEOUT_MS); data; data = await stream.read(IDLE_TIMEOUT_MS)) {
+    const blocks = (buffer + decoder.decode(data, { stream: true })).split("\n\n");
+    buffer = blocks.pop()!;
+    for (const block of blocks) {
       const id = /^id: (.*)$/m.exec(block)?.[1];
       const text = /^data: (.*)$/m.exec(block)?.[1];
-      const event = text === undefined ? undefined : parsed<EventView>(text);
-      if (text && !event) throw stranger("/events", 200, text);
+      const event = text === undefined ? undefined : tryParseJson<EventView>(text);
+      if (text && !event) throw foreignResponseError("/events", 200, text);
       if (id) yield [id, event];
     }
   }

@@ -1,50 +1,64 @@
-/** What is known as a graph: of one session, and of all that are shared. */
+/** Knowledge as a graph: of one session, or of all shared sessions. */
 
-import { checkOptions, READ } from "./arguments.ts";
+import { checkOptions, READ_OPTIONS } from "./arguments.ts";
 import type { CallOptions, Time } from "./call.ts";
 import { NotFoundError } from "./errors.ts";
-import type { Exchange } from "./exchange.ts";
-import type { OwnerIds } from "./questions.ts";
+import type { Transport } from "./transport.ts";
+import type { OwnerIds } from "./search_context.ts";
 import * as routes from "./routes.ts";
 import type * as wire from "./wire.ts";
 
 export interface GraphOptions extends CallOptions {
-  /** What was true at this time; else now. */
+  /** The time at which the statements must be true. Defaults to now. */
   valid_at?: Time;
 }
 
-const GRAPH_OPTIONS = ["valid_at", "as_of", ...READ];
+const GRAPH_OPTIONS = ["valid_at", "as_of", ...READ_OPTIONS];
 
 /** The routes of a graph. */
-export interface Ways {
+export interface GraphRoutes {
   entity: routes.Route;
   path: routes.Route;
   export: routes.Route;
 }
 
-export const IN_SESSION: Ways = { entity: routes.GET_ENTITY, path: routes.GET_PATH, export: routes.EXPORT_KNOWLEDGE };
+export const SESSION_GRAPH_ROUTES: GraphRoutes = {
+  entity: routes.GET_ENTITY,
+  path: routes.GET_PATH,
+  export: routes.EXPORT_KNOWLEDGE,
+};
 
-const SHARED: Ways = { entity: routes.GET_SHARED_ENTITY, path: routes.GET_SHARED_PATH, export: routes.EXPORT_SHARED_KNOWLEDGE };
+const SHARED_GRAPH_ROUTES: GraphRoutes = {
+  entity: routes.GET_SHARED_ENTITY,
+  path: routes.GET_SHARED_PATH,
+  export: routes.EXPORT_SHARED_KNOWLEDGE,
+};
 
-/** Names and what is said of them: `session.graph`. */
+/** Entities and the statements about them: `session.graph`. */
 export class Graph {
-  #exchange: Exchange;
-  #ways: Ways;
-  #inside: readonly string[];
+  #transport: Transport;
+  #routes: GraphRoutes;
+  #pathParams: readonly string[];
   #owner: OwnerIds;
 
-  constructor(exchange: Exchange, ways: Ways, inside: readonly string[], owner: OwnerIds = {}) {
-    this.#exchange = exchange;
-    this.#ways = ways;
-    this.#inside = inside;
+  constructor(transport: Transport, graphRoutes: GraphRoutes, pathParams: readonly string[], owner: OwnerIds = {}) {
+    this.#transport = transport;
+    this.#routes = graphRoutes;
+    this.#pathParams = pathParams;
     this.#owner = owner;
   }
 
-  /** Return what is said of a name, and then what names it; nothing if it is not known. */
+  /** Return the statements with this entity as subject, then those with it as object; none for an unknown entity. */
   async related(name: string, options: GraphOptions = {}): Promise<wire.RelatedView[]> {
     options = checkOptions("graph.related", options, GRAPH_OPTIONS);
     try {
-      return (await read<wire.EntityPage>(this.#exchange, this.#ways.entity, [...this.#inside, name], options, this.#owner))
+      return (await readGraph<wire.EntityPage>(
+        this.#transport,
+        this.#routes.entity,
+        [...this.#pathParams, name],
+        options,
+        this.#owner,
+      ))
         .related;
     } catch (error) {
       if (error instanceof NotFoundError && error.code === "entity_not_found") return [];
@@ -53,57 +67,57 @@ export class Graph {
   }
 
   /**
-   * Return the fewest statements that lead from one name to another, at most 6; null if none do. With `direction: "any"` they also
-   * lead from objects to subjects.
+   * Return the shortest chain of statements from one entity to another, at most 6; null if there is none. With `direction: "any"`
+   * statements are also followed from object to subject.
    */
   async path(from: string, to: string, options: GraphOptions & { direction?: "any" } = {}): Promise<wire.EdgeView[] | null> {
     options = checkOptions("graph.path", options, ["direction", ...GRAPH_OPTIONS]);
-    const asked = { ...options, from, to };
-    return (await read<wire.PathView>(this.#exchange, this.#ways.path, this.#inside, asked, this.#owner)).path;
+    const query = { ...options, from, to };
+    return (await readGraph<wire.PathView>(this.#transport, this.#routes.path, this.#pathParams, query, this.#owner)).path;
   }
 
-  /** Return all names and statements. */
+  /** Return all entities and statements. */
   async export(options: GraphOptions = {}): Promise<wire.KnowledgeExport> {
     options = checkOptions("graph.export", options, ["format", ...GRAPH_OPTIONS]);
-    return await read(this.#exchange, this.#ways.export, this.#inside, options, this.#owner);
+    return await readGraph(this.#transport, this.#routes.export, this.#pathParams, options, this.#owner);
   }
 }
 
-/** What the sessions know together whose visibility is `Shared`: `engram.shared`. */
+/** The combined knowledge of all sessions whose visibility is `Shared`: `engram.shared`. */
 export class SharedGraph extends Graph {
-  #exchange: Exchange;
+  #transport: Transport;
 
-  constructor(exchange: Exchange) {
-    super(exchange, SHARED, []);
-    this.#exchange = exchange;
+  constructor(transport: Transport) {
+    super(transport, SHARED_GRAPH_ROUTES, []);
+    this.#transport = transport;
   }
 
-  /** Return all of it. */
+  /** Return the whole shared graph. */
   async view(options: GraphOptions = {}): Promise<wire.SharedKnowledgeView> {
-    options = checkOptions("shared.view", options, ["valid_at", ...READ]);
-    return await read(this.#exchange, routes.GET_SHARED_KNOWLEDGE, [], options);
+    options = checkOptions("shared.view", options, ["valid_at", ...READ_OPTIONS]);
+    return await readGraph(this.#transport, routes.GET_SHARED_KNOWLEDGE, [], options);
   }
 
-  /** Return the ids of the sessions that name something. */
+  /** Return the ids of the sessions that mention an entity. */
   async sources(name: string, options: CallOptions = {}): Promise<string[]> {
-    options = checkOptions("shared.sources", options, ["valid_at", ...READ]);
-    return (await read<wire.EntitySources>(this.#exchange, routes.GET_ENTITY_SOURCES, [name], options)).sources;
+    options = checkOptions("shared.sources", options, ["valid_at", ...READ_OPTIONS]);
+    return (await readGraph<wire.EntitySources>(this.#transport, routes.GET_ENTITY_SOURCES, [name], options)).sources;
   }
 
-  /** Return of what different users say different things. */
+  /** Return the statements on which different users disagree. */
   async conflicts(options: CallOptions = {}): Promise<wire.ConflictView[]> {
-    options = checkOptions("shared.conflicts", options, ["valid_at", ...READ]);
-    return (await read<wire.ConflictList>(this.#exchange, routes.GET_CONFLICTS, [], options)).conflicts;
+    options = checkOptions("shared.conflicts", options, ["valid_at", ...READ_OPTIONS]);
+    return (await readGraph<wire.ConflictList>(this.#transport, routes.GET_CONFLICTS, [], options)).conflicts;
   }
 }
 
-function read<T>(
-  exchange: Exchange,
+function readGraph<T>(
+  transport: Transport,
   route: routes.Route,
-  inside: readonly string[],
+  pathParams: readonly string[],
   options: GraphOptions,
   owner?: OwnerIds,
 ): Promise<T> {
   const { signal, timeoutMs, ...query } = options;
-  return exchange.ask({ route, inside, owner, query, signal, timeoutMs });
+  return transport.request({ route, pathParams, owner, query, signal, timeoutMs });
 }

@@ -1,21 +1,21 @@
 /** Generates ids where the caller gives none, before the first attempt: so a write that is retried takes effect once. */
 
-const MADE = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 /** Return a UUID of version 7 (RFC 9562): one that was made a millisecond later is greater. */
 export function newId(): string {
   const bytes = new Uint8Array(10);
   // Node 18 has no global `crypto`. The ids must differ, but they are no secrets.
   if (globalThis.crypto) crypto.getRandomValues(bytes);
-  else bytes.forEach((_, place) => bytes[place] = Math.random() * 256);
+  else bytes.forEach((_, index) => bytes[index] = Math.random() * 256);
   bytes[0] = bytes[0]! & 0x0f | 0x70;
   bytes[2] = bytes[2]! & 0x3f | 0x80;
-  const digits = [...bytes].map((each) => each.toString(16).padStart(2, "0"));
+  const digits = [...bytes].map((byte) => byte.toString(16).padStart(2, "0"));
   const text = Date.now().toString(16).padStart(12, "0") + digits.join("");
   return text.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }
 
 /** Return whether a text has the form of an id from `newId`. */
-export function isNewId(text: string): boolean {
-  return MADE.test(text);
+export function isUuid(text: string): boolean {
+  return UUID_PATTERN.test(text);
 }

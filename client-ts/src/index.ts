@@ -15,13 +15,13 @@
 export type { AsOf, CallOptions, Time } from "./call.ts";
 export { Engram, type EngramOptions } from "./client.ts";
 export { Documents, type DocumentSearchOptions, type Operation, type PutOptions } from "./documents.ts";
-export type { Drafted, Role } from "./drafts.ts";
+export type { Drafted, Role } from "./message_batches.ts";
 export * from "./errors.ts";
 export { Events } from "./events.ts";
 export { Graph, type GraphOptions, SharedGraph } from "./graph.ts";
 export { Knowledge, type KnowledgeOptions, type Statement, type StatementOptions } from "./knowledge.ts";
-export { type Page, Pages } from "./pages.ts";
-export type { ContextOptions, ModelContext, OwnerIds, Scope, SearchOptions } from "./questions.ts";
+export { type Page, Pages } from "./pagination.ts";
+export type { ContextOptions, ModelContext, OwnerIds, Scope, SearchOptions } from "./search_context.ts";
 export { type ListOptions, type MessageOptions, Session } from "./session.ts";
 export { type PinOptions, User } from "./user.ts";
 export type * from "./wire.ts";

@@ -11,18 +11,18 @@
 
 // deno-lint-ignore-file no-explicit-any
 
-import { checkNoMore, checkSession, listOf } from "./arguments.ts";
-import { shown } from "./call.ts";
-import type { Drafted, Role } from "./drafts.ts";
+import { checkNoExtraArguments, checkSession, toArray } from "./arguments.ts";
+import { formatValue } from "./call.ts";
+import type { Drafted, Role } from "./message_batches.ts";
 import { InvalidError } from "./errors.ts";
 import type { Session } from "./session.ts";
 import type { MessageView } from "./wire.ts";
 
-/** The field of a message that has LangChain's own. */
-const KIND = "langchain_js";
+/** The message field that stores LangChain's original message. */
+const ORIGINAL_FIELD = "langchain_js";
 
 /** The role for each of LangChain's message types; all others are `assistant`. */
-const ROLES: Record<string, Role> = { human: "user", system: "system", tool: "tool", function: "tool" };
+const ROLE_BY_TYPE: Record<string, Role> = { human: "user", system: "system", tool: "tool", function: "tool" };
 
 /** What is needed of `@langchain/core`. */
 export interface LangChain<History extends abstract new (...values: any[]) => any> {
@@ -47,8 +47,8 @@ export function engramHistory<History extends abstract new (...values: any[]) =>
 
     /** Return all messages, oldest first. */
     async getMessages(...extra: never[]): Promise<any[]> {
-      checkNoMore("getMessages", extra);
-      return mapStoredMessagesToChatMessages((await session.messages().all()).map(storedOf));
+      checkNoExtraArguments("getMessages", extra);
+      return mapStoredMessagesToChatMessages((await session.messages().all()).map(toLangChainMessage));
     }
 
     addMessage(message: any): Promise<void> {
@@ -56,12 +56,12 @@ export function engramHistory<History extends abstract new (...values: any[]) =>
     }
 
     async addMessages(messages: any[]): Promise<void> {
-      await session.addAll(listOf("messages", messages).map(messageOf));
+      await session.addAll(toArray("messages", messages).map(toEngramMessage));
     }
 
     /** Erase all messages; pinned facts stay. */
     async clear(...extra: never[]): Promise<void> {
-      checkNoMore("clear", extra);
+      checkNoExtraArguments("clear", extra);
       await session.clear();
     }
   }
@@ -69,32 +69,32 @@ export function engramHistory<History extends abstract new (...values: any[]) =>
 }
 
 /** Return the engram message for one of LangChain's, with its tool calls in the format of Chat Completions. */
-function messageOf(message: any): Drafted {
+function toEngramMessage(message: any): Drafted {
   if (typeof message?.toDict !== "function") {
-    throw new InvalidError(`a message is ${shown(message)}; it takes one of LangChain's, such as new HumanMessage("Hi")`);
+    throw new InvalidError(`a message is ${formatValue(message)}; it takes one of LangChain's, such as new HumanMessage("Hi")`);
   }
   const stored = withContent(message.toDict(), message);
   const text = message.text.trim() ? message.text : null;
-  const role = ROLES[stored.type] ?? "assistant";
+  const role = ROLE_BY_TYPE[stored.type] ?? "assistant";
   const calls = (message.tool_calls ?? []).filter((call: any) => call.id).map((call: any) => ({
     id: call.id,
     type: "function",
     function: { name: call.name, arguments: JSON.stringify(call.args) },
   }));
-  const acts = message.tool_call_id ? { tool_call_id: message.tool_call_id, content: message.text } : {};
+  const toolResult = message.tool_call_id ? { tool_call_id: message.tool_call_id, content: message.text } : {};
   return {
     role,
     content: text,
-    ...(calls.length ? { tool_calls: calls } : acts),
-    [KIND]: stored,
-    data: { carries: KIND },
+    ...(calls.length ? { tool_calls: calls } : toolResult),
+    [ORIGINAL_FIELD]: stored,
+    data: { carries: ORIGINAL_FIELD },
   };
 }
 
 /** Return a message as LangChain stores it; one that another program wrote has only a role and a text. */
-function storedOf({ original, role, content }: MessageView): any {
-  const kept = (original as Record<string, unknown> | undefined)?.[KIND];
-  if (kept) return withContent(kept);
+function toLangChainMessage({ original, role, content }: MessageView): any {
+  const stored = (original as Record<string, unknown> | undefined)?.[ORIGINAL_FIELD];
+  if (stored) return withContent(stored);
   const type = { user: "human", system: "system", assistant: "ai", tool: "ai" }[role]; // a tool's would need the id of a call
   return { type, data: { content, role: undefined, name: undefined, tool_call_id: undefined } };
 }

@@ -1,150 +1,196 @@
-/** Sends one request to one node, with a limit for how long the node may be silent. */
+/** Sends calls to the nodes of one cluster, with retries, failover and redirects to the leader. */
 
-import { type Answer, type Silence, silenceOf } from "./answers.ts";
+import { type BufferedResponse, foreignResponseError, tryParseJson } from "./responses.ts";
+import { type ApiCall, buildRequestTarget } from "./call.ts";
+import { StrangerError } from "./errors.ts";
+import { NodePool } from "./node_pool.ts";
+import { ATTEMPT_TIMEOUT_MS, RetryState } from "./retry.ts";
+import { GET_CLUSTER } from "./routes.ts";
+import { type BodyStream, send, type SendOutcome, sleep } from "./http.ts";
+import type { ClusterView } from "./wire.ts";
 
-/** What is sent. */
-export interface Request {
-  url: string;
-  init: RequestInit;
-  signal?: AbortSignal | undefined;
-  /** How long the node may take until it answers, and between two pieces of the answer. */
-  silenceMs: number;
-  /** The caller reads the body, piece by piece, if the answer is one of success. */
-  isStream?: boolean;
+/** In every response of a node: the log index of the write, or the one that a read saw. */
+const INDEX_HEADER = "Engram-Index";
+
+/** After this time a retry is logged: most often no node was started. */
+const WARN_AFTER_MS = 1_000;
+
+/** The client's options, with defaults applied. */
+export interface TransportSettings {
+  urls: readonly string[];
+  /** Called before each request, because keys can change. */
+  headers: () => Promise<Record<string, string>>;
+  readHeaders: Record<string, string>;
+  timeoutMs: number;
+  seesOwnWrites: boolean;
+  fetch?: typeof fetch | undefined;
+  log: (line: string) => void;
 }
 
-export type Outcome = Answer & { stream?: Stream } | Silence;
-
-/** The body of an answer. */
-export class Stream {
-  readonly headers: Headers;
-  #reader: ReadableStreamDefaultReader<Uint8Array>;
-  #watch: Watch;
-
-  constructor(response: Response, watch: Watch) {
-    this.headers = response.headers;
-    this.#reader = response.body!.getReader();
-    this.#watch = watch;
-    // Deno does not always end a read when the signal of its request is aborted.
-    watch.signal.addEventListener("abort", () => void this.#reader.cancel().catch(() => {}), { once: true });
-  }
-
-  /** Return the next piece; undefined at the end. Rejects when none comes in this time. */
-  async read(silenceMs: number): Promise<Uint8Array | undefined> {
-    const { value } = await this.#watch.within(silenceMs, this.#reader.read());
-    this.#watch.signal.throwIfAborted();
-    return value;
-  }
-
-  /** Read on to the end, and return the whole as a text. */
-  async text(silenceMs: number): Promise<string> {
-    const decoder = new TextDecoder();
-    let text = "";
-    for (let piece = await this.read(silenceMs); piece; piece = await this.read(silenceMs)) {
-      text += decoder.decode(piece, { stream: true });
-    }
-    return text + decoder.decode();
-  }
-
-  /** End the request. */
-  close(): void {
-    this.#watch.end();
-  }
+/** The outcome of a call. */
+export interface CallOutcome<T> {
+  body: T;
+  headers: Headers;
+  /** An earlier attempt, whose response was lost, may have taken effect already. */
+  mayHaveAppliedEarlier: boolean;
 }
 
-/** Ends a request when its caller aborts it, or when its node is silent for too long. */
-class Watch {
-  isSilent = false;
-  #controller = new AbortController();
-  #callers: AbortSignal | undefined;
-  #stop = () => this.#controller.abort(this.#callers!.reason);
+/** All calls of a client go through this. */
+export class Transport {
+  /** The highest log index that a node has returned: later reads see at least that state. */
+  seenIndex = 0;
+  #settings: TransportSettings;
+  #nodes: NodePool;
+  #warnings = new Set<string>();
 
-  constructor(callers: AbortSignal | undefined) {
-    this.#callers = callers;
-    // Not AbortSignal.any, which Node has only since 20.3.
-    callers?.addEventListener("abort", this.#stop);
+  constructor(settings: TransportSettings) {
+    this.#settings = settings;
+    this.#nodes = new NodePool(settings.urls);
   }
 
-  get signal(): AbortSignal {
-    return this.#controller.signal;
+  warn(warning: string): void {
+    this.#settings.log(`engram: ${warning}`);
   }
 
-  /** Return what `work` gives, and abort the request if that takes too long. */
-  async within<T>(silenceMs: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => {
-      this.isSilent = true;
-      this.#controller.abort();
-    }, silenceMs);
-    try {
-      return await work;
-    } finally {
-      clearTimeout(timer);
-    }
+  /** Log a warning about the program's code, unless this client has logged it before. */
+  warnOnce(warning: string): void {
+    if (!this.#warnings.has(warning)) this.warn(warning);
+    this.#warnings.add(warning);
   }
 
-  /** Leave no listener on the caller's signal, which may outlive many requests. */
-  release(): void {
-    this.#callers?.removeEventListener("abort", this.#stop);
+  /** Send a call, and return the parsed JSON body. */
+  async request<T>(call: ApiCall): Promise<T> {
+    return (await this.requestWithOutcome<T>(call)).body;
   }
 
-  end(): void {
-    this.release();
-    this.#controller.abort();
+  /** Send a call, and return the parsed JSON body and the headers. */
+  async requestWithOutcome<T>(call: ApiCall): Promise<CallOutcome<T>> {
+    const { response, text, node, mayHaveAppliedEarlier } = await this.#sendWithRetries(call, false);
+    const body = tryParseJson<T>(text);
+    if (text && body === undefined) throw foreignResponseError(node, response.status, text);
+    return { body: body as T, headers: response.headers, mayHaveAppliedEarlier };
   }
-}
 
-/** Return the answer of a node, or why there is none. Throws only the reason for which the caller aborted the request. */
-export async function send(fetcher: typeof fetch, request: Request): Promise<Outcome> {
-  const { url, signal, silenceMs, isStream } = request;
-  signal?.throwIfAborted();
-  const watch = new Watch(signal);
-  let stream: Stream | undefined;
-  try {
-    const init = { ...request.init, ...uncached(), redirect: "manual", signal: watch.signal } as const;
-    const response = await watch.within(silenceMs, fetcher(url, init));
-    if (isStream && response.ok) return { response, text: "", stream: stream = new Stream(response, watch) };
-    return { response, text: response.body ? await new Stream(response, watch).text(silenceMs) : "" };
-  } catch (error) {
-    signal?.throwIfAborted();
-    if (!watch.isSilent) return silenceOf(error);
-    return {
-      reason: `no answer within ${Math.round(silenceMs) / 1000} s`,
-      wasSent: true,
-      isRefused: false,
-      isUntrusted: false,
-    };
-  } finally {
-    if (!stream) watch.release();
+  /** Send a delete. Return whether it deleted something, or an earlier attempt whose response was lost may have. */
+  async delete(call: ApiCall): Promise<boolean> {
+    const { headers, mayHaveAppliedEarlier } = await this.requestWithOutcome(call);
+    return headers.get("Engram-Deleted") !== "false" || mayHaveAppliedEarlier; // older nodes do not send it
   }
-}
 
-/** Wait, unless the caller aborts. */
-export function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const stop = () => {
-      clearTimeout(timer);
-      reject(signal!.reason);
-    };
-    const timer = setTimeout(() => {
-      signal?.removeEventListener("abort", stop);
-      resolve();
-    }, ms);
-    if (signal?.aborted) stop();
-    else signal?.addEventListener("abort", stop, { once: true });
-  });
-}
+  /** Send a call, and return its body as a stream, which the caller must close. */
+  async openStream(call: ApiCall): Promise<BodyStream> {
+    return (await this.#sendWithRetries(call, true)).stream!;
+  }
 
-let cacheless: RequestInit | undefined;
+  /**
+   * Record the index of an entry that was written after `previousIndex` was seen. A lower index means a new log: the data folder was
+   * emptied, or an older backup restored. Reads would wait for the old index in vain.
+   */
+  detectLogReset(index: number, previousIndex: number): void {
+    if (index < previousIndex) this.seenIndex = index;
+  }
 
-/** Next.js caches the answers to GET unless `cache` forbids it; some edge workers refuse this field. */
-function uncached(): RequestInit {
-  if (!cacheless) {
-    try {
-      new globalThis.Request("http://localhost", { cache: "no-store" });
-      cacheless = { cache: "no-store" };
-    } catch {
-      cacheless = {};
+  async #sendWithRetries(
+    call: ApiCall,
+    isStream: boolean,
+  ): Promise<BufferedResponse & { stream?: BodyStream; node: string; mayHaveAppliedEarlier: boolean }> {
+    const [method, path, isWrite] = call.route;
+    const target = buildRequestTarget(call);
+    const body = call.body === undefined || typeof call.body === "string" ? call.body : JSON.stringify(call.body);
+    const timeoutMs = call.timeoutMs ?? this.#settings.timeoutMs;
+    const retry = new RetryState(call, this.#nodes, timeoutMs, body?.length ?? 0);
+    for (let hasWarned = false;;) {
+      const { node } = retry;
+      const headers = await this.#buildHeaders(call, body !== undefined);
+      const init = { method, headers, ...(body === undefined ? {} : { body }) };
+      const outcome = await this.#send({
+        url: node + target,
+        init,
+        idleTimeoutMs: retry.idleTimeoutMs,
+        signal: call.signal,
+        isStream,
+      });
+      if ("response" in outcome && outcome.response.ok) {
+        this.#handleSuccess(outcome, node, isWrite, isStream);
+        return { ...outcome, node, mayHaveAppliedEarlier: retry.mayHaveApplied };
+      }
+      const waitMs = await this.#handleFailure(retry, outcome, headers, call.signal);
+      if (!waitMs) continue;
+      if (!hasWarned && (retry.isUnstarted || retry.elapsedMs > WARN_AFTER_MS)) {
+        hasWarned = true;
+        this.#settings.log(
+          `engram: ${method} ${path}: ${node}: ${retry.lastFailure(node)}; retrying for up to ${timeoutMs / 1000} s`,
+        );
+      }
+      await sleep(waitMs, call.signal);
     }
   }
-  return cacheless;
+
+  #send(request: Parameters<typeof send>[1]): Promise<SendOutcome> {
+    return send(this.#settings.fetch ?? fetch, request);
+  }
+
+  /** Record a failed attempt; return how long to wait before the next. */
+  async #handleFailure(
+    retry: RetryState,
+    outcome: SendOutcome,
+    headers: Record<string, string>,
+    signal?: AbortSignal,
+  ): Promise<number> {
+    const hasKey = "Authorization" in headers;
+    if (!("response" in outcome)) return retry.onNoResponse(outcome);
+    const { response } = outcome;
+    if (response.status !== 307 && response.type !== "opaqueredirect") return retry.onErrorResponse(outcome, hasKey);
+    const { node } = retry;
+    const leader = await this.#resolveLeader(response, node, headers, signal);
+    if (hasKey && node.startsWith("https:") && leader.startsWith("http:")) {
+      throw new StrangerError(`${node} sends writes to ${leader}, which would get the key without TLS: ask that one over TLS`);
+    }
+    if (!this.#nodes.urls.includes(leader)) {
+      throw new StrangerError(`${node} sends writes to ${leader}, which is no node of its cluster`);
+    }
+    return retry.onRedirect(leader);
+  }
+
+  /**
+   * Return the leader that a node redirects to; the node itself if it knows none. Writes, and the key, are sent to members only, so
+   * a node that is unknown is looked up in the cluster. Browsers hide the address in a redirect: there the cluster names the leader.
+   */
+  async #resolveLeader(
+    response: Response,
+    node: string,
+    headers: Record<string, string>,
+    signal?: AbortSignal,
+  ): Promise<string> {
+    const location = response.headers.get("Location");
+    const redirectOrigin = location ? new URL(location, node).origin : "";
+    if (this.#nodes.urls.includes(redirectOrigin)) return redirectOrigin;
+    const request = { url: node + GET_CLUSTER[1], init: { method: "GET", headers }, idleTimeoutMs: ATTEMPT_TIMEOUT_MS, signal };
+    const outcome = await this.#send(request);
+    const cluster = "response" in outcome && outcome.response.ok ? tryParseJson<ClusterView>(outcome.text) : undefined;
+    const { members = [], leader_id = null } = cluster ?? {};
+    const urls = new Map(
+      members.filter((member) => member.http_addr).map((member) => [member.id, `http://${member.http_addr}`]),
+    );
+    this.#nodes.addUrls([...urls.values()]);
+    return redirectOrigin || (urls.get(leader_id ?? 0) ?? node);
+  }
+
+  /** Record which node responded, and the log index that it reported. */
+  #handleSuccess({ response, text }: BufferedResponse, node: string, isWrite: boolean, isStream: boolean): void {
+    const index = response.headers.get(INDEX_HEADER);
+    if (!isStream && !/^\d+$/.test(index ?? "")) throw foreignResponseError(node, response.status, text);
+    this.#nodes.recordSuccess(node, isWrite);
+    this.seenIndex = Math.max(this.seenIndex, Number(index));
+  }
+
+  async #buildHeaders(call: ApiCall, hasBody: boolean): Promise<Record<string, string>> {
+    const headers = await this.#settings.headers();
+    if (hasBody) headers["Content-Type"] = "application/json";
+    if (!call.route[2]) {
+      Object.assign(headers, this.#settings.readHeaders);
+      if (this.#settings.seesOwnWrites && this.seenIndex) headers["Engram-Min-Index"] = String(this.seenIndex);
+    }
+    return Object.assign(headers, call.headers);
+  }
 }

@@ -7,15 +7,16 @@ const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 const { EngramSession } = await import(`${process.env.ENGRAM_JS}/src/openai_agents.js`);
 const { engramMemory } = await import(`${process.env.ENGRAM_JS}/src/ai_sdk.js`);
 const { engramHistory } = await import(`${process.env.ENGRAM_JS}/src/langchain.js`);
-const id = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
+const uniqueId = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
 
 const engram = new Engram({ url: "http://a:1", timeoutMs: 1, fetch: () => assert.fail("nothing is sent") });
 const [session, user, documents] = [engram.session("s"), engram.user("ann"), engram.documents(["a"])];
 
-const refused = (call, message) => assert.rejects(async () => await call(), { name: "InvalidError", message }, String(call));
+const assertInvalid = (call, message) =>
+  assert.rejects(async () => await call(), { name: "InvalidError", message }, String(call));
 
 test("every method refuses an option that it does not have", async () => {
-  const leading = [
+  const positionalArguments = [
     [engram, { session: ["s"], search: ["q"], context: ["q"], documents: [["a"]], user: ["ann"] }],
     [session, {
       add: ["Hi"],
@@ -37,17 +38,19 @@ test("every method refuses an option that it does not have", async () => {
     [documents, { put: ["k", {}], get: ["k"], delete: ["k"], search: ["q"], diff: [1, 2], batch: [[]] }],
     [session.messages(), { page: [null] }],
   ];
-  for (const [object, values] of leading) {
-    for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((each) => each !== "constructor")) {
+  for (const [object, values] of positionalArguments) {
+    for (
+      const name of Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((property) => property !== "constructor")
+    ) {
       const call = () => object[name](...values[name] ?? [], { userId: "tia" });
-      await refused(() => name === "export" && object === user ? call().next() : call(), /has no option "userId"/);
+      await assertInvalid(() => name === "export" && object === user ? call().next() : call(), /has no option "userId"/);
     }
   }
 });
 
 test("the error names the option that was probably meant", async () => {
   for (
-    const [call, meant] of [
+    const [call, suggestion] of [
       [() => new Engram({ baseUrl: "http://a:1" }), "url"],
       [() => new Engram({ apiKey: "k" }), "key"],
       [() => new Engram({ timeout: 5 }), "timeoutMs"],
@@ -63,45 +66,45 @@ test("the error names the option that was probably meant", async () => {
       [() => documents.batch([{ delete: { key: "k", ifIndex: 3 } }]), "if_index"],
       [() => engramMemory(session, { onerror() {} }), "onError"],
     ]
-  ) await refused(call, new RegExp(`did you mean "${meant}"`));
+  ) await assertInvalid(call, new RegExp(`did you mean "${suggestion}"`));
 });
 
 test("a delete refuses what it does not understand", async () => {
-  await refused(() => user.forget("I have a cat."), /user\.forget got a string/);
-  await refused(() => engram.user("ann", { agent_id: "a" }), /no option "agent_id"/);
-  await refused(() => session.delete("m"), /session\.delete got a string/);
-  await refused(() => session.clear({ before: "2026" }), /no option "before"/);
-  await refused(() => session.forget("m", "n"), /session\.forget got a string/);
-  await refused(() => session.pop(3), /session\.pop got a number/);
-  await refused(() => documents.delete("k", { if_index: NaN }), /if_index is NaN/);
-  await refused(() => documents.batch([{ delete: { key: "k", filter: {} } }]), /no option "filter"/);
-  await refused(() => new EngramSession(session).clearSession("other"), /clearSession got a string/);
-  await refused(() => new EngramSession(session).popItem(2), /popItem got a number/);
-  await refused(() => engramHistory(session, langchain).clear({ before: 1 }), /no option "before"/);
+  await assertInvalid(() => user.forget("I have a cat."), /user\.forget got a string/);
+  await assertInvalid(() => engram.user("ann", { agent_id: "a" }), /no option "agent_id"/);
+  await assertInvalid(() => session.delete("m"), /session\.delete got a string/);
+  await assertInvalid(() => session.clear({ before: "2026" }), /no option "before"/);
+  await assertInvalid(() => session.forget("m", "n"), /session\.forget got a string/);
+  await assertInvalid(() => session.pop(3), /session\.pop got a number/);
+  await assertInvalid(() => documents.delete("k", { if_index: NaN }), /if_index is NaN/);
+  await assertInvalid(() => documents.batch([{ delete: { key: "k", filter: {} } }]), /no option "filter"/);
+  await assertInvalid(() => new EngramSession(session).clearSession("other"), /clearSession got a string/);
+  await assertInvalid(() => new EngramSession(session).popItem(2), /popItem got a number/);
+  await assertInvalid(() => engramHistory(session, langchain).clear({ before: 1 }), /no option "before"/);
 });
 
 test("an argument of the wrong kind is refused", async () => {
-  await refused(() => new Engram({ key: { token: "secret" } }), /^key is an Object; it takes a string or a function$/);
-  await refused(() => new Engram({ consistency: "strong" }), /consistency is "strong"/);
-  await refused(() => new Engram({ seesOwnWrites: "false" }), /seesOwnWrites is a string/);
-  await refused(() => new Engram({ url: 3010 }), /url is 3010/);
-  await refused(() => engram.session("s", "ann"), /got a string in place of its options/);
-  await refused(() => engram.documents(["a"], "ann"), /got a string in place of its options/);
-  await refused(() => session.add("Hi", "assistant"), /got a string in place of its options/);
-  await refused(() => session.context({ max_tokens: 9 }), /query is an Object/);
-  await refused(() => session.latest(), /count is undefined/);
-  await refused(() => session.facts({ signal: new AbortController() }), /signal is an AbortController/);
-  await refused(() => session.facts({ timeoutMs: "soon" }), /timeoutMs is "soon"/);
-  await refused(() => session.history({ include: "vectors" }), /include is "vectors"/);
-  await refused(() => user.knowledge.ask({ subject: "Ana" }), /relation is {"subject":"Ana"}/);
-  await refused(() => user.knowledge.stateAll({ relation: "a", object: "b" }), /statements is .*a list/);
-  await refused(() => new EngramSession("trip"), /got a string; it takes a session/);
-  await refused(() => new EngramSession(session, { user_id: "ann" }), /no option "user_id"/);
-  await refused(() => new EngramSession(session).addItems(["Hi"]), /an item is "Hi"/);
-  await refused(() => engramMemory(engram), /got an Engram; it takes a session/);
-  await refused(() => engramMemory(session, { writes: "false" }), /writes is a string/);
-  await refused(() => engramHistory(session), /got no BaseListChatMessageHistory/);
-  await refused(() => engramHistory(session, langchain).addMessage("Hi"), /a message is "Hi"/);
+  await assertInvalid(() => new Engram({ key: { token: "secret" } }), /^key is an Object; it takes a string or a function$/);
+  await assertInvalid(() => new Engram({ consistency: "strong" }), /consistency is "strong"/);
+  await assertInvalid(() => new Engram({ seesOwnWrites: "false" }), /seesOwnWrites is a string/);
+  await assertInvalid(() => new Engram({ url: 3010 }), /url is 3010/);
+  await assertInvalid(() => engram.session("s", "ann"), /got a string in place of its options/);
+  await assertInvalid(() => engram.documents(["a"], "ann"), /got a string in place of its options/);
+  await assertInvalid(() => session.add("Hi", "assistant"), /got a string in place of its options/);
+  await assertInvalid(() => session.context({ max_tokens: 9 }), /query is an Object/);
+  await assertInvalid(() => session.latest(), /count is undefined/);
+  await assertInvalid(() => session.facts({ signal: new AbortController() }), /signal is an AbortController/);
+  await assertInvalid(() => session.facts({ timeoutMs: "soon" }), /timeoutMs is "soon"/);
+  await assertInvalid(() => session.history({ include: "vectors" }), /include is "vectors"/);
+  await assertInvalid(() => user.knowledge.ask({ subject: "Ana" }), /relation is {"subject":"Ana"}/);
+  await assertInvalid(() => user.knowledge.stateAll({ relation: "a", object: "b" }), /statements is .*a list/);
+  await assertInvalid(() => new EngramSession("trip"), /got a string; it takes a session/);
+  await assertInvalid(() => new EngramSession(session, { user_id: "ann" }), /no option "user_id"/);
+  await assertInvalid(() => new EngramSession(session).addItems(["Hi"]), /an item is "Hi"/);
+  await assertInvalid(() => engramMemory(engram), /got an Engram; it takes a session/);
+  await assertInvalid(() => engramMemory(session, { writes: "false" }), /writes is a string/);
+  await assertInvalid(() => engramHistory(session), /got no BaseListChatMessageHistory/);
+  await assertInvalid(() => engramHistory(session, langchain).addMessage("Hi"), /a message is "Hi"/);
 });
 
 test("the address may be the first argument, as in Python", async () => {
@@ -116,17 +119,17 @@ test("the address may be the first argument, as in Python", async () => {
 
 test("options that the node understands keep working, and a message's own field is kept with one warning", async () => {
   const warnings = [];
-  const session = new Engram({ log: (line) => warnings.push(line) }).session(id("options"), { user_id: undefined });
+  const session = new Engram({ log: (line) => warnings.push(line) }).session(uniqueId("options"), { user_id: undefined });
   const first = await session.add("Hi", { timestamp: "2026-05-01T09:30:00Z", trace_id: "t1" });
   await session.add("Bye", { trace_id: "t2", unset: undefined });
   const messages = await session.messages({ after: first.id, min_index: first.index }).all();
-  assert.deepEqual(messages.map((each) => each.original.trace_id), ["t2"]);
+  assert.deepEqual(messages.map((property) => property.original.trace_id), ["t2"]);
   assert.equal((await session.context("Hi", { rerank: false, max_tokens: "99" })).max_tokens, 99);
   assert.equal(warnings.filter((line) => line.includes('no option "trace_id"')).length, 1);
 });
 
 test("a document that a batch writes belongs to the owner of the namespace", async () => {
-  const [client, user_id] = [new Engram(), id("ann")];
+  const [client, user_id] = [new Engram(), uniqueId("ann")];
   const documents = client.documents(["users", user_id], { user_id });
   await documents.batch([{ put: { key: "home", value: { city: "Porto" } } }]);
   await client.user(user_id).forget();

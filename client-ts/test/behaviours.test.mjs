@@ -6,11 +6,11 @@ import { createServer } from "node:net";
 import { test } from "node:test";
 
 const client = await import(`${process.env.ENGRAM_JS}/src/index.js`);
-const run = Math.random().toString(36).slice(2);
-const LONG = "Where is my boat? ".repeat(400);
+const runId = Math.random().toString(36).slice(2);
+const LONG_TEXT = "Where is my boat? ".repeat(400);
 
 /** Return a `fetch` that fails as planned, in front of the node. */
-function faulty(plan, sent) {
+function createFaultyFetch(plan, sent) {
   return async (target, init) => {
     sent.push({ host: "node", headers: init.headers });
     const fault = plan.shift();
@@ -24,28 +24,30 @@ function faulty(plan, sent) {
 }
 
 /** Return a `fetch` of nodes that answer as told; one with a list of answers gives them in turn. */
-function made(nodes, sent) {
-  const answer = (target) => {
+function createMockFetch(nodes, sent) {
+  const respond = (target) => {
     const { hostname, pathname } = new URL(target);
-    const told = Array.isArray(nodes[hostname]) ? nodes[hostname].shift() : nodes[hostname];
+    const scripted = Array.isArray(nodes[hostname]) ? nodes[hostname].shift() : nodes[hostname];
     const index = { "Engram-Index": "1" };
-    if (told.cluster && pathname === "/cluster") {
-      const members = told.cluster.map((each) => ({ id: 1, addr: "x:1", http_addr: `${each}:1`, voter: true }));
+    if (scripted.cluster && pathname === "/cluster") {
+      const members = scripted.cluster.map((each) => ({ id: 1, addr: "x:1", http_addr: `${each}:1`, voter: true }));
       return Response.json({ members }, { headers: index });
     }
-    if (told.moved) return new Response(null, { status: 307, headers: { Location: `http://${told.moved}:1${pathname}` } });
-    const { body, headers, status = body === undefined ? 204 : 200 } = told;
+    if (scripted.moved) {
+      return new Response(null, { status: 307, headers: { Location: `http://${scripted.moved}:1${pathname}` } });
+    }
+    const { body, headers, status = body === undefined ? 204 : 200 } = scripted;
     const text = typeof body === "string" ? body : JSON.stringify(body) ?? null;
     return new Response(text, { status, headers: { ...index, ...headers } });
   };
   return (target, init) => {
     sent.push({ host: new URL(target).hostname, headers: init.headers });
-    return Promise.resolve(answer(target));
+    return Promise.resolve(respond(target));
   };
 }
 
 /** Return the URL of a port of this machine at which nothing listens. */
-function unused() {
+function findUnusedUrl() {
   return new Promise((resolve) => {
     const server = createServer().listen(0, "127.0.0.1", () => {
       const { port } = server.address();
@@ -55,55 +57,56 @@ function unused() {
 }
 
 /** Return the options of the client for a behaviour. */
-async function optionsFor({ nodes, known, faults = [], listens, key, timeout_s = 30 }, sent) {
+async function buildClientOptions({ nodes, known: seedNodes, faults = [], listens, key, timeout_s = 30 }, sent) {
   const options = { key, timeoutMs: 1000 * timeout_s, log: () => {} };
-  if (listens === false) return { ...options, url: await unused() };
-  if (!nodes) return { ...options, fetch: faulty([...faults], sent) };
-  const url = (known ?? Object.keys(nodes)).map((name) => name.includes("//") ? name : `http://${name}:1`);
-  return { ...options, url, fetch: made(nodes, sent) };
+  if (listens === false) return { ...options, url: await findUnusedUrl() };
+  if (!nodes) return { ...options, fetch: createFaultyFetch([...faults], sent) };
+  const url = (seedNodes ?? Object.keys(nodes)).map((name) => name.includes("//") ? name : `http://${name}:1`);
+  return { ...options, url, fetch: createMockFetch(nodes, sent) };
 }
 
 /** Return a value with what its words stand for. */
-function filled(value, words) {
-  if (Array.isArray(value)) return value.map((each) => filled(each, words));
+function substitutePlaceholders(value, placeholders) {
+  if (Array.isArray(value)) return value.map((each) => substitutePlaceholders(each, placeholders));
   if (value && typeof value === "object") {
-    return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, filled(each, words)]));
+    return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, substitutePlaceholders(each, placeholders)]));
   }
-  return typeof value === "string" && value in words ? words[value] : value;
+  return typeof value === "string" && value in placeholders ? placeholders[value] : value;
 }
 
 /** Return whether a result has all that is expected; it may have more fields. */
-function fits(found, expected) {
-  if (expected === null || expected === "") return !found;
+function matchesExpected(actual, expected) {
+  if (expected === null || expected === "") return !actual;
   if (Array.isArray(expected)) {
-    return (found ?? []).length === expected.length && expected.every((each, place) => fits(found[place], each));
+    return (actual ?? []).length === expected.length &&
+      expected.every((each, position) => matchesExpected(actual[position], each));
   }
   if (typeof expected === "object") {
-    return Boolean(found) && Object.entries(expected).every(([name, each]) => fits(found[name], each));
+    return Boolean(actual) && Object.entries(expected).every(([name, each]) => matchesExpected(actual[name], each));
   }
-  return found === expected;
+  return actual === expected;
 }
 
-const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+const toCamelCase = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 
 /** Return what a call returns. */
-async function called(things, { call, with: given = [], named, take }) {
-  const [thing, method, then] = call.split(".").map(camel);
+async function invoke(targets, { call, with: args = [], named, take }) {
+  const [target, method, then] = call.split(".").map(toCamelCase);
   // Options follow the arguments, of which the first may be left out.
-  const spare = ["context", "search"].includes(method) && !given.length ? [undefined] : [];
-  const result = things[thing][method](...given, ...spare, ...(named ? [named] : []));
+  const padding = ["context", "search"].includes(method) && !args.length ? [undefined] : [];
+  const result = targets[target][method](...args, ...padding, ...(named ? [named] : []));
   if (take === undefined) return await (then ? result[then]() : result);
-  const taken = [];
+  const items = [];
   for await (const each of result) {
-    if (taken.push(each) === take) break;
+    if (items.push(each) === take) break;
   }
-  return taken;
+  return items;
 }
 
 /** Make a call and check what came of it. */
-async function check(things, step) {
+async function runStep(targets, step) {
   if (step.fails) {
-    await assert.rejects(() => called(things, step), (error) => {
+    await assert.rejects(() => invoke(targets, step), (error) => {
       assert.equal(error.name, step.fails, String(error));
       assert.ok(error instanceof client[step.fails]);
       assert.ok(error.message.includes(step.says ?? ""), error.message);
@@ -113,30 +116,32 @@ async function check(things, step) {
     });
     return;
   }
-  const found = await called(things, step);
-  if ("gives" in step) assert.ok(fits(found, step.gives), `${step.call} gives ${JSON.stringify(found)}`);
-  if (step.says) assert.ok(JSON.stringify(found).includes(step.says), JSON.stringify(found));
-  if ("counts" in step) assert.equal(found.length, step.counts);
+  const actual = await invoke(targets, step);
+  if ("gives" in step) assert.ok(matchesExpected(actual, step.gives), `${step.call} gives ${JSON.stringify(actual)}`);
+  if (step.says) assert.ok(JSON.stringify(actual).includes(step.says), JSON.stringify(actual));
+  if ("counts" in step) assert.equal(actual.length, step.counts);
 }
 
 const behaviours = JSON.parse(readFileSync(new URL("../../tests/client/behaviours.json", import.meta.url), "utf8"));
-for (const [number, planned] of behaviours.entries()) {
-  test(planned.name, async () => {
+for (const [number, behaviour] of behaviours.entries()) {
+  test(behaviour.name, async () => {
     const sent = [];
-    const id = `${planned.id ?? "session"} ${run} ${number}`;
-    const engram = new client.Engram(await optionsFor(planned, sent));
-    const things = {
+    const id = `${behaviour.id ?? "session"} ${runId} ${number}`;
+    const engram = new client.Engram(await buildClientOptions(behaviour, sent));
+    const targets = {
       engram,
       session: engram.session(id, { user_id: id }),
       other: engram.session(id, { user_id: "x" }),
       next: engram.session(`${id} next`, { user_id: id }),
       user: engram.user(id),
-      documents: engram.documents(["behaviours", `${run} ${number}`]),
+      documents: engram.documents(["behaviours", `${runId} ${number}`]),
     };
-    const many = Array.from({ length: planned.many ?? 0 }, (_, place) => ["user", `Message ${place}`]);
-    for (const step of planned.do) await check(things, filled(step, { $id: id, $many: many, $long: LONG }));
-    if ("requests" in planned) assert.equal(sent.length, planned.requests);
-    if (planned.asked) assert.match(sent.map((each) => each.host).join(""), new RegExp(planned.asked));
-    for (const [name, value] of Object.entries(planned.sends ?? {})) assert.equal(sent.at(-1).headers[name], value);
+    const many = Array.from({ length: behaviour.many ?? 0 }, (_, position) => ["user", `Message ${position}`]);
+    for (const step of behaviour.do) {
+      await runStep(targets, substitutePlaceholders(step, { $id: id, $many: many, $long: LONG_TEXT }));
+    }
+    if ("requests" in behaviour) assert.equal(sent.length, behaviour.requests);
+    if (behaviour.asked) assert.match(sent.map((each) => each.host).join(""), new RegExp(behaviour.asked));
+    for (const [name, value] of Object.entries(behaviour.sends ?? {})) assert.equal(sent.at(-1).headers[name], value);
   });
 }

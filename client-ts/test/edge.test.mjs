@@ -4,16 +4,16 @@ import { test } from "node:test";
 
 const { Engram, EngramError } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 
-const answered = (value) => Response.json(value, { headers: { "Engram-Index": "1" } });
+const jsonResponse = (value) => Response.json(value, { headers: { "Engram-Index": "1" } });
 
 /** Run `work` while globals have other values. */
-async function replacing(globals, work) {
-  const kept = Object.fromEntries(Object.keys(globals).map((name) => [name, globalThis[name]]));
+async function withGlobals(globals, callback) {
+  const originals = Object.fromEntries(Object.keys(globals).map((name) => [name, globalThis[name]]));
   Object.assign(globalThis, globals);
   try {
-    return await work();
+    return await callback();
   } finally {
-    Object.assign(globalThis, kept);
+    Object.assign(globalThis, originals);
   }
 }
 
@@ -23,14 +23,14 @@ test("a client can be created while a module loads, when edge workers allow no t
   Math.random = refuse;
   try {
     const make = async () => new (await import(`${process.env.ENGRAM_JS}/src/index.js?again`)).Engram({ url: "http://a:1" });
-    assert.ok(await replacing({ fetch: refuse, setTimeout: refuse }, make));
+    assert.ok(await withGlobals({ fetch: refuse, setTimeout: refuse }, make));
   } finally {
     Math.random = random;
   }
 });
 
 test("a request has no `cache` where a worker does not know it, and `fetch` is called as a function", async () => {
-  let asked;
+  let sent;
   const Request = class {
     constructor(_, { cache }) {
       if (cache) throw new Error("The 'cache' field on 'RequestInitializerDict' is not implemented.");
@@ -38,15 +38,15 @@ test("a request has no `cache` where a worker does not know it, and `fetch` is c
   };
   const fetch = function (_, init) {
     assert.equal(this, undefined);
-    asked = Object.keys(init).sort();
-    return Promise.resolve(answered({ facts: [] }));
+    sent = Object.keys(init).sort();
+    return Promise.resolve(jsonResponse({ facts: [] }));
   };
-  const fresh = await import(`${process.env.ENGRAM_JS}/src/transport.js?fresh`);
-  await replacing(
+  const fresh = await import(`${process.env.ENGRAM_JS}/src/http.js?fresh`);
+  await withGlobals(
     { Request },
-    () => fresh.send(fetch, { url: "http://a:1", init: { method: "GET", headers: {} }, silenceMs: 9 }),
+    () => fresh.send(fetch, { url: "http://a:1", init: { method: "GET", headers: {} }, idleTimeoutMs: 9 }),
   );
-  assert.deepEqual(asked, ["headers", "method", "redirect", "signal"]);
+  assert.deepEqual(sent, ["headers", "method", "redirect", "signal"]);
 });
 
 test("a write that never reached a node is known not to be done, also as Bun words it", async () => {
@@ -56,9 +56,9 @@ test("a write that never reached a node is known not to be done, also as Bun wor
 });
 
 test("an attempt that the timeout cuts short does not hide what the node said before", async () => {
-  const answers = [Response.json({ code: "no_leader", detail: "none leads", status: 503 }, { status: 503 })];
+  const responses = [Response.json({ code: "no_leader", detail: "none leads", status: 503 }, { status: 503 })];
   const silent = ({ signal }) => new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-  const fetch = (_, init) => answers.length ? Promise.resolve(answers.pop()) : silent(init);
+  const fetch = (_, init) => responses.length ? Promise.resolve(responses.pop()) : silent(init);
   const session = new Engram({ url: "http://a:1", fetch, timeoutMs: 500, log: () => {} }).session("s");
   await assert.rejects(() => session.facts(), { name: "UnavailableError", code: "no_leader", message: /503 none leads/ });
 });
@@ -67,7 +67,7 @@ test("a time says in whose day it is", async () => {
   let sent;
   const fetch = (url) => {
     sent = new URL(url).searchParams.get("now");
-    return Promise.resolve(answered({ context: "" }));
+    return Promise.resolve(jsonResponse({ context: "" }));
   };
   const now = new Date("2026-05-01T09:30:00Z");
   await new Engram({ url: "http://a:1", fetch }).session("s").context("When?", { now });
@@ -88,8 +88,8 @@ test("an abort ends a wait at once, with the caller's reason, and leaves no list
   signal.addEventListener = (type, each, options) => (listeners.add(each), add(type, each, options));
   signal.removeEventListener = (type, each) => (listeners.delete(each), remove(type, each));
   const busy = new Response("", { status: 503, headers: { "Retry-After": "20" } });
-  const answers = [answered({ facts: [] }), busy];
-  const session = new Engram({ url: "http://a:1", fetch: () => Promise.resolve(answers.shift()) }).session("s");
+  const responses = [jsonResponse({ facts: [] }), busy];
+  const session = new Engram({ url: "http://a:1", fetch: () => Promise.resolve(responses.shift()) }).session("s");
   await session.facts({ signal });
   assert.equal(listeners.size, 0);
   setTimeout(() => controller.abort(new Error("enough")), 20);
@@ -110,7 +110,7 @@ test("a key that changes is asked for at each request, and no error repeats it",
   const sent = [];
   const fetch = (_, { headers }) => {
     sent.push(headers.Authorization);
-    return Promise.resolve(answered({ facts: [] }));
+    return Promise.resolve(jsonResponse({ facts: [] }));
   };
   const keys = ["one", "two", "not a key"];
   const session = new Engram({ url: "http://a:1", fetch, key: () => Promise.resolve(keys.shift()) }).session("s");
@@ -121,16 +121,18 @@ test("a key that changes is asked for at each request, and no error repeats it",
 });
 
 test("where a browser hides the address in a redirect, the cluster names the leader", async () => {
-  const asked = [];
+  const sent = [];
   const fetch = (target) => {
     const { hostname, pathname } = new URL(target);
-    asked.push(hostname);
+    sent.push(hostname);
     if (pathname === "/cluster") {
-      return Promise.resolve(answered({ leader_id: 2, members: [{ id: 1, http_addr: "a:1" }, { id: 2, http_addr: "b:1" }] }));
+      return Promise.resolve(
+        jsonResponse({ leader_id: 2, members: [{ id: 1, http_addr: "a:1" }, { id: 2, http_addr: "b:1" }] }),
+      );
     }
     if (hostname === "b") return Promise.resolve(new Response(null, { status: 204, headers: { "Engram-Index": "1" } }));
     return Promise.resolve({ type: "opaqueredirect", status: 0, ok: false, headers: new Headers(), body: null });
   };
   await new Engram({ url: "http://a:1", fetch }).session("s").forget("m");
-  assert.deepEqual(asked, ["a", "a", "b"]);
+  assert.deepEqual(sent, ["a", "a", "b"]);
 });

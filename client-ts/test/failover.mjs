@@ -8,69 +8,71 @@ const WRITERS = 2;
 const WRITES_BETWEEN = 20;
 const THINK_MS = 20;
 
-const run = Math.random().toString(36).slice(2);
-const took = [];
+const runId = Math.random().toString(36).slice(2);
+const durationsMs = [];
 const written = Array.from({ length: WRITERS }, () => []);
-let isOver = false;
+let isStopping = false;
 /** How many messages each client is to have when this is told next. */
 let goals;
 
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 async function timed(work) {
   const started = performance.now();
   const result = await work;
-  took.push(performance.now() - started);
+  durationsMs.push(performance.now() - started);
   return result;
 }
 
 async function write(number) {
-  const session = new Engram().session(`${run} ${number}`); // a client of its own, which reads from a node of its own
-  while (!isOver) {
+  const session = new Engram().session(`${runId} ${number}`); // a client of its own, which reads from a node of its own
+  while (!isStopping) {
     const { id, status } = await timed(session.add(`Message ${written[number].length}`));
     assert.equal(status, "created");
     written[number].push(id);
     const [latest] = await timed(session.latest(1));
     assert.equal(latest.id, id, "a read missed what its own client had written");
-    if (goals && written.every((ids, place) => ids.length >= goals[place])) {
+    if (goals && written.every((ids, position) => ids.length >= goals[position])) {
       goals = undefined;
       console.log("written on");
     }
-    await pause(THINK_MS);
+    await sleep(THINK_MS);
   }
 }
 
 /** Count the events of each message, until `signal` is aborted. */
-async function follow(seen, signal) {
+async function countEvents(eventCounts, signal) {
   try {
     for await (const { type, session_id, message_id } of new Engram().events({ signal })) {
-      if (type === "MessageAppended" && session_id.startsWith(run)) seen.set(message_id, (seen.get(message_id) ?? 0) + 1);
+      if (type === "MessageAppended" && session_id.startsWith(runId)) {
+        eventCounts.set(message_id, (eventCounts.get(message_id) ?? 0) + 1);
+      }
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
 }
 
-const seen = new Map();
-const following = new AbortController();
-const followed = follow(seen, following.signal);
+const eventCounts = new Map();
+const streamController = new AbortController();
+const eventCounter = countEvents(eventCounts, streamController.signal);
 process.stdin.on("data", () => goals = written.map((ids) => ids.length + WRITES_BETWEEN));
-process.stdin.on("end", () => isOver = true);
+process.stdin.on("end", () => isStopping = true);
 await Promise.all(written.map((_, number) => write(number)));
 
 const reader = new Engram({ consistency: "linearizable" });
 for (const [number, ids] of written.entries()) {
-  const found = await reader.session(`${run} ${number}`).messages().all();
-  assert.deepEqual(found.map((each) => each.id), ids);
+  const messages = await reader.session(`${runId} ${number}`).messages().all();
+  assert.deepEqual(messages.map((each) => each.id), ids);
 }
 const all = written.flat();
-for (let wait = 0; seen.size < all.length && wait < 600; wait++) await pause(50);
-following.abort();
-await followed;
-assert.deepEqual([...seen].sort(), all.map((id) => [id, 1]).sort());
-took.sort((one, other) => one - other);
+for (let wait = 0; eventCounts.size < all.length && wait < 600; wait++) await sleep(50);
+streamController.abort();
+await eventCounter;
+assert.deepEqual([...eventCounts].sort(), all.map((id) => [id, 1]).sort());
+durationsMs.sort((a, b) => a - b);
 console.log(JSON.stringify({
   messages: all.length,
-  median_ms: Math.round(10 * took[took.length >> 1]) / 10,
-  longest_ms: Math.round(took.at(-1)),
+  median_ms: Math.round(10 * durationsMs[durationsMs.length >> 1]) / 10,
+  longest_ms: Math.round(durationsMs.at(-1)),
 }));

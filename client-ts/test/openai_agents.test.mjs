@@ -6,8 +6,8 @@ import { Agent, OpenAIResponsesCompactionSession, run } from "./stand_ins/agents
 const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 const { EngramSession } = await import(`${process.env.ENGRAM_JS}/src/openai_agents.js`);
 const engram = new Engram();
-const id = (name) => `${name} ${Math.random()}`;
-const numbers = (first, last) => Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
+const uniqueId = (name) => `${name} ${Math.random()}`;
+const range = (first, last) => Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
 
 test("items of every kind come back equal", async () => {
   const items = [
@@ -43,7 +43,7 @@ test("items of every kind come back equal", async () => {
       content: [{ type: "output_text", text: "At the lake." }],
     },
   ];
-  const session = new EngramSession(engram.session(id("agents")));
+  const session = new EngramSession(engram.session(uniqueId("agents")));
   await session.addItems(items);
   assert.deepEqual(await session.getItems(), items);
   assert.deepEqual(await session.getItems(2), items.slice(-2));
@@ -66,15 +66,15 @@ const assistant = (text) => ({
   content: [{ type: "output_text", text }],
 });
 const retained = (text) => ({ ...user([{ type: "input_text", text }]), id: "msg_1" });
-const textOf = ({ type, content = type }) => typeof content === "string" ? content : content[0].text;
-const history = async (session, limit) => (await session.getItems(limit)).map(textOf);
-const storedTexts = async ({ memory }) => (await memory.messages().all()).map((each) => each.content).filter(Boolean);
+const extractText = ({ type, content = type }) => typeof content === "string" ? content : content[0].text;
+const history = async (session, limit) => (await session.getItems(limit)).map(extractText);
+const storedTexts = async ({ memory }) => (await memory.messages().all()).map((message) => message.content).filter(Boolean);
 const hits = async ({ memory }) =>
   (await memory.search("Dr Lopes")).results.filter((hit) => hit.text.includes("Lopes")).map((hit) => [hit.text, hit.times ?? 1])
     .sort();
 
 /** Return an agent whose model gives `output(turn)`, and keeps its last input. */
-function scripted(output) {
+function createScriptedAgent(output) {
   const usage = {
     requests: 1,
     inputTokens: 0,
@@ -95,9 +95,9 @@ function scripted(output) {
 }
 
 /** `responses.compact` answers with the user's messages, then one compaction item. */
-function compacting(underlyingSession) {
+function withCompaction(underlyingSession) {
   const compact = ({ input }) =>
-    Promise.resolve({ output: [...input.filter((item) => item.role === "user").map(textOf).map(retained), COMPACTION] });
+    Promise.resolve({ output: [...input.filter((item) => item.role === "user").map(extractText).map(retained), COMPACTION] });
   return new OpenAIResponsesCompactionSession({
     client: { responses: { compact } },
     underlyingSession,
@@ -105,9 +105,9 @@ function compacting(underlyingSession) {
   });
 }
 
-async function compactedTwice() {
-  const session = new EngramSession(engram.session(id("compacted")));
-  const outer = compacting(session);
+async function createTwiceCompactedSession() {
+  const session = new EngramSession(engram.session(uniqueId("compacted")));
+  const outer = withCompaction(session);
   await outer.addItems([user(DENTIST), assistant(ANSWER)]);
   await outer.runCompaction({ force: true });
   await outer.runCompaction({ force: true });
@@ -115,7 +115,7 @@ async function compactedTwice() {
 }
 
 test("compaction shortens the history, and each message is still found once", async () => {
-  const session = await compactedTwice();
+  const session = await createTwiceCompactedSession();
   await session.addItems([user("Thanks.")]);
   assert.deepEqual(await history(session), [DENTIST, "compaction", "Thanks."]);
   assert.deepEqual((await session.getItems())[0].content, retained(DENTIST).content);
@@ -126,26 +126,26 @@ test("compaction shortens the history, and each message is still found once", as
 });
 
 test("concurrent pops get different items, and stop at the start of a compacted history", async () => {
-  const session = await compactedTwice();
+  const session = await createTwiceCompactedSession();
   const popped = await Promise.all([session.popItem(), session.popItem(), session.popItem()]);
-  assert.deepEqual(popped.filter(Boolean).map(textOf).sort(), [DENTIST, "compaction"]);
+  assert.deepEqual(popped.filter(Boolean).map(extractText).sort(), [DENTIST, "compaction"]);
   assert.deepEqual(await storedTexts(session), [ANSWER]);
   assert.doesNotMatch(JSON.stringify(await session.memory.messages().all()), /dentist/);
 });
 
 test("the rollback of a failed compaction stores nothing twice", async () => {
-  const session = new EngramSession(engram.session(id("rollback")));
+  const session = new EngramSession(engram.session(uniqueId("rollback")));
   const items = [user(DENTIST), assistant(ANSWER), user(DENTIST)];
   await session.addItems(items);
   const addItems = session.addItems.bind(session);
   session.addItems = (items) => items.at(-1).type === "compaction" ? Promise.reject(new Error("refused")) : addItems(items);
-  await assert.rejects(() => compacting(session).runCompaction({ force: true }), { message: "refused" });
+  await assert.rejects(() => withCompaction(session).runCompaction({ force: true }), { message: "refused" });
   assert.deepEqual(await session.getItems(), items);
   assert.deepEqual(await storedTexts(session), [DENTIST, ANSWER, DENTIST]);
 });
 
 test("a program's own clear empties the history, and warns that it erases nothing", async () => {
-  const session = new EngramSession(engram.session(id("cleared")));
+  const session = new EngramSession(engram.session(uniqueId("cleared")));
   await session.addItems([user(DENTIST)]);
   const { warn } = console;
   const warning = new Promise((resolve) => console.warn = resolve).finally(() => console.warn = warn);
@@ -158,7 +158,7 @@ test("a program's own clear empties the history, and warns that it erases nothin
 });
 
 test("a session that the Python client compacted has the same history here", async () => {
-  const session = new EngramSession(engram.session(id("python")));
+  const session = new EngramSession(engram.session(uniqueId("python")));
   const references = [{ id: "u", python: { role: "user", content: { $from: ["content"] }, status: "completed" } }, { id: "c" }];
   await session.memory.addAll([
     { id: "u", role: "user", content: DENTIST, data: { aside: {} } },
@@ -171,22 +171,22 @@ test("a session that the Python client compacted has the same history here", asy
 
 const question = (turn) => turn === 1 ? DENTIST : `Question ${turn}?`;
 const answer = (turn) => turn === 1 ? ANSWER : `Answer ${turn}.`;
-const exchanges = (first, last) => numbers(first, last).flatMap((turn) => [question(turn), answer(turn)]);
+const buildTurns = (first, last) => range(first, last).flatMap((turn) => [question(turn), answer(turn)]);
 
 test("the twentieth turn gets the history that the compaction session left", async () => {
-  const session = new EngramSession(engram.session(id("twenty")));
-  const outer = compacting(session);
-  const agent = scripted((turn) => [assistant(answer(turn))]);
-  for (const turn of numbers(1, 20)) await run(agent, question(turn), { session: outer });
-  assert.deepEqual(agent.model.input.map(textOf), ["compaction", ...exchanges(11, 19), "Question 20?"]);
-  assert.deepEqual(await storedTexts(session), exchanges(1, 20));
+  const session = new EngramSession(engram.session(uniqueId("twenty")));
+  const outer = withCompaction(session);
+  const agent = createScriptedAgent((turn) => [assistant(answer(turn))]);
+  for (const turn of range(1, 20)) await run(agent, question(turn), { session: outer });
+  assert.deepEqual(agent.model.input.map(extractText), ["compaction", ...buildTurns(11, 19), "Question 20?"]);
+  assert.deepEqual(await storedTexts(session), buildTurns(1, 20));
 });
 
 test("the twentieth turn gets the history from the model's own compaction item on", async () => {
-  const session = new EngramSession(engram.session(id("twenty")));
-  const agent = scripted((turn) => [...(turn === 15 ? [COMPACTION] : []), assistant(answer(turn))]);
-  for (const turn of numbers(1, 20)) await run(agent, question(turn), { session });
-  assert.deepEqual(agent.model.input.map(textOf), ["compaction", "Answer 15.", ...exchanges(16, 19), "Question 20?"]);
-  assert.deepEqual(await history(session), ["compaction", "Answer 15.", ...exchanges(16, 20)]);
+  const session = new EngramSession(engram.session(uniqueId("twenty")));
+  const agent = createScriptedAgent((turn) => [...(turn === 15 ? [COMPACTION] : []), assistant(answer(turn))]);
+  for (const turn of range(1, 20)) await run(agent, question(turn), { session });
+  assert.deepEqual(agent.model.input.map(extractText), ["compaction", "Answer 15.", ...buildTurns(16, 19), "Question 20?"]);
+  assert.deepEqual(await history(session), ["compaction", "Answer 15.", ...buildTurns(16, 20)]);
   assert.deepEqual(await hits(session), [[ANSWER, 1], [DENTIST, 1]]);
 });

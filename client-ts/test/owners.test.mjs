@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 const { Engram } = await import(`${process.env.ENGRAM_JS}/src/index.js`);
 const engram = new Engram();
-const id = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
+const uniqueId = (name) => `${name} ${Math.random().toString(36).slice(2)}`;
 
 async function assertConflicts(calls) {
   for (const call of calls) await assert.rejects(call, { name: "ConflictError" }, String(call));
@@ -12,7 +12,7 @@ async function assertConflicts(calls) {
 
 for (const field of ["user_id", "agent_id"]) {
   test(`no call reads or changes a session with another ${field}`, async () => {
-    const anns = engram.session(id("monday"), { [field]: "ann" });
+    const anns = engram.session(uniqueId("monday"), { [field]: "ann" });
     const [message, fact] = [await anns.add("My boat is at the lake."), await anns.pin("Ann rows.")];
     const statement = await anns.knowledge.state("likes", "boats");
     const bobs = engram.session(anns.id, { [field]: "bob" });
@@ -35,7 +35,7 @@ for (const field of ["user_id", "agent_id"]) {
 }
 
 test("no call reads or changes the documents of another user", async () => {
-  const label = id("shared");
+  const label = uniqueId("shared");
   await engram.documents([label, "notes"], { user_id: "ann" }).put("home", { city: "Porto" });
   const bobs = engram.documents([label, "notes"], { user_id: "bob" });
   await assertConflicts([() => bobs.get("home"), () => bobs.delete("home"), () => bobs.history().all(), () => bobs.diff(0)]);
@@ -46,9 +46,9 @@ test("no call reads or changes the documents of another user", async () => {
 });
 
 test("a delete says whether it found something, and takes what reads return", async () => {
-  const user = engram.user(id("ann"));
-  const [monday, tuesday] = ["monday", "tuesday"].map((day) => engram.session(id(day), { user_id: user.id }));
-  const documents = engram.documents([id("notes")]);
+  const user = engram.user(uniqueId("ann"));
+  const [monday, tuesday] = ["monday", "tuesday"].map((day) => engram.session(uniqueId(day), { user_id: user.id }));
+  const documents = engram.documents([uniqueId("notes")]);
   await monday.add("I have a cat called Tom.");
   const [hit] = (await tuesday.search("cat", { scope: "user" })).results;
   const [written] = await tuesday.addAll([["user", "One"], ["user", "Two"]]);
@@ -75,7 +75,7 @@ test("a delete says whether it found something, and takes what reads return", as
 
 test("a second value of a relation brings a warning, unless the program says whether it replaces", async () => {
   const warnings = [];
-  const { knowledge } = new Engram({ log: (line) => warnings.push(line) }).user(id("ann"));
+  const { knowledge } = new Engram({ log: (line) => warnings.push(line) }).user(uniqueId("ann"));
   await knowledge.state("city", "Oslo");
   await knowledge.state("city", "Bergen");
   await knowledge.state("city", "Porto", { replaces: false });

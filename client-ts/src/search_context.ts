@@ -1,7 +1,7 @@
 /** Searches and contexts: of a session, or over all sessions of a user or an agent. */
 
-import { CALL, checkType, namesOf, READ } from "./arguments.ts";
-import { type AsOf, brief, type Call, type CallOptions, type Time, when } from "./call.ts";
+import { CALL_OPTIONS, checkType, fieldNames, READ_OPTIONS } from "./arguments.ts";
+import { type ApiCall, type AsOf, type CallOptions, formatTime, type Time, truncateQuery } from "./call.ts";
 import type { Route } from "./routes.ts";
 import type * as wire from "./wire.ts";
 
@@ -14,8 +14,8 @@ export interface OwnerIds {
   agent_id?: string;
 }
 
-/** Return the ids that an owner has. */
-export function ownerIdsOf({ user_id, agent_id }: wire.Owner): OwnerIds {
+/** Return those of `user_id` and `agent_id` that are set. */
+export function pickOwnerIds({ user_id, agent_id }: wire.Owner): OwnerIds {
   return Object.fromEntries(Object.entries({ user_id, agent_id }).filter(([, id]) => id !== undefined && id !== null));
 }
 
@@ -43,7 +43,7 @@ export interface ContextOptions extends CallOptions {
 }
 
 export const SEARCH_OPTIONS: readonly string[] = [
-  ...namesOf<Omit<SearchOptions, keyof CallOptions>>({
+  ...fieldNames<Omit<SearchOptions, keyof CallOptions>>({
     top_k: true,
     filter: true,
     min_score: true,
@@ -54,11 +54,11 @@ export const SEARCH_OPTIONS: readonly string[] = [
     now: true,
     as_of: true,
   }),
-  ...CALL,
+  ...CALL_OPTIONS,
 ];
 
 export const CONTEXT_OPTIONS: readonly string[] = [
-  ...namesOf<Omit<ContextOptions, keyof CallOptions>>({
+  ...fieldNames<Omit<ContextOptions, keyof CallOptions>>({
     max_tokens: true,
     format: true,
     long_term_top_k: true,
@@ -70,7 +70,7 @@ export const CONTEXT_OPTIONS: readonly string[] = [
     rerank: true,
   }),
   "query",
-  ...READ,
+  ...READ_OPTIONS,
 ];
 
 /** A context whose `messages`, and `system` for Anthropic, go into the next request to a model as they are. */
@@ -82,28 +82,33 @@ export interface ModelContext extends Omit<wire.Context, "messages" | "system"> 
 }
 
 /** Return the call for a search. */
-export function searchOf(route: Route, inside: string[], query: string, asked: SearchOptions & { scope?: Scope }): Call {
+export function buildSearchCall(
+  route: Route,
+  pathParams: string[],
+  query: string,
+  options: SearchOptions & { scope?: Scope },
+): ApiCall {
   checkType("query", query, "string");
-  const { signal, timeoutMs, as_of, now, ...rest } = asked;
-  const body = { query, ...rest, ...(now === undefined ? {} : { now: when(now) }) };
-  return { route, inside, query: { as_of }, body, signal, timeoutMs };
+  const { signal, timeoutMs, as_of, now, ...rest } = options;
+  const body = { query, ...rest, ...(now === undefined ? {} : { now: formatTime(now) }) };
+  return { route, pathParams, query: { as_of }, body, signal, timeoutMs };
 }
 
 /** Return the call for a context. */
-export function contextOf(
+export function buildContextCall(
   route: Route,
-  inside: string[],
+  pathParams: string[],
   query: string | undefined,
-  asked: ContextOptions & OwnerIds & { scope?: Scope },
-): Call {
+  options: ContextOptions & OwnerIds & { scope?: Scope },
+): ApiCall {
   checkType("query", query, "string", "number");
-  const { signal, timeoutMs, ...rest } = asked;
-  return { route, inside, query: { query: brief(query), ...rest }, signal, timeoutMs };
+  const { signal, timeoutMs, ...rest } = options;
+  return { route, pathParams, query: { query: truncateQuery(query), ...rest }, signal, timeoutMs };
 }
 
-/** Return a context as models take it: they accept no null in place of a system prompt. */
-export function readyFor({ format = "text" }: ContextOptions, found: wire.Context): wire.Context | ModelContext {
-  if (format === "text") return found;
-  const { system, messages, ...rest } = found;
+/** Adapt a context for model APIs, which reject null as a system prompt. */
+export function toModelContext({ format = "text" }: ContextOptions, context: wire.Context): wire.Context | ModelContext {
+  if (format === "text") return context;
+  const { system, messages, ...rest } = context;
   return { ...rest, messages: messages ?? [], ...(typeof system === "string" ? { system } : {}) };
 }

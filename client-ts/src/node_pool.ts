@@ -1,62 +1,62 @@
 /** The nodes of one cluster, and the order in which a call tries them. */
 
-import { shown } from "./call.ts";
+import { formatValue } from "./call.ts";
 import { InvalidError } from "./errors.ts";
 
-const LOOPBACK = new Set(["localhost", "127.0.0.1", "[::1]"]);
+const LOOPBACK_HOSTS = new Set(["localhost", "127.0.0.1", "[::1]"]);
 
 /**
  * The addresses, and which node to read from and which one leads. Reads stay with one node, chosen at random at first to balance
  * the load; writes go to the last known leader.
  */
-export class Nodes {
+export class NodePool {
   urls: readonly string[];
-  #reader = "";
+  #readNode = "";
   #leader = "";
-  #hasAnswered = false;
+  #hasResponded = false;
 
   constructor(urls: readonly string[]) {
-    this.urls = [...new Set(urls.map(checked))];
+    this.urls = [...new Set(urls.map(checkNodeUrl))];
     if (!this.urls.length) throw new InvalidError("url is empty; it takes one address of a node, or several");
   }
 
   /** Whether the only node is on this machine, and has never answered. */
   get mayBeUnstarted(): boolean {
-    return !this.#hasAnswered && this.urls.length === 1 && LOOPBACK.has(new URL(this.urls[0]!).hostname);
+    return !this.#hasResponded && this.urls.length === 1 && LOOPBACK_HOSTS.has(new URL(this.urls[0]!).hostname);
   }
 
   /** The node to try first. */
-  first(isWrite: boolean): string {
+  firstToTry(isWrite: boolean): string {
     // Chosen at the first call: edge workers allow no random numbers while a module loads.
-    this.#reader ||= this.#leader ||= this.urls[Math.floor(Math.random() * this.urls.length)]!;
-    return isWrite ? this.#leader : this.#reader;
+    this.#readNode ||= this.#leader ||= this.urls[Math.floor(Math.random() * this.urls.length)]!;
+    return isWrite ? this.#leader : this.#readNode;
   }
 
-  /** The others, in the order in which they are tried when `url` has failed. */
-  after(url: string): string[] {
-    const place = this.urls.indexOf(url);
-    return [...this.urls.slice(place + 1), ...this.urls.slice(0, place)];
+  /** Return the other nodes, in the order in which they are tried after `url` has failed. */
+  fallbacksAfter(url: string): string[] {
+    const index = this.urls.indexOf(url);
+    return [...this.urls.slice(index + 1), ...this.urls.slice(0, index)];
   }
 
-  /** Remember which node answered. */
-  note(url: string, isWrite: boolean): void {
-    this.#hasAnswered = true;
+  /** Record which node responded. */
+  recordSuccess(url: string, isWrite: boolean): void {
+    this.#hasResponded = true;
     if (isWrite) this.#leader = url;
-    else this.#reader = url;
+    else this.#readNode = url;
   }
 
   /** Add the members that a node listed. */
-  learn(urls: readonly string[]): void {
+  addUrls(urls: readonly string[]): void {
     this.urls = [...new Set([...this.urls, ...urls])];
   }
 }
 
 /** Return the URL of a node without a trailing slash. */
-function checked(url: string): string {
+function checkNodeUrl(url: string): string {
   const text = String(url).trim().replace(/\/+$/, "");
   try {
     const { protocol, search, hash } = new URL(text);
     if (/^https?:$/.test(protocol) && !search && !hash) return text;
   } catch { /* the error below says it */ }
-  throw new InvalidError(`url is ${shown(url)}; it takes http://HOST:PORT, or https://`);
+  throw new InvalidError(`url is ${formatValue(url)}; it takes http://HOST:PORT, or https://`);
 }

@@ -1,6 +1,6 @@
 /** Prepares messages for sending: gives each an id, and groups them into batches that a node accepts. */
 
-import { shown } from "./call.ts";
+import { formatValue } from "./call.ts";
 import { InvalidError } from "./errors.ts";
 import { newId } from "./identifiers.ts";
 import type { NewMessage } from "./wire.ts";
@@ -19,40 +19,40 @@ export type Drafted =
   | { readonly type: string };
 
 /** A message as it is sent. */
-export interface Draft {
+export interface PreparedMessage {
   id: string;
   /** The client generated the id, so nobody else can have written the message. */
-  isNamedHere: boolean;
+  hasGeneratedId: boolean;
   json: string;
 }
 
 const encoder = new TextEncoder();
 
-/** Return a message with an id. */
-function draft(message: Drafted): Draft {
+/** Encode a message as JSON, generating an id if it has none. */
+function prepareMessage(message: Drafted): PreparedMessage {
   if (typeof message !== "object" || message === null || (Array.isArray(message) && message.length !== 2)) {
-    throw new InvalidError(`a message is ${shown(message)}; it takes [role, content], or an object`);
+    throw new InvalidError(`a message is ${formatValue(message)}; it takes [role, content], or an object`);
   }
-  const whole = Array.isArray(message) ? { role: message[0], content: message[1] } : message as { id?: string | null };
-  const given = (whole as { id?: string | null }).id;
-  const id = given ?? newId();
-  return { id, isNamedHere: given === undefined || given === null, json: JSON.stringify({ ...whole, id }) };
+  const fields = Array.isArray(message) ? { role: message[0], content: message[1] } : message as { id?: string | null };
+  const callerId = (fields as { id?: string | null }).id;
+  const id = callerId ?? newId();
+  return { id, hasGeneratedId: callerId === undefined || callerId === null, json: JSON.stringify({ ...fields, id }) };
 }
 
-/** Yield the messages in order, as many at a time as one request may have; one that is too large goes alone. */
-export function* batches(messages: Iterable<Drafted>): Generator<Draft[], void, undefined> {
+/** Yield the messages in order, in batches that fit into one request; an oversized message gets its own batch. */
+export function* batchMessages(messages: Iterable<Drafted>): Generator<PreparedMessage[], void, undefined> {
   if (typeof messages === "string" || typeof messages?.[Symbol.iterator] !== "function") {
-    throw new InvalidError(`messages is ${shown(messages)}; it takes a list of them: addAll([...])`);
+    throw new InvalidError(`messages is ${formatValue(messages)}; it takes a list of them: addAll([...])`);
   }
-  let batch: Draft[] = [];
+  let batch: PreparedMessage[] = [];
   let size = 0;
-  for (const each of [...messages].map(draft)) {
-    const length = encoder.encode(each.json).length;
+  for (const prepared of [...messages].map(prepareMessage)) {
+    const length = encoder.encode(prepared.json).length;
     if (batch.length === BATCH_MESSAGES_MAX || (batch.length && size + length > BATCH_BYTES_MAX)) {
       yield batch;
       [batch, size] = [[], 0];
     }
-    batch.push(each);
+    batch.push(prepared);
     size += length;
   }
   if (batch.length) yield batch;
