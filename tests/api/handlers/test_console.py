@@ -1,4 +1,4 @@
-"""The files of the console, as the node serves them; what they do is tried in a browser (tests/console)."""
+"""The console's static files as the node serves them. Their behaviour is tested in a browser (tests/console)."""
 
 import re
 
@@ -7,8 +7,8 @@ import aiohttp
 from engram.api.handlers.console import ASSETS
 from tools.console_types import PATH, rendered
 
-SIZE_MAX = 220_000
-"""Of all files together. A first page needs less than half of them."""
+SIZE_MAX = 238_000
+"""The total size of all files. The first page load needs less than half of it."""
 
 
 async def test_each_file_is_served_with_the_policy_that_lets_nothing_else_run(http: aiohttp.ClientSession) -> None:
@@ -32,7 +32,7 @@ def test_the_page_is_small_and_names_no_other_host() -> None:
 
     assert sum(map(len, texts.values())) < SIZE_MAX
     for name, text in texts.items():
-        links = re.findall(r"https?://(?!www\.w3\.org/2000/svg|\$\{(led|member)\.http_addr\})\S+", text)
+        links = re.findall(r"https?://(?!www\.w3\.org/2000/svg|\$\{(leader|member)\.http_addr\})\S+", text)
         assert links == [], name
         assert "innerHTML" not in text, name
 

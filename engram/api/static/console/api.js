@@ -1,12 +1,12 @@
-// The only way to the node. Every answer tells how far its log is.
+// All requests to the node go through this module, which also tracks the log index that each response reports.
 
 /** @typedef {import("./answers.d.ts").Problem} ProblemBody */
 
-export class Problem extends Error {
+export class ApiError extends Error {
   /**
    * @param {string} detail
    * @param {string} code
-   * @param {number} status 0: nobody answered
+   * @param {number} status 0 if there was no response.
    */
   constructor(detail, code, status) {
     super(detail);
@@ -16,111 +16,113 @@ export class Problem extends Error {
 }
 
 /** @type {{ index: number }} */
-export const latest = { index: 0 };
+export const logPosition = { index: 0 };
 
-const TENANT = "engram.tenant";
+const TENANT_STORAGE_KEY = "engram.tenant";
 
-export function tenant() {
-  return localStorage.getItem(TENANT) ?? "";
+export function getTenant() {
+  return localStorage.getItem(TENANT_STORAGE_KEY) ?? "";
 }
 
 /**
- * Change a key for a cookie, which no script can read, and which the browser sends with each request from now on.
+ * Exchange a key for a cookie, which scripts cannot read and the browser sends with every later request.
  *
  * @param {string} key
- * @param {string} named The tenant that an operator looks at.
+ * @param {string} tenant The tenant to use with an operator's key.
  */
-export async function logIn(key, named) {
-  await ask(["console", "login"], { method: "POST", body: { key } });
-  localStorage.setItem(TENANT, named);
-  const me = /** @type {import("./answers.d.ts").Me} */ (await ask(["me"]));
-  if (!named && me.rights.includes("operator")) localStorage.setItem(TENANT, "default");
+export async function logIn(key, tenant) {
+  await request(["console", "login"], { method: "POST", body: { key } });
+  localStorage.setItem(TENANT_STORAGE_KEY, tenant);
+  const me = /** @type {import("./answers.d.ts").Me} */ (await request(["me"]));
+  if (!tenant && me.rights.includes("operator")) localStorage.setItem(TENANT_STORAGE_KEY, "default");
 }
 
 export async function logOut() {
-  await ask(["console", "logout"], { method: "POST" });
-  localStorage.removeItem(TENANT);
+  await request(["console", "logout"], { method: "POST" });
+  localStorage.removeItem(TENANT_STORAGE_KEY);
 }
 
 /**
- * The type stands in requests without a body, too: a page of another origin would have to ask before it sends this, so the node
- * knows that the console asks, and takes the cookie.
+ * The content type is sent even without a body. A cross-origin page would need a preflight to send it, so it proves to the node
+ * that the request comes from the console, and the node accepts the cookie.
  *
  * @returns {Record<string, string>}
  */
-function own() {
-  const named = tenant();
-  return { "Content-Type": "application/json", ...(named && { "Engram-Tenant": named }) };
+function buildHeaders() {
+  const tenant = getTenant();
+  return { "Content-Type": "application/json", ...(tenant && { "Engram-Tenant": tenant }) };
 }
 
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Parameters */
 
 /**
- * Return the address of something of the node, relative to this page: it may lie under a path of a proxy.
+ * Return the URL of an API path. It is relative to this page, because a proxy may serve the node under a path prefix.
  *
  * @param {string[]} path
  * @param {Parameters} [parameters]
  */
-export function address(path, parameters = {}) {
+export function buildApiUrl(path, parameters = {}) {
   if (path.some((segment) => segment === "." || segment === "..")) {
-    throw new Problem("a browser takes this id for a step in the path, and cannot ask for it", "unreachable_id", 0);
+    throw new ApiError("a browser takes this id for a step in the path, and cannot ask for it", "unreachable_id", 0);
   }
-  const given = Object.entries(parameters).filter(([, value]) => value !== null && value !== undefined && value !== "");
-  const query = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  const entries = Object.entries(parameters).filter(([, value]) =>
+    value !== null && value !== undefined && value !== ""
+  );
+  const query = new URLSearchParams(entries.map(([name, value]) => [name, String(value)])).toString();
   return new URL(path.map(encodeURIComponent).join("/") + (query && `?${query}`), document.baseURI).href;
 }
 
 /**
- * Ask the node, and return its answer.
+ * Send a request to the node, and return the response body.
  *
- * @template Answer
+ * @template Body
  * @param {string[]} path
- * @param {{ parameters?: Parameters, method?: string, body?: unknown, signal?: AbortSignal }} [how]
- * @returns {Promise<Answer>}
+ * @param {{ parameters?: Parameters, method?: string, body?: unknown, signal?: AbortSignal }} [options]
+ * @returns {Promise<Body>}
  */
-export async function ask(path, { parameters, method = "GET", body, signal } = {}) {
-  const answer = await sent(address(path, parameters), {
+export async function request(path, { parameters, method = "GET", body, signal } = {}) {
+  const response = await fetchOrThrow(buildApiUrl(path, parameters), {
     method,
     signal,
     redirect: "manual",
-    headers: own(),
+    headers: buildHeaders(),
     body: body === undefined ? undefined : JSON.stringify(body),
   });
-  if (answer.type === "opaqueredirect") {
-    throw new Problem(
+  if (response.type === "opaqueredirect") {
+    throw new ApiError(
       "this node follows another one, which alone writes: open the leader's console",
       "not_leader",
       307,
     );
   }
-  latest.index = Math.max(latest.index, Number(answer.headers.get("Engram-Index") ?? 0));
-  const text = await answer.text();
-  const isJson = /\bjson\b/.test(answer.headers.get("Content-Type") ?? "");
-  if (answer.ok) {
+  logPosition.index = Math.max(logPosition.index, Number(response.headers.get("Engram-Index") ?? 0));
+  const text = await response.text();
+  const isJson = /\bjson\b/.test(response.headers.get("Content-Type") ?? "");
+  if (response.ok) {
     return isJson ? JSON.parse(text) : /** @type {any} */ (text);
   }
   const problem = /** @type {ProblemBody | null} */ (isJson ? JSON.parse(text) : null);
-  throw Object.assign(new Problem(problem?.detail ?? text, problem?.code ?? "", answer.status), { body: problem });
+  throw Object.assign(new ApiError(problem?.detail ?? text, problem?.code ?? "", response.status), { body: problem });
 }
 
 /**
- * Yield the events of a stream as they come, each with the id from which another stream would go on.
+ * Yield server-sent events as they arrive, each with the id from which a new stream can resume.
  *
- * An EventSource would do it, but it names no tenant.
+ * EventSource is not used, because it cannot send the tenant header.
  *
  * @param {string[]} path
  * @param {Parameters} parameters
  * @param {AbortSignal} signal
  * @returns {AsyncGenerator<{ id: string, data: string }>}
  */
-export async function* stream(path, parameters, signal) {
-  const headers = { ...own(), Accept: "text/event-stream" };
-  const answer = await sent(address(path, parameters), { headers, signal });
-  if (!answer.ok || !answer.body) throw new Problem((await answer.json()).detail, "", answer.status);
+export async function* streamEvents(path, parameters, signal) {
+  const headers = { ...buildHeaders(), Accept: "text/event-stream" };
+  const response = await fetchOrThrow(buildApiUrl(path, parameters), { headers, signal });
+  if (!response.ok || !response.body) throw new ApiError((await response.json()).detail, "", response.status);
   let text = "";
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader(); // not every browser iterates a stream
-  for (let part = await reader.read(); !part.done; part = await reader.read()) {
-    const messages = (text + part.value).split("\n\n");
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader(); // not every browser iterates a stream
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const messages = (text + chunk.value).split("\n\n");
     text = messages.pop() ?? "";
     for (const message of messages) {
       const fields = Object.fromEntries(message.split("\n").map((line) => line.split(/: (.*)/s, 2)));
@@ -131,13 +133,13 @@ export async function* stream(path, parameters, signal) {
 
 /**
  * @param {string} url
- * @param {RequestInit} request
+ * @param {RequestInit} init
  */
-async function sent(url, request) {
+async function fetchOrThrow(url, init) {
   try {
-    return await fetch(url, request);
+    return await fetch(url, init);
   } catch (error) {
-    if (request.signal?.aborted) throw error;
-    throw new Problem("the node does not answer", "unreachable", 0);
+    if (init.signal?.aborted) throw error;
+    throw new ApiError("the node does not answer", "unreachable", 0);
   }
 }

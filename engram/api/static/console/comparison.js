@@ -1,40 +1,42 @@
-// Two contexts as one list: what both have is folded, and what only one has is marked.
+// Compares two contexts in one list: common items are collapsed, and the others are marked.
 
-import { h, said } from "./dom.js";
-import { composition } from "./known.js";
-import { changed, fieldsOf, foldedForm } from "./place.js";
-import { clock, counted, date, number, SECTIONS } from "./words.js";
+import { h, userText } from "./dom.js";
+import { renderTokenBreakdown } from "./knowledge_panel.js";
+import { createFieldFactory, linkWithChanges, renderCollapsibleForm } from "./router.js";
+import { formatCount, formatDate, formatDateTime, formatNumber, SECTION_LABELS } from "./format.js";
 
 /** @import { Context, Item } from "./answers.d.ts" */
-/** @import { Place } from "./place.js" */
+/** @import { Route } from "./router.js" */
 /** @typedef {"minus" | "plus" | "both"} Side */
 
 /** @type {Record<Side, string>} */
 const SIGNS = { minus: "−", plus: "+", both: "" };
 
 /** @param {Item} item */
-function keyOf(item) {
+function itemKey(item) {
   return `${item.session_id} ${item.id}`;
 }
 
 /**
- * @param {Place} place
- * @param {Context} found
- * @param {Context} other
- * @param {string[]} state The names of what the address says of the other one.
+ * @param {Route} route
+ * @param {Context} context
+ * @param {Context} otherContext
+ * @param {string[]} otherParameters The query parameters that describe the other context.
  */
-export function compared(place, found, other, state) {
-  const [own, its] = [found, other].map((each) => new Set(each.sections.flatMap((part) => part.items.map(keyOf))));
-  const only = [...own].filter((each) => !its.has(each)).length;
-  const more = [...its].filter((each) => !own.has(each)).length;
-  const told = state.map((name) => settingOf(name, place.query.get(name) ?? "")).join(", ");
-  const scale = Math.max(found.tokens, other.tokens);
-  const end = changed(place, Object.fromEntries(state.map((name) => [name, null])));
-  const field = fieldsOf(place.query);
+export function renderComparison(route, context, otherContext, otherParameters) {
+  const [ownKeys, otherKeys] = [context, otherContext].map((side) =>
+    new Set(side.sections.flatMap((section) => section.items.map(itemKey)))
+  );
+  const removedCount = [...ownKeys].filter((key) => !otherKeys.has(key)).length;
+  const addedCount = [...otherKeys].filter((key) => !ownKeys.has(key)).length;
+  const description = otherParameters.map((name) => describeSetting(name, route.query.get(name) ?? "")).join(", ");
+  const scale = Math.max(context.tokens, otherContext.tokens);
+  const endLink = linkWithChanges(route, Object.fromEntries(otherParameters.map((name) => [name, null])));
+  const field = createFieldFactory(route.query);
   const verdict = [
-    `${counted(own.size - only, "piece")} in both. `,
-    only ? h("span", { class: "minus" }, `− ${number(only)} only as asked`) : "",
-    more ? h("span", { class: "plus" }, `+ ${number(more)} only ${told}`) : "",
+    `${formatCount(ownKeys.size - removedCount, "piece")} in both. `,
+    removedCount ? h("span", { class: "minus" }, `− ${formatNumber(removedCount)} only as asked`) : "",
+    addedCount ? h("span", { class: "plus" }, `+ ${formatNumber(addedCount)} only ${description}`) : "",
   ];
   return h(
     "div",
@@ -42,31 +44,35 @@ export function compared(place, found, other, state) {
     h(
       "div",
       { class: "sides" },
-      side("As asked", found, scale),
-      side(told.charAt(0).toUpperCase() + told.slice(1), other, scale),
+      renderSide("As asked", context, scale),
+      renderSide(description.charAt(0).toUpperCase() + description.slice(1), otherContext, scale),
     ),
     h(
       "p",
       { class: "verdict" },
-      only || more ? verdict : "Both are the same.",
-      h("a", { class: "button", "data-key": "compare", href: end }, "End the comparison"),
+      removedCount || addedCount ? verdict : "Both are the same.",
+      h("a", { class: "button", "data-key": "compare", href: endLink }, "End the comparison"),
     ),
-    foldedForm(
-      place,
+    renderCollapsibleForm(
+      route,
       "Compare with something else",
       false,
       field("other-q", "Other question"),
       field("other-budget", "Other budget", { type: "number", min: 0 }),
       field("other-at", "Other time, or log entry"),
     ),
-    ...Object.entries(SECTIONS).map(([name, heading]) => {
-      const both = [found, other].flatMap((each) => each.sections.find((part) => part.name === name)?.items ?? []);
-      const items = [...new Map(both.map((item) => [keyOf(item), item])).values()]
-        .sort((one, two) => Date.parse(one.timestamp) - Date.parse(two.timestamp));
+    ...Object.entries(SECTION_LABELS).map(([name, heading]) => {
+      const both = [context, otherContext].flatMap((side) =>
+        side.sections.find((section) => section.name === name)?.items ?? []
+      );
+      const items = [...new Map(both.map((item) => [itemKey(item), item])).values()]
+        .sort((a, b) => Date.parse(a.timestamp) - Date.parse(b.timestamp));
       if (!items.length) return "";
       /** @type {(item: Item) => Side} */
-      const sideOf = (item) => (!its.has(keyOf(item)) ? "minus" : !own.has(keyOf(item)) ? "plus" : "both");
-      return h("section", { class: `part ${name}` }, h("h3", {}, heading), differing(items, sideOf, told));
+      const getSide = (
+        item,
+      ) => (!otherKeys.has(itemKey(item)) ? "minus" : !ownKeys.has(itemKey(item)) ? "plus" : "both");
+      return h("section", { class: `part ${name}` }, h("h3", {}, heading), renderDiff(items, getSide, description));
     }),
   );
 }
@@ -75,16 +81,16 @@ export function compared(place, found, other, state) {
  * @param {string} name
  * @param {string} value
  */
-function settingOf(name, value) {
-  const told = /** @type {Record<string, string>} */ ({
-    "other-budget": `with a budget of ${number(Number(value))}`,
+function describeSetting(name, value) {
+  const descriptions = /** @type {Record<string, string>} */ ({
+    "other-budget": `with a budget of ${formatNumber(Number(value))}`,
     "other-scope": { session: "with this conversation alone", agent: "with all of this agent" }[value] ??
       "with all of this user",
     "other-at": "at another moment",
     "other-q": `for “${value}”`,
     "other-top": `with ${value} memories at most`,
   });
-  return told[name] ?? `with ${name.replace(/^other-/, "")} ${value}`;
+  return descriptions[name] ?? `with ${name.replace(/^other-/, "")} ${value}`;
 }
 
 /**
@@ -92,45 +98,45 @@ function settingOf(name, value) {
  * @param {Context} context
  * @param {number} scale
  */
-function side(title, context, scale) {
+function renderSide(title, context, scale) {
   return h(
     "div",
     { class: "side" },
     h("h2", {}, title),
-    h("p", { class: "figure" }, h("b", {}, number(context.tokens)), " tokens"),
-    composition(context, scale),
+    h("p", { class: "figure" }, h("b", {}, formatNumber(context.tokens)), " tokens"),
+    renderTokenBreakdown(context, scale),
   );
 }
 
 /**
  * @param {Item[]} items
- * @param {(item: Item) => Side} sideOf
- * @param {string} told
+ * @param {(item: Item) => Side} getSide
+ * @param {string} description
  */
-function differing(items, sideOf, told) {
-  const names = { minus: "only as asked", plus: `only ${told}`, both: "in both" };
-  const row = (/** @type {Item} */ item) => {
-    const own = sideOf(item);
+function renderDiff(items, getSide, description) {
+  const names = { minus: "only as asked", plus: `only ${description}`, both: "in both" };
+  const renderRow = (/** @type {Item} */ item) => {
+    const side = getSide(item);
     return h(
       "li",
-      { class: own },
-      h("span", { class: "sign", role: "img", "aria-label": names[own] }, SIGNS[own]),
-      h("span", {}, item.role ? `${item.role}: ` : "", said(item.excerpt, "text")),
-      h("small", { title: clock(item.timestamp) }, date(item.timestamp)),
+      { class: side },
+      h("span", { class: "sign", role: "img", "aria-label": names[side] }, SIGNS[side]),
+      h("span", {}, item.role ? `${item.role}: ` : "", userText(item.excerpt, "text")),
+      h("small", { title: formatDateTime(item.timestamp) }, formatDate(item.timestamp)),
     );
   };
-  const same = items.filter((item) => sideOf(item) === "both");
-  const others = items.filter((item) => sideOf(item) !== "both");
+  const same = items.filter((item) => getSide(item) === "both");
+  const others = items.filter((item) => getSide(item) !== "both");
   return h(
     "div",
     {},
-    others.length ? h("ul", { class: "diff" }, ...others.map(row)) : "",
+    others.length ? h("ul", { class: "diff" }, ...others.map(renderRow)) : "",
     same.length
       ? h(
         "details",
         { class: "same" },
-        h("summary", {}, `${number(same.length)} the same in both`),
-        h("ul", { class: "diff" }, ...same.map(row)),
+        h("summary", {}, `${formatNumber(same.length)} the same in both`),
+        h("ul", { class: "diff" }, ...same.map(renderRow)),
       )
       : "",
   );

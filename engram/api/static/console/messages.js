@@ -1,26 +1,26 @@
-// Messages as they are read: people in bubbles, agents as plain text, a call of a tool together with what came of it.
+// Renders messages: users in bubbles, agents as plain text, and each tool call together with its result.
 
-import { forget } from "./acts.js";
-import { face } from "./directory.js";
-import { h, said } from "./dom.js";
+import { renderForgetMessageButton } from "./actions.js";
+import { renderAvatar } from "./session_cache.js";
+import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
-import { to } from "./place.js";
-import { called, clock, counted, day, minute, number } from "./words.js";
+import { linkTo } from "./router.js";
+import { describeToolCall, formatCount, formatDateTime, formatDay, formatNumber, formatTime } from "./format.js";
 
 /** @import { MessageView, SessionView } from "./answers.d.ts" */
-/** @typedef {{ kind: "fact" | "summary" | "deletion", index: number, text?: string }} Note Something besides messages that happened. */
-/** @typedef {{ id: string, name: string, given: unknown }} Call */
+/** @typedef {{ kind: "fact" | "summary" | "deletion", index: number, text?: string }} Note An event to show between messages. */
+/** @typedef {{ id: string, name: string, input: unknown }} Call */
 
 /**
- * Draw messages, each once: what was opened in one stays open when others come.
+ * Return a function that renders messages. It reuses elements, so that expanded details stay open when more messages arrive.
  *
- * @param {SessionView} view
+ * @param {SessionView} session
  */
-export function drawing(view) {
+export function createMessageRenderer(session) {
   /** @type {Map<string, HTMLElement>} */
-  let drawn = new Map();
+  let cache = new Map();
   /**
-   * Return the messages, with what became known between them, and a line where a day begins.
+   * Return rows for the messages, with notes between them and a divider at the start of each day.
    *
    * @param {MessageView[]} messages
    * @param {Note[]} notes In the order of the log.
@@ -28,24 +28,26 @@ export function drawing(view) {
    */
   return (messages, notes, isLast) => {
     const first = messages[0]?.index ?? 0;
-    const left = notes.filter((each) => each.index >= first);
+    const pendingNotes = notes.filter((note) => note.index >= first);
     /** @type {HTMLElement[]} */
     const rows = [];
-    /** @type {typeof drawn} */
-    const kept = new Map();
-    let today = "";
-    messages.forEach((message, place) => {
-      while (left.length && left[0].index < message.index) rows.push(noteRow(/** @type {Note} */ (left.shift())));
-      const own = day(message.timestamp);
-      if (own !== today) rows.push(h("li", { class: "day" }, own));
-      today = own;
-      const key = [messages[place - 1]?.id, message.id, messages[place + 1]?.id].join("\n");
-      const element = drawn.get(key) ?? block(view, message, messages, place);
-      kept.set(key, element);
+    /** @type {typeof cache} */
+    const nextCache = new Map();
+    let currentDay = "";
+    messages.forEach((message, position) => {
+      while (pendingNotes.length && pendingNotes[0].index < message.index) {
+        rows.push(renderNoteRow(/** @type {Note} */ (pendingNotes.shift())));
+      }
+      const messageDay = formatDay(message.timestamp);
+      if (messageDay !== currentDay) rows.push(h("li", { class: "day" }, messageDay));
+      currentDay = messageDay;
+      const key = [messages[position - 1]?.id, message.id, messages[position + 1]?.id].join("\n");
+      const element = cache.get(key) ?? renderMessage(session, message, messages, position);
+      nextCache.set(key, element);
       rows.push(element);
     });
-    if (isLast) rows.push(...left.map(noteRow));
-    drawn = kept;
+    if (isLast) rows.push(...pendingNotes.map(renderNoteRow));
+    cache = nextCache;
     return rows;
   };
 }
@@ -57,138 +59,148 @@ const NOTES = /** @type {const} */ ({
 });
 
 /** @param {Note} note */
-function noteRow({ kind, index, text }) {
-  const [name, word] = NOTES[kind];
+function renderNoteRow({ kind, index, text }) {
+  const [name, label] = NOTES[kind];
   return h(
     "li",
     { class: `event ${name}`, "data-index": index },
     icon(name),
-    h("span", {}, word, text === undefined ? "" : said(text, "text")),
+    h("span", {}, label, text === undefined ? "" : userText(text, "text")),
   );
 }
 
 /**
- * @param {SessionView} view
+ * @param {SessionView} session
  * @param {MessageView} message
- * @param {MessageView[]} all
- * @param {number} place
+ * @param {MessageView[]} messages
+ * @param {number} position
  */
-function block(view, message, all, place) {
+function renderMessage(session, message, messages, position) {
   const { role, id, index } = message;
-  const at = { id: `m-${id}`, "data-index": index };
-  const calls = callsOf(message);
-  const drawn = calls.map((each, nth) => callRow(each, resultOf(all, place, each.id, nth)));
-  if (role === "tool") return answer(message, all, place, at);
-  if (!message.content && calls.length) return h("li", { class: "message tool", ...at }, ...drawn);
-  const before = all[place - 1];
+  const attributes = { id: `m-${id}`, "data-index": index };
+  const calls = extractToolCalls(message);
+  const callRows = calls.map((call, callIndex) =>
+    renderToolCall(call, findToolResult(messages, position, call.id, callIndex))
+  );
+  if (role === "tool") return renderToolResult(message, messages, position, attributes);
+  if (!message.content && calls.length) return h("li", { class: "message tool", ...attributes }, ...callRows);
+  const previous = messages[position - 1];
   const speakers = /** @type {Record<string, string>} */ ({
-    user: message.name ?? view.user_id ?? "user",
-    assistant: view.agent_id ?? "assistant",
+    user: message.name ?? session.user_id ?? "user",
+    assistant: session.agent_id ?? "assistant",
   });
   const speaker = speakers[role] ?? role;
-  const isSame = before && before.role === role && before.name === message.name && role !== "assistant";
+  const isSameSpeaker = previous && previous.role === role && previous.name === message.name && role !== "assistant";
   return h(
     "li",
-    { class: `message ${role}${isSame ? " same" : ""}`, ...at },
+    { class: `message ${role}${isSameSpeaker ? " same" : ""}`, ...attributes },
     h(
       "div",
       { class: "speaker" },
-      face(speaker, role === "user" ? "user" : "agent"),
-      h("b", {}, said(speaker)),
-      h("time", { datetime: message.timestamp, title: clock(message.timestamp) }, minute(message.timestamp)),
+      renderAvatar(speaker, role === "user" ? "user" : "agent"),
+      h("b", {}, userText(speaker)),
+      h(
+        "time",
+        { datetime: message.timestamp, title: formatDateTime(message.timestamp) },
+        formatTime(message.timestamp),
+      ),
       role === "assistant"
         ? h("a", {
           class: "why",
-          href: to(["sessions", view.session_id, "context"], { for: id }),
+          href: linkTo(["sessions", session.session_id, "context"], { for: id }),
           title: "What the model had when it said this",
         }, "Why this answer?")
         : "",
-      details(view, message),
+      renderMessageMenu(session, message),
     ),
-    h("div", { class: "text" }, said(message.content || "(no text)")),
-    ...drawn,
+    h("div", { class: "text" }, userText(message.content || "(no text)")),
+    ...callRows,
   );
 }
 
 /**
- * @param {SessionView} view
+ * @param {SessionView} session
  * @param {MessageView} message
  */
-function details(view, message) {
-  const open = h("details", {
+function renderMessageMenu(session, message) {
+  const menu = h("details", {
     class: "more",
-    ontoggle: () => open.open && open.childElementCount < 2 && open.append(box(view, message)),
+    ontoggle: () => menu.open && menu.childElementCount < 2 && menu.append(renderMessageDetails(session, message)),
   }, h("summary", { "aria-label": "Details of this message" }, "···"));
-  return open;
+  return menu;
 }
 
 /**
- * @param {SessionView} view
+ * @param {SessionView} session
  * @param {MessageView} message
  */
-function box(view, { id, timestamp, created_at, index, tokens, embedding, metadata, data }) {
-  const told = {
+function renderMessageDetails(session, { id, timestamp, created_at, index, tokens, embedding, metadata, data }) {
+  const properties = {
     id,
-    said: clock(timestamp),
-    stored: clock(created_at),
-    "log entry": number(index),
-    tokens: number(tokens),
+    said: formatDateTime(timestamp),
+    stored: formatDateTime(created_at),
+    "log entry": formatNumber(index),
+    tokens: formatNumber(tokens),
     "found by": embedding === "done" ? "words and meaning" : `words (vectors ${embedding})`,
   };
-  const more = Object.entries({ metadata, data }).filter(([, value]) => value && Object.keys(Object(value)).length);
+  const extras = Object.entries({ metadata, data }).filter(([, value]) => value && Object.keys(Object(value)).length);
   return h(
     "div",
     { class: "box" },
-    h("dl", {}, ...Object.entries(told).flatMap(([name, value]) => [h("dt", {}, name), h("dd", {}, said(value))])),
-    ...more.map(([name, value]) =>
+    h(
+      "dl",
+      {},
+      ...Object.entries(properties).flatMap(([name, value]) => [h("dt", {}, name), h("dd", {}, userText(value))]),
+    ),
+    ...extras.map(([name, value]) =>
       h("div", {}, h("p", { class: "label" }, name), h("pre", {}, JSON.stringify(value, null, 2)))
     ),
-    forget(view.session_id, id),
+    renderForgetMessageButton(session.session_id, id),
   );
 }
 
 /**
- * Return the calls of tools in a message, whichever chat API it is of.
+ * Return the tool calls of a message, in the format of any supported chat API.
  *
  * @param {MessageView} message
  * @returns {Call[]}
  */
-export function callsOf({ original }) {
-  const sent = /** @type {any} */ (original);
-  if (!sent) return [];
-  const parts = Array.isArray(sent.content) ? sent.content : [];
-  const used = parts.filter((/** @type {any} */ part) => part?.type === "tool_use");
-  const item = sent.type === "function_call" ? [sent] : [];
-  return [...(sent.tool_calls ?? []), ...used, ...item].map((each) => ({
-    id: each.call_id ?? each.id,
-    name: each.function?.name ?? each.name ?? "a tool",
-    given: each.function?.arguments ?? each.arguments ?? each.input,
+export function extractToolCalls({ original }) {
+  const raw = /** @type {any} */ (original);
+  if (!raw) return [];
+  const parts = Array.isArray(raw.content) ? raw.content : [];
+  const toolUses = parts.filter((/** @type {any} */ part) => part?.type === "tool_use");
+  const item = raw.type === "function_call" ? [raw] : [];
+  return [...(raw.tool_calls ?? []), ...toolUses, ...item].map((call) => ({
+    id: call.call_id ?? call.id,
+    name: call.function?.name ?? call.name ?? "a tool",
+    input: call.function?.arguments ?? call.arguments ?? call.input,
   }));
 }
 
 /**
- * Return the result of a call: the one that names it, else the one in its place.
+ * Return the result of a tool call: the one with its id, or else the one at the same position.
  *
- * @param {MessageView[]} all
- * @param {number} place Of the message with the call.
+ * @param {MessageView[]} messages
+ * @param {number} position The position of the message with the call.
  * @param {string} id
- * @param {number} nth
+ * @param {number} callIndex
  */
-function resultOf(all, place, id, nth) {
-  const end = all.findIndex((each, at) => at > place && each.role !== "tool");
-  const results = all.slice(place + 1, end < 0 ? undefined : end);
-  const named = (/** @type {any} */ sent) => sent?.tool_call_id ?? sent?.call_id ?? sent?.content?.[0]?.tool_use_id;
-  const unnamed = results.filter((each) => !named(each.original));
-  return results.find((each) => named(each.original) === id) ?? unnamed[nth];
+function findToolResult(messages, position, id, callIndex) {
+  const end = messages.findIndex((message, index) => index > position && message.role !== "tool");
+  const results = messages.slice(position + 1, end < 0 ? undefined : end);
+  const getCallId = (/** @type {any} */ raw) => raw?.tool_call_id ?? raw?.call_id ?? raw?.content?.[0]?.tool_use_id;
+  const unnamed = results.filter((message) => !getCallId(message.original));
+  return results.find((message) => getCallId(message.original) === id) ?? unnamed[callIndex];
 }
 
 /**
  * @param {Call} call
- * @param {MessageView | undefined} answered
+ * @param {MessageView | undefined} resultMessage
  */
-function callRow(call, answered) {
-  const { does, told } = called(call.name, call.given);
-  const result = answered?.content ?? "";
+function renderToolCall(call, resultMessage) {
+  const { action, argumentsText } = describeToolCall(call.name, call.input);
+  const result = resultMessage?.content ?? "";
   const [first, ...rest] = result.split("\n");
   return h(
     "details",
@@ -197,45 +209,47 @@ function callRow(call, answered) {
       "summary",
       {},
       icon("tool", "a call of a tool"),
-      h("span", { class: "does" }, h("b", {}, said(does)), " ", said(told, "told")),
+      h("span", { class: "does" }, h("b", {}, userText(action)), " ", userText(argumentsText, "told")),
       h(
         "span",
         { class: "result" },
-        answered ? "→ " : "no result",
-        said(first),
-        rest.length ? h("i", {}, ` +${counted(rest.length, "line")}`) : "",
+        resultMessage ? "→ " : "no result",
+        userText(first),
+        rest.length ? h("i", {}, ` +${formatCount(rest.length, "line")}`) : "",
       ),
     ),
-    h("p", { class: "label" }, said(call.name), " was called with"),
-    h("pre", {}, said(pretty(call.given))),
+    h("p", { class: "label" }, userText(call.name), " was called with"),
+    h("pre", {}, userText(formatJson(call.input))),
     result ? h("p", { class: "label" }, "and said") : "",
-    result ? h("pre", {}, said(result)) : "",
+    result ? h("pre", {}, userText(result)) : "",
   );
 }
 
-/** @param {unknown} given */
-function pretty(given) {
+/** @param {unknown} input */
+function formatJson(input) {
   try {
-    return JSON.stringify(typeof given === "string" ? JSON.parse(given) : given, null, 2);
+    return JSON.stringify(typeof input === "string" ? JSON.parse(input) : input, null, 2);
   } catch {
-    return String(given);
+    return String(input);
   }
 }
 
 /**
- * Return the result of a tool. Where its call stands before it, that shows it.
+ * Return the row for a tool result. It is hidden if the preceding tool call already shows the result.
  *
  * @param {MessageView} message
- * @param {MessageView[]} all
- * @param {number} place
- * @param {Record<string, string | number>} at
+ * @param {MessageView[]} messages
+ * @param {number} position
+ * @param {Record<string, string | number>} attributes
  */
-function answer(message, all, place, at) {
-  const before = all.slice(0, place).findLast((each) => each.role !== "tool");
-  if (before && callsOf(before).length) return h("li", { class: "message tool", ...at, hidden: true });
+function renderToolResult(message, messages, position, attributes) {
+  const previous = messages.slice(0, position).findLast((earlier) => earlier.role !== "tool");
+  if (previous && extractToolCalls(previous).length) {
+    return h("li", { class: "message tool", ...attributes, hidden: true });
+  }
   return h(
     "li",
-    { class: "message tool", ...at },
+    { class: "message tool", ...attributes },
     h(
       "details",
       { class: "call" },
@@ -243,9 +257,9 @@ function answer(message, all, place, at) {
         "summary",
         {},
         icon("tool", "a tool"),
-        h("span", { class: "result" }, "→ ", said(message.content.split("\n")[0])),
+        h("span", { class: "result" }, "→ ", userText(message.content.split("\n")[0])),
       ),
-      h("pre", {}, said(message.content)),
+      h("pre", {}, userText(message.content)),
     ),
   );
 }

@@ -1,45 +1,45 @@
-// Whom agents talked to: those who were there lately first, then everybody else.
+// The people screen: recently active users first, then all others.
 
-import { ask } from "./api.js";
-import { conversations, face, titled } from "./directory.js";
-import { fill, h, said } from "./dom.js";
+import { request } from "./api.js";
+import { fetchConversations, getTitle, renderAvatar } from "./session_cache.js";
+import { h, setChildren, userText } from "./dom.js";
 import { icon } from "./icons.js";
-import { paged } from "./list.js";
-import { to } from "./place.js";
-import { clock, counted, number, when } from "./words.js";
+import { renderPagedList } from "./paged_list.js";
+import { linkTo } from "./router.js";
+import { formatCount, formatDateTime, formatNumber, formatShortTime } from "./format.js";
 
 /** @import { SessionView, UserList, UserView } from "./answers.d.ts" */
 /** @typedef {{ id: string, latest: SessionView | null }} Person */
 
-/** The first page has those of the latest conversations; the next ones all others, as the API lists them. */
-const OTHERS = "others";
+/** The first page has the users of the latest conversations; this cursor starts the API's list of all others. */
+const ALL_USERS_CURSOR = "others";
 
 /**
- * @param {import("./place.js").Place} _place
+ * @param {import("./router.js").Route} _route
  * @param {AbortSignal} signal
  */
-export async function people(_place, signal) {
+export async function renderPeopleScreen(_route, signal) {
   /** @type {Set<string>} */
-  const shown = new Set();
-  const list = await paged(
+  const listedIds = new Set();
+  const list = await renderPagedList(
     async (cursor) => {
       if (cursor === null) {
-        const { sessions } = await conversations();
+        const { sessions } = await fetchConversations();
         /** @type {Person[]} */
         const rows = [];
-        for (const view of sessions) {
-          if (!view.user_id || shown.has(view.user_id)) continue;
-          shown.add(view.user_id);
-          rows.push({ id: view.user_id, latest: view });
+        for (const session of sessions) {
+          if (!session.user_id || listedIds.has(session.user_id)) continue;
+          listedIds.add(session.user_id);
+          rows.push({ id: session.user_id, latest: session });
         }
-        return { rows, next: OTHERS };
+        return { rows, next: ALL_USERS_CURSOR };
       }
-      const parameters = { limit: 100, cursor: cursor === OTHERS ? null : cursor };
-      const page = /** @type {UserList} */ (await ask(["users"], { parameters, signal }));
-      const others = page.users.map((each) => each.user_id).filter((id) => !shown.has(id));
+      const parameters = { limit: 100, cursor: cursor === ALL_USERS_CURSOR ? null : cursor };
+      const page = /** @type {UserList} */ (await request(["users"], { parameters, signal }));
+      const others = page.users.map((user) => user.user_id).filter((id) => !listedIds.has(id));
       return { rows: others.map((id) => ({ id, latest: null })), next: page.next_cursor };
     },
-    row,
+    renderPersonRow,
     "Nobody yet. A conversation belongs to a user once its first write names a `user_id`.",
   );
   return h(
@@ -52,50 +52,50 @@ export async function people(_place, signal) {
 }
 
 /** @param {Person} person */
-function row({ id, latest }) {
+function renderPersonRow({ id, latest }) {
   const amount = h("span", { class: "amount" });
-  const told = h("span", { class: "last" }, latest ? ["“", said(titled(latest)), "”"] : " ");
+  const latestTitle = h("span", { class: "last" }, latest ? ["“", userText(getTitle(latest)), "”"] : " ");
   const time = latest?.last?.timestamp ?? latest?.created_at;
   const link = h(
     "a",
-    { class: "row", href: to(["users", id]) },
-    face(id),
-    h("span", { class: "what" }, said(id, "title"), told),
+    { class: "row", href: linkTo(["users", id]) },
+    renderAvatar(id),
+    h("span", { class: "what" }, userText(id, "title"), latestTitle),
     amount,
-    time ? h("time", { datetime: time, title: clock(time) }, when(time)) : "",
+    time ? h("time", { datetime: time, title: formatDateTime(time) }, formatShortTime(time)) : "",
   );
-  seen(link, async () => {
-    const { counts } = /** @type {UserView} */ (await ask(["users", id]));
-    const facts = counted(counts.facts, "fact");
-    fill(amount, [
+  onceVisible(link, async () => {
+    const { counts } = /** @type {UserView} */ (await request(["users", id]));
+    const facts = formatCount(counts.facts, "fact");
+    setChildren(amount, [
       h(
         "span",
-        { title: counted(counts.sessions, "conversation") },
+        { title: formatCount(counts.sessions, "conversation") },
         icon("talk", "conversations"),
-        number(counts.sessions),
+        formatNumber(counts.sessions),
       ),
-      h("span", { title: facts }, icon("fact", "facts"), number(counts.facts)),
+      h("span", { title: facts }, icon("fact", "facts"), formatNumber(counts.facts)),
     ]);
   });
   return link;
 }
 
 /** @type {WeakMap<Element, () => Promise<void>>} */
-const waiting = new WeakMap();
-const sight = new IntersectionObserver((entries) => {
+const visibilityCallbacks = new WeakMap();
+const observer = new IntersectionObserver((entries) => {
   for (const { target } of entries.filter((entry) => entry.isIntersecting)) {
-    sight.unobserve(target);
-    waiting.get(target)?.().catch(() => {}); // a count that is missing says nothing wrong
+    observer.unobserve(target);
+    visibilityCallbacks.get(target)?.().catch(() => {}); // a missing count is harmless
   }
 }, { rootMargin: "200px" });
 
 /**
- * Do something once an element is about to be seen.
+ * Run a callback once, when an element is about to become visible.
  *
  * @param {Element} element
- * @param {() => Promise<void>} act
+ * @param {() => Promise<void>} callback
  */
-function seen(element, act) {
-  waiting.set(element, act);
-  sight.observe(element);
+function onceVisible(element, callback) {
+  visibilityCallbacks.set(element, callback);
+  observer.observe(element);
 }

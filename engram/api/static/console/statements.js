@@ -1,14 +1,14 @@
-// What is known at a moment: facts that were kept, and statements with their words and with what was true before.
+// Renders the knowledge at a moment: pinned facts, and statements with their source quotes and previous values.
 
-import { forgetAt } from "./acts.js";
-import { titleOf } from "./directory.js";
-import { h, said } from "./dom.js";
+import { renderForgetButton } from "./actions.js";
+import { renderTitle } from "./session_cache.js";
+import { h, userText } from "./dom.js";
 import { icon } from "./icons.js";
-import { to } from "./place.js";
-import { date, sentence, short } from "./words.js";
+import { linkTo } from "./router.js";
+import { formatDate, formatStatement, truncate } from "./format.js";
 
 /** @import { EdgeView, FoundFact } from "./answers.d.ts" */
-/** @typedef {{ since: number, holds: boolean, draw: () => HTMLElement }} Row */
+/** @typedef {{ since: number, isCurrent: boolean, render: () => HTMLElement }} Row */
 
 /**
  * Return what was known at a moment, the latest first.
@@ -19,101 +19,107 @@ import { date, sentence, short } from "./words.js";
  * @param {number} moment Infinity: now.
  * @returns {Row[]}
  */
-export function knownOf(owner, facts, edges, moment) {
-  const kept = facts.map((fact) => ({
+export function buildKnowledgeRows(owner, facts, edges, moment) {
+  const factRows = facts.map((fact) => ({
     since: Date.parse(fact.pinned_at),
-    holds: true,
-    draw: () => factRow(owner, fact, moment === Infinity),
+    isCurrent: true,
+    render: () => renderFactRow(owner, fact, moment === Infinity),
   })).filter((row) => row.since <= moment);
   /** @type {Map<string, EdgeView[]>} */
-  const subjects = new Map();
-  for (const edge of edges.filter((each) => Date.parse(each.valid_from) <= moment)) {
+  const edgesByRelation = new Map();
+  for (const edge of edges.filter((edge) => Date.parse(edge.valid_from) <= moment)) {
     const key = `${edge.from}\n${edge.relationship_type}`;
-    subjects.get(key)?.push(edge) ?? subjects.set(key, [edge]);
+    edgesByRelation.get(key)?.push(edge) ?? edgesByRelation.set(key, [edge]);
   }
-  const stated = [...subjects.values()].flatMap((all) => statedRows(owner, all, moment));
-  return [...kept, ...stated].sort((one, other) => other.since - one.since);
+  const statementRows = [...edgesByRelation.values()].flatMap((edges) => buildStatementRows(owner, edges, moment));
+  return [...factRows, ...statementRows].sort((a, b) => b.since - a.since);
 }
 
 /**
- * Return the rows of one subject and relation: what held at the moment, with what had held before.
+ * Return the rows for one subject and relation: the values valid at the moment, with the previous ones.
  *
  * @param {string[]} owner
- * @param {EdgeView[]} all
+ * @param {EdgeView[]} edges
  * @param {number} moment
  * @returns {Row[]}
  */
-function statedRows(owner, all, moment) {
+function buildStatementRows(owner, edges, moment) {
   const isNow = moment === Infinity;
-  const end = (/** @type {EdgeView} */ each) => each.valid_to === null ? Infinity : Date.parse(each.valid_to);
-  const isOver = (/** @type {EdgeView} */ each) =>
-    isNow ? !each.current && end(each) < Date.now() + CLOCKS_MS : end(each) <= moment;
-  const over = all.filter(isOver).sort((one, other) => end(other) - end(one));
-  const held = all.filter((each) => !isOver(each));
-  if (!held.length) {
-    const [last, ...before] = over;
-    return [{ since: end(last), holds: false, draw: () => statement(owner, last, before, "until", isNow) }];
+  const endTime = (/** @type {EdgeView} */ edge) => edge.valid_to === null ? Infinity : Date.parse(edge.valid_to);
+  const hasEnded = (/** @type {EdgeView} */ edge) =>
+    isNow ? !edge.current && endTime(edge) < Date.now() + CLOCK_SKEW_MS : endTime(edge) <= moment;
+  const ended = edges.filter(hasEnded).sort((a, b) => endTime(b) - endTime(a));
+  const active = edges.filter((edge) => !hasEnded(edge));
+  if (!active.length) {
+    const [last, ...previous] = ended;
+    return [{
+      since: endTime(last),
+      isCurrent: false,
+      render: () => renderStatement(owner, last, previous, "until", isNow),
+    }];
   }
-  return held.map((edge, place) => {
-    const holds = edge.current || !isNow;
-    const draw = () => statement(owner, edge, place ? [] : over, holds ? "since" : "from", isNow);
-    return { since: Date.parse(edge.valid_from), holds, draw };
+  return active.map((edge, position) => {
+    const isCurrent = edge.current || !isNow;
+    const render = () => renderStatement(owner, edge, position ? [] : ended, isCurrent ? "since" : "from", isNow);
+    return { since: Date.parse(edge.valid_from), isCurrent, render };
   });
 }
 
 /** How far the node's clock may be ahead of the browser's. */
-const CLOCKS_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 
 /**
  * @param {string[]} owner
  * @param {EdgeView} edge
- * @param {EdgeView[]} before What was true before it, the latest first.
- * @param {"since" | "until" | "from"} when It holds, is over, or is still to come.
+ * @param {EdgeView[]} previous What was true before it, the latest first.
+ * @param {"since" | "until" | "from"} tense Whether it is current, has ended, or has not begun.
  * @param {boolean} isNow
  */
-function statement(owner, edge, before, when, isNow) {
-  const words = sentence(edge.from, edge.relationship_type, edge.to);
+function renderStatement(owner, edge, previous, tense, isNow) {
+  const text = formatStatement(edge.from, edge.relationship_type, edge.to);
   const paths = edge.sources.flatMap(({ statement_id: id }) => id ? [[...owner, "knowledge", "statements", id]] : []);
   return h(
     "li",
-    { class: when === "since" ? null : "gone" },
-    icon(when === "until" ? "gone" : "fact"),
-    h("p", {}, said(words)),
+    { class: tense === "since" ? null : "gone" },
+    icon(tense === "until" ? "gone" : "fact"),
+    h("p", {}, userText(text)),
     h(
       "small",
       {},
-      `${when === "from" ? "not before" : when} ${date(when === "until" ? edge.valid_to ?? "" : edge.valid_from)}`,
-      quoted(edge),
+      `${tense === "from" ? "not before" : tense} ${
+        formatDate(tense === "until" ? edge.valid_to ?? "" : edge.valid_from)
+      }`,
+      renderSourceQuote(edge),
       edge.by === "rules" ? ". Found by rules, not told to the model" : "",
     ),
-    before.length
+    previous.length
       ? h(
         "details",
         { class: "before" },
-        h("summary", {}, "before: ", said(before[0].to), `, until ${date(before[0].valid_to ?? "")}`),
-        h("ul", {}, ...before.map(formerRow)),
+        h("summary", {}, "before: ", userText(previous[0].to), `, until ${formatDate(previous[0].valid_to ?? "")}`),
+        h("ul", {}, ...previous.map(renderPreviousValue)),
       )
       : "",
-    isNow && paths.length ? forgetAt(paths, words) : "",
+    isNow && paths.length ? renderForgetButton(paths, text) : "",
   );
 }
 
 /** @param {EdgeView} edge */
-function formerRow(edge) {
-  const span = ` ${date(edge.valid_from)} to ${date(edge.valid_to ?? "")}`;
-  return h("li", {}, said(edge.to), h("small", {}, span, quoted(edge)));
+function renderPreviousValue(edge) {
+  const span = ` ${formatDate(edge.valid_from)} to ${formatDate(edge.valid_to ?? "")}`;
+  return h("li", {}, userText(edge.to), h("small", {}, span, renderSourceQuote(edge)));
 }
 
 /**
- * Return the words that say it, as a link to their message.
+ * Return the source quote of a statement, as a link to its message.
  *
  * @param {EdgeView} edge
  */
-function quoted({ sources }) {
-  const source = sources.find((each) => each.quote && each.session_id);
+function renderSourceQuote({ sources }) {
+  const source = sources.find((candidate) => candidate.quote && candidate.session_id);
   if (!source) return "";
-  const href = to(["sessions", source.session_id ?? ""], { m: source.message_id });
-  return [", from ", h("a", { href }, "“", said(short(source.quote, 140)), "”")];
+  const href = linkTo(["sessions", source.session_id ?? ""], { m: source.message_id });
+  return [", from ", h("a", { href }, "“", userText(truncate(source.quote, 140)), "”")];
 }
 
 /**
@@ -121,15 +127,17 @@ function quoted({ sources }) {
  * @param {FoundFact} fact
  * @param {boolean} isNow
  */
-function factRow(owner, { id, fact, session_id: session, pinned_at: at, index }, isNow) {
+function renderFactRow(owner, { id, fact, session_id: session, pinned_at: at, index }, isNow) {
   const path = session ? ["sessions", session] : owner;
-  const source = session ? [", kept in ", h("a", { href: to(path, { at: index }) }, "“", titleOf(session), "”")] : "";
+  const source = session
+    ? [", kept in ", h("a", { href: linkTo(path, { at: index }) }, "“", renderTitle(session), "”")]
+    : "";
   return h(
     "li",
     {},
     icon("fact"),
-    h("p", {}, said(fact)),
-    h("small", {}, `since ${date(at)}`, source),
-    isNow ? forgetAt([[...path, "core-memory", id]], fact) : "",
+    h("p", {}, userText(fact)),
+    h("small", {}, `since ${formatDate(at)}`, source),
+    isNow ? renderForgetButton([[...path, "core-memory", id]], fact) : "",
   );
 }

@@ -1,0 +1,223 @@
+// Controls that change memory. Erasing is permanent: small deletions wait some seconds for "Undo", large ones need
+// confirmation.
+
+import { ApiError, request } from "./api.js";
+import { clearCache } from "./session_cache.js";
+import { h, setChildren } from "./dom.js";
+import { icon } from "./icons.js";
+import { formatCount } from "./format.js";
+
+const UNDO_DELAY_S = 5;
+
+/** Clear the cache, and render the current screen again. */
+function reloadScreen() {
+  clearCache();
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+/** @param {unknown} error */
+function renderError(error) {
+  return h("span", { class: "warning", role: "alert" }, error instanceof ApiError ? error.message : String(error));
+}
+
+/**
+ * Return a button that runs a deletion after a delay, during which it can be undone.
+ *
+ * @param {string} title
+ * @param {string} subject
+ * @param {() => Promise<unknown>} action
+ * @param {string} [label] Visible text for the button, where there is space for it.
+ */
+function renderUndoableButton(title, subject, action, label = "") {
+  const container = h("span", { class: "act may-forget" });
+  const button = h(
+    "button",
+    {
+      type: "button",
+      class: "quiet forget",
+      title,
+      "aria-label": `${title}: ${subject}`,
+      onclick: startCountdown,
+    },
+    icon("gone"),
+    label,
+  );
+  let timer = 0;
+  function startCountdown() {
+    const undo = h("button", { type: "button", onclick: cancelCountdown }, "Undo");
+    setChildren(container, [h("span", { role: "status" }, `Gone in ${UNDO_DELAY_S} s `), undo]);
+    container.closest("li, article")?.classList.add("leaving");
+    undo.focus();
+    timer = setTimeout(async () => {
+      try {
+        await action();
+        reloadScreen();
+      } catch (error) {
+        cancelCountdown();
+        container.append(renderError(error));
+      }
+    }, 1000 * UNDO_DELAY_S);
+  }
+  function cancelCountdown() {
+    clearTimeout(timer);
+    container.closest("li, article")?.classList.remove("leaving");
+    setChildren(container, [button]);
+    button.focus();
+  }
+  setChildren(container, [button]);
+  return container;
+}
+
+/**
+ * Return a button that deletes one item. A statement that was made several times has several API paths.
+ *
+ * @param {string[][]} paths
+ * @param {string} text
+ */
+export function renderForgetButton(paths, text) {
+  return renderUndoableButton(
+    "Forget this",
+    text,
+    () => Promise.all(paths.map((path) => request(path, { method: "DELETE" }))),
+  );
+}
+
+/**
+ * Return a form that pins a new fact.
+ *
+ * @param {string[]} owner The path of a user, or of a conversation.
+ */
+export function renderPinForm(owner) {
+  const fact = h("input", {
+    "aria-label": "A new fact",
+    placeholder: "Add a fact",
+    autocomplete: "off",
+    required: true,
+  });
+  const status = h("span", {});
+  return h(
+    "form",
+    {
+      class: "pin may-write",
+      onsubmit: async (/** @type {SubmitEvent} */ event) => {
+        event.preventDefault();
+        try {
+          await request([...owner, "core-memory"], { method: "PUT", body: { fact: fact.value } });
+          reloadScreen();
+        } catch (error) {
+          setChildren(status, [renderError(error)]);
+        }
+      },
+    },
+    fact,
+    h("button", {}, "Add"),
+    status,
+  );
+}
+
+/**
+ * @param {string} session
+ * @param {string} message
+ */
+export function renderForgetMessageButton(session, message) {
+  const path = ["sessions", session, "messages", message];
+  return renderUndoableButton(
+    "Forget this message",
+    "for good",
+    () => request(path, { method: "DELETE" }),
+    "Forget this message",
+  );
+}
+
+/**
+ * Return a button that deletes a conversation, after a confirmation dialog.
+ *
+ * @param {import("./answers.d.ts").SessionView} session
+ * @param {string} title
+ */
+export function renderForgetConversationButton({ session_id: id, counts }, title) {
+  const status = h("p", {});
+  const dialog = h(
+    "dialog",
+    { "aria-label": "Forget this conversation?" },
+    h("h2", {}, `Forget “${title}”?`),
+    h(
+      "p",
+      {},
+      `${formatCount(counts.messages, "message")} and ${
+        formatCount(counts.facts, "fact")
+      } are gone for good, on all nodes.`,
+    ),
+    status,
+    h(
+      "p",
+      { class: "buttons" },
+      h("button", { onclick: () => dialog.close() }, "Keep it"),
+      h("button", {
+        class: "danger",
+        onclick: async () => {
+          try {
+            await request(["sessions", id], { method: "DELETE" });
+          } catch (error) {
+            return setChildren(status, [renderError(error)]);
+          }
+          clearCache();
+          dialog.close();
+          location.hash = "#/";
+        },
+      }, "Forget it"),
+    ),
+  );
+  return h(
+    "span",
+    { class: "may-forget" },
+    h("button", { class: "danger", onclick: () => dialog.showModal() }, "Forget …"),
+    dialog,
+  );
+}
+
+/**
+ * Return a form that erases all data of a user, once the user's id has been typed.
+ *
+ * @param {string} user
+ * @param {import("./answers.d.ts").UserCounts} counts
+ */
+export function renderForgetUserForm(user, counts) {
+  const amounts = [
+    formatCount(counts.sessions, "conversation"),
+    formatCount(counts.facts, "fact"),
+    counts.documents ? formatCount(counts.documents, "document") : "",
+  ];
+  const status = h(
+    "p",
+    { role: "status", class: "sub" },
+    `${amounts.filter(Boolean).join(", ")} and all that is known: gone for good, on all nodes.`,
+  );
+  const button = h("button", { class: "danger", disabled: true }, "Forget everything");
+  const confirmation = h("input", {
+    "aria-label": `Type ${user} to forget everything`,
+    placeholder: `Type ${user}`,
+    autocomplete: "off",
+    oninput: () => (button.disabled = confirmation.value !== user),
+  });
+  return h(
+    "form",
+    {
+      class: "forget-all may-forget",
+      onsubmit: async (/** @type {SubmitEvent} */ event) => {
+        event.preventDefault();
+        if (confirmation.value !== user) return;
+        button.disabled = true;
+        try {
+          await request(["users", user], { method: "DELETE" });
+          reloadScreen();
+        } catch (error) {
+          setChildren(status, [renderError(error)]);
+        }
+      },
+    },
+    status,
+    confirmation,
+    button,
+  );
+}

@@ -1,0 +1,165 @@
+// Renders the text of a context item by item, each with the reason why it is included.
+
+import { buildApiUrl, request } from "./api.js";
+import { copyToClipboard, h, setChildren, userText } from "./dom.js";
+import { icon } from "./icons.js";
+import { linkTo } from "./router.js";
+import { explainItem, findCandidate, renderScores } from "./explanations.js";
+import { formatCount, formatDate, formatTime } from "./format.js";
+
+/** @import { Context, Item } from "./answers.d.ts" */
+/** @import { Parameters } from "./api.js" */
+/** @typedef {{ section: string, item: Item, text: string }} Piece */
+/** @typedef {{ name: string, heading: string, pieces: Piece[] }} Section */
+
+const PREFIX_LENGTH = 120;
+
+/**
+ * Split the text of a context into its items, each located by its prefix; null if one is not found.
+ *
+ * @param {Context} context
+ * @returns {Section[] | null}
+ */
+export function splitContextText({ context: text, sections }) {
+  /** @type {{ section: string, item: Item, start: number, heading: string }[]} */
+  const starts = [];
+  let from = 0;
+  for (const section of sections) {
+    for (const [position, item] of section.items.entries()) {
+      const prefix = (item.excerpt ?? "").split("\n")[0].slice(0, PREFIX_LENGTH);
+      const at = text.indexOf(prefix, from);
+      if (at < 0) return null;
+      const start = Math.max(text.lastIndexOf("\n", at) + 1, from);
+      const heading = position ? "" : text.slice(text.lastIndexOf("\n\n", start - 1) + 1, start).trim();
+      starts.push({ section: section.name, item, start, heading });
+      from = at + prefix.length;
+    }
+  }
+  return sections.filter((section) => section.items.length).map(({ name }) => {
+    const sectionStarts = starts.filter((entry) => entry.section === name);
+    const pieces = sectionStarts.map(({ item, start }) => {
+      const next = starts.find((entry) => entry.start > start);
+      const isSameSection = next?.section === name;
+      const end = next ? (isSameSection ? next.start : text.lastIndexOf("\n\n", next.start)) : text.length;
+      return { section: name, item, text: text.slice(start, end).replace(/(?<!\n)\n+$/, "") };
+    });
+    return { name, heading: sectionStarts[0].heading, pieces };
+  });
+}
+
+/**
+ * @param {Context} context
+ * @param {string[]} path The API path.
+ * @param {Parameters} parameters
+ */
+export function renderContextText(context, path, parameters) {
+  const text = h("div", { class: "sheet", role: "group", "aria-label": "The text that the model gets" });
+  const sections = splitContextText(context);
+  let displayedText = context.context;
+  function showAsText() {
+    displayedText = context.context;
+    if (!displayedText) {
+      return setChildren(text, [h("p", { class: "empty" }, "Nothing: no fact, and no memory that fits.")]);
+    }
+    setChildren(
+      text,
+      sections ? sections.map((section) => renderSection(context, section)) : [h("pre", {}, userText(displayedText))],
+    );
+  }
+  /** @param {string} format */
+  async function showFormat(format) {
+    if (format === "text") showAsText();
+    else {
+      displayedText = format === "curl"
+        ? `curl '${buildApiUrl(path, parameters).replaceAll("'", "%27")}'`
+        : formatModelInput(/** @type {Context} */ (await request(path, { parameters: { ...parameters, format } })));
+      setChildren(text, [h("pre", {}, userText(displayedText))]);
+    }
+    for (const button of formats.querySelectorAll("button")) {
+      button.setAttribute("aria-pressed", String(button.dataset.format === format));
+    }
+  }
+  const formats = h(
+    "div",
+    { class: "formats", role: "group", "aria-label": "Form" },
+    ...[["text", "Text"], ["openai", "OpenAI"], ["anthropic", "Anthropic"], ["curl", "curl"]].map(([name, label]) =>
+      h(
+        "button",
+        { "data-format": name, "aria-pressed": String(name === "text"), onclick: () => showFormat(name) },
+        label,
+      )
+    ),
+  );
+  showAsText();
+  return h(
+    "div",
+    { class: "paper" },
+    h(
+      "div",
+      { class: "tools" },
+      h("h2", {}, "The text"),
+      formats,
+      h(
+        "button",
+        { class: "quiet copy", onclick: () => copyToClipboard(displayedText, "The text") },
+        icon("copy"),
+        "Copy",
+      ),
+    ),
+    text,
+  );
+}
+
+/** @param {Context} context */
+function formatModelInput({ system, messages }) {
+  return JSON.stringify(system ? { system, messages } : messages, null, 2);
+}
+
+/**
+ * @param {Context} context
+ * @param {Section} section
+ */
+function renderSection(context, { name, heading, pieces }) {
+  let previousReason = "";
+  return h(
+    "section",
+    { class: `part ${name}` },
+    h("h3", {}, heading),
+    ...pieces.map((piece, position) => {
+      const { short, full } = explainItem(context, name, piece.item, position, pieces.length);
+      const isSame = short === previousReason; // a repeated reason is shown once
+      previousReason = short;
+      return renderPiece(context, piece, isSame ? "" : short, full);
+    }),
+  );
+}
+
+/**
+ * @param {Context} context
+ * @param {Piece} piece
+ * @param {string} short
+ * @param {string} full
+ */
+function renderPiece(context, { section, item, text }, short, full) {
+  const isMessage = section === "memories" || section === "conversation";
+  const timeText = `${isMessage ? "said" : "kept"} on ${formatDate(item.timestamp)}, ${formatTime(item.timestamp)}`;
+  const candidate = section === "memories" ? findCandidate(context, item) : undefined;
+  const source = linkTo(["sessions", item.session_id], { m: isMessage ? item.id : null, at: item.index });
+  return h(
+    "details",
+    { class: "piece", name: "piece" },
+    h("summary", {}, userText(text, "text"), h("span", { class: "note" }, short)),
+    h(
+      "div",
+      { class: "reason" },
+      h("p", {}, full),
+      candidate?.reason === "match" ? renderScores(candidate.search) : "",
+      h(
+        "p",
+        { class: "sub" },
+        formatCount(item.tokens, "token"),
+        section === "today" ? "" : [" · ", item.session_id ? h("a", { href: source }, timeText) : timeText],
+      ),
+    ),
+  );
+}

@@ -1,0 +1,158 @@
+// The side panel of a conversation: what was known at a moment, and the token breakdown of its context.
+
+import { renderForgetButton, renderPinForm } from "./actions.js";
+import { request } from "./api.js";
+import { h, setChildren, userText } from "./dom.js";
+import { icon } from "./icons.js";
+import { linkTo } from "./router.js";
+import { buildKnowledgeRows } from "./statements.js";
+import { formatCount, formatDate, formatDay, formatNumber, formatTime, SECTION_LABELS } from "./format.js";
+
+/** @import { Context, Item, KnowledgeView, MessageView, SessionView, SummaryList } from "./answers.d.ts" */
+
+/**
+ * @param {SessionView} session
+ * @param {MessageView | undefined} message The moment; without one, now.
+ * @param {AbortSignal} signal
+ */
+export async function renderKnowledgePanel(session, message, signal) {
+  const id = session.session_id;
+  const parameters = { as_of: message?.index, scope: session.user_id ? "user" : null, explain: true };
+  const context = /** @type {Context} */ (await request(["sessions", id, "context"], { parameters, signal }));
+  const facts = context.sections.filter(({ name }) => name === "core" || name === "knowledge")
+    .flatMap(({ name, items }) => items.map((item) => ({ ...item, isStated: name === "knowledge" })))
+    .sort((a, b) => b.index - a.index);
+  return [
+    h("h2", {}, message ? `Known on ${formatDayAndTime(message.timestamp)}` : "Known now"),
+    facts.length
+      ? h("ul", { class: "known" }, ...facts.map((fact) => renderFactRow(session, fact, !message)))
+      : h("p", { class: "empty" }, message ? "No fact yet." : "No fact yet. An agent keeps one, or you do:"),
+    message ? "" : renderPinForm(["sessions", id]),
+    renderLazyList("Statements of this conversation", "statements", () => loadStatementRows(id, message)),
+    session.counts.summaries
+      ? renderLazyList("Summaries of older messages", "", () => loadSummaryRows(id, message))
+      : "",
+    h("h2", {}, message ? "The model got" : "The model gets"),
+    h(
+      "p",
+      { class: "figure" },
+      h("b", {}, formatNumber(context.tokens)),
+      ` of ${formatNumber(context.max_tokens)} tokens`,
+    ),
+    renderTokenBreakdown(context),
+    h("a", { class: "button", href: linkTo(["sessions", id, "context"], { at: message?.index }) }, "Read the text"),
+  ];
+}
+
+/** @param {string} time */
+export function formatDayAndTime(time) {
+  return `${formatDay(time)}, ${formatTime(time)}`;
+}
+
+/**
+ * @param {SessionView} session
+ * @param {Item & { isStated: boolean }} fact Without a session it is the user's.
+ * @param {boolean} isNow
+ */
+function renderFactRow(session, { id, session_id: sessionId, excerpt, index, timestamp, isStated }, isNow) {
+  const isOwn = sessionId === session.session_id;
+  const owner = sessionId ? ["sessions", sessionId] : ["users", session.user_id ?? ""];
+  const since = formatDate(timestamp);
+  const source = isOwn
+    ? `learned here, ${since}`
+    : sessionId
+    ? h("a", { href: linkTo(owner, { at: index }) }, `${since}, in another conversation`)
+    : h("a", { href: linkTo(owner) }, `since ${since}, known of `, userText(session.user_id));
+  const plain = (excerpt ?? "").replace(/ \(since [\d-]+\)$/, ""); // the date is shown below it
+  const text = isStated ? plain.charAt(0).toUpperCase() + plain.slice(1) : excerpt ?? "";
+  return h(
+    "li",
+    { class: isOwn ? "own" : null },
+    icon("fact"),
+    h("span", {}, userText(text), h("small", {}, source)),
+    isNow && !isStated ? renderForgetButton([[...owner, "core-memory", id]], text) : "",
+  );
+}
+
+/**
+ * Return a list that loads only when it is expanded, because that is expensive for a long conversation.
+ *
+ * @param {string} title
+ * @param {string} className
+ * @param {() => Promise<HTMLElement[]>} load
+ */
+function renderLazyList(title, className, load) {
+  const list = h("ul", { class: className });
+  const ontoggle = async () => {
+    if (!list.childElementCount) setChildren(list, await load().catch((error) => [h("li", {}, error.message)]));
+  };
+  return h("details", { class: "summaries", ontoggle }, h("summary", {}, title), list);
+}
+
+/**
+ * @param {string} id
+ * @param {MessageView | undefined} message
+ */
+async function loadStatementRows(id, message) {
+  const parameters = { as_of: message?.index, history: true };
+  const { edges } = /** @type {KnowledgeView} */ (await request(["sessions", id, "knowledge"], { parameters }));
+  const rows = buildKnowledgeRows(["sessions", id], [], edges, message ? Date.now() : Infinity).slice(0, 200);
+  return rows.length ? rows.map((row) => row.render()) : [h("li", { class: "empty" }, "Nothing is stated.")];
+}
+
+/**
+ * @param {string} id
+ * @param {MessageView | undefined} message
+ */
+async function loadSummaryRows(id, message) {
+  const parameters = { as_of: message?.index, order: "desc", limit: 20 };
+  const page = /** @type {SummaryList} */ (await request(["sessions", id, "summaries"], { parameters }));
+  return page.summaries.map(({ consumed_count: count, first_timestamp: first, last_timestamp: last, text }) =>
+    h(
+      "li",
+      {},
+      h("small", {}, `${formatCount(count, "message")}, ${formatDate(first)} to ${formatDate(last)}`),
+      userText(text, "text"),
+    )
+  );
+}
+
+/**
+ * Return a stacked bar of the tokens in each section of a context, with a legend.
+ *
+ * @param {Context} context
+ * @param {number} [scale] The tokens that the full width represents, when two bars are compared.
+ */
+export function renderTokenBreakdown(context, scale) {
+  const sections = context.sections.filter((section) => section.tokens);
+  const totalTokens = sections.reduce((sum, section) => sum + section.tokens, 0);
+  const renderSegment = (/** @type {string} */ name, /** @type {number} */ share) => {
+    const element = h("i", { class: `part ${name}` });
+    element.style.flexGrow = String(share);
+    return element;
+  };
+  return h(
+    "div",
+    { class: "composition" },
+    h(
+      "div",
+      { class: "stack", "aria-hidden": "true" },
+      ...sections.map((section) => renderSegment(section.name, section.tokens / totalTokens)),
+      scale && totalTokens < scale ? renderSegment("room", (scale - totalTokens) / totalTokens) : "",
+    ),
+    h(
+      "ul",
+      {},
+      ...sections.map((section) =>
+        h(
+          "li",
+          {},
+          h("i", { class: `part ${section.name}` }),
+          SECTION_LABELS[section.name],
+          " ",
+          h("b", {}, formatNumber(section.tokens)),
+        )
+      ),
+    ),
+  );
+}

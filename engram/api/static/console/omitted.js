@@ -1,0 +1,115 @@
+// The items that a context omitted, grouped by reason.
+
+import { h, userText } from "./dom.js";
+import { icon } from "./icons.js";
+import { linkTo } from "./router.js";
+import { formatCount, formatDate, formatNumber } from "./format.js";
+
+/** @import { Context } from "./answers.d.ts" */
+/** @typedef {{ id: string, session?: string, index?: number | null, text?: string | null, role?: string | null, at?: string | null, reason: string, tokens: number, left?: number }} OmittedItem */
+
+/** @type {Record<string, string>} */
+const REASON_LABELS = {
+  budget: "No room in the budget",
+  top_k: "Others fit better",
+  unrelated: "Nothing to do with the question",
+  threshold: "Not alike enough",
+  repeats: "Said already by a piece that is there",
+  duplicate: "Said already by a piece that is there",
+  unpaired: "A call of a tool without its result",
+};
+
+const ROWS_MAX = 50;
+
+/**
+ * @param {Context} context
+ * @returns {OmittedItem[]}
+ */
+export function listOmitted({ sections, explain, omitted }) {
+  const items = sections.flatMap((section) => section.items);
+  const includedIds = new Set(items.flatMap((item) => [item.id, `${item.session_id}\n${item.id}`])); // conversations can have the same ids
+  const candidates = (explain?.candidates ?? [])
+    .filter((candidate) => !["memory", "conversation", "asked"].includes(candidate.outcome))
+    .filter((candidate) => !includedIds.has(`${candidate.session_id}\n${candidate.id}`))
+    .map((
+      {
+        id,
+        session_id: session,
+        index,
+        excerpt: text,
+        role,
+        timestamp: at,
+        outcome: reason,
+        tokens,
+        tokens_left: left,
+      },
+    ) => ({
+      id,
+      session,
+      index,
+      text,
+      role,
+      at,
+      reason,
+      tokens,
+      left,
+    }));
+  const candidateIds = new Set(candidates.map((candidate) => candidate.id));
+  const rest = omitted.filter((item) =>
+    !candidateIds.has(item.id) && !includedIds.has(item.id) && item.reason !== "duplicate"
+  );
+  return [...candidates, ...rest.map(({ excerpt: text, ...item }) => ({ ...item, text }))];
+}
+
+/** @param {Context} context */
+export function renderOmitted(context) {
+  const omitted = listOmitted(context);
+  if (!omitted.length) return h("p", { class: "none" }, icon("check"), "Nothing was left out.");
+  /** @type {Map<string, OmittedItem[]>} */
+  const itemsByReason = new Map();
+  for (const item of omitted) itemsByReason.set(item.reason, [...(itemsByReason.get(item.reason) ?? []), item]);
+  return h(
+    "div",
+    { class: "left-out" },
+    h("h2", {}, "Left out, and why ", h("span", { class: "count" }, formatNumber(omitted.length))),
+    ...[...itemsByReason].map(([reason, items], position) =>
+      renderReasonGroup(reason, items, position === 0 || reason === "budget")
+    ),
+  );
+}
+
+/**
+ * @param {string} reason
+ * @param {OmittedItem[]} items
+ * @param {boolean} isOpen
+ */
+function renderReasonGroup(reason, items, isOpen) {
+  const remainingText = reason === "budget" && items[0].left !== undefined
+    ? `, which had ${formatCount(items[0].left, "token")} left`
+    : "";
+  return h(
+    "details",
+    { open: isOpen },
+    h(
+      "summary",
+      {},
+      (REASON_LABELS[reason] ?? reason) + remainingText,
+      h("span", { class: "count" }, `· ${formatCount(items.length, "piece")}`),
+    ),
+    h("ul", {}, ...items.slice(0, ROWS_MAX).map(renderOmittedRow)),
+  );
+}
+
+/** @param {OmittedItem} item */
+function renderOmittedRow({ id, session, index, text, role, at, reason, tokens }) {
+  const content = [role ? `${role}: ` : "", userText(text)];
+  const details = [reason === "budget" ? formatCount(tokens, "token") : "", at ? formatDate(at) : ""].filter(Boolean);
+  return h(
+    "li",
+    {},
+    session
+      ? h("a", { class: "text", href: linkTo(["sessions", session], { m: id, at: index }) }, ...content)
+      : h("span", { class: "text" }, ...content),
+    h("small", {}, details.join(", ")),
+  );
+}
