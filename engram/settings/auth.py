@@ -39,7 +39,7 @@ def set_key(reader: EnvironmentReader, value: Setting[str | None], file: Setting
     """Return the key that is given by its value or by its file."""
     reader.check(
         not (reader.given(value) and reader.given(file)),
-        f"{value.name} and {file.name} are both set: one of them says what the key is",
+        f"{value.name} and {file.name} are both set: set only one of them",
     )
     return SetKey(name=value.name, value=reader.take(value), file=reader.take(file))
 
@@ -52,7 +52,7 @@ def issuer(reader: EnvironmentReader) -> IssuerSettings | None:
         reader.take(settings.JWT_KEYS),
     )
     parts = (settings.JWT_ISSUER, settings.JWT_AUDIENCE, settings.JWT_KEYS)
-    check_together(reader, parts, "tokens of an issuer take all three")
+    check_together(reader, parts, "tokens of an issuer need all three")
     further: Sequence[Setting[Any]] = (settings.JWT_AUDIENCE_CLAIM, settings.JWT_USER_CLAIM, settings.JWT_RIGHTS)
     for setting in further:
         reader.check(
@@ -71,7 +71,7 @@ def issuer(reader: EnvironmentReader) -> IssuerSettings | None:
 
 
 def check_together(reader: EnvironmentReader, parts: Sequence[Setting[Any]], why: str) -> None:
-    """Note a problem where only some of `parts` are set."""
+    """Report a problem if some, but not all, of `parts` are set."""
     given = [part.name for part in parts if reader.given(part)]
     missing = [part.name for part in parts if not reader.given(part)]
     reader.check(not given or not missing, f"{' and '.join(missing)} must be set with {' and '.join(given)}: {why}")
@@ -81,5 +81,5 @@ def check_keys(reader: EnvironmentReader) -> None:
     """Warn if authentication is off."""
     if reader.take(settings.AUTH) == "off":
         reader.warnings.append(
-            "ENGRAM_AUTH is off: whoever reaches this node may do everything, unless a proxy in front asks for keys"
+            "ENGRAM_AUTH is off: anyone who can reach this node has full access, unless a proxy checks keys"
         )

@@ -77,7 +77,7 @@ def _raft_address(reader: EnvironmentReader) -> Address | None:
     address = reader.take(settings.RAFT_ADVERTISE_ADDR) or reader.take(settings.RAFT_ADDR)
     reader.check(
         address is None or address.host not in ANY_HOSTS,
-        f"{address} tells other nodes nothing: RAFT_ADVERTISE_ADDR must name an address that they can reach",
+        f"{address} is a wildcard address: RAFT_ADVERTISE_ADDR must name an address that other nodes can reach",
     )
     return address
 
@@ -100,7 +100,7 @@ def _http_address(
         return Address(raft.host, bind.port) if raft is not None else None
     reader.check(
         said.host not in ANY_HOSTS,
-        f"{said} tells clients nothing: ENGRAM_ADVERTISE_ADDR must name an address that they can reach",
+        f"{said} is a wildcard address: ENGRAM_ADVERTISE_ADDR must name an address that clients can reach",
     )
     return said
 

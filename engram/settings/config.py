@@ -101,7 +101,7 @@ class Traces:
 
     @classmethod
     def taken(cls, reader: EnvironmentReader) -> Self:
-        """Read them."""
+        """Read the variables."""
         return cls(
             endpoint=reader.take(settings.OTEL_ENDPOINT),
             headers=reader.take(settings.OTEL_HEADERS) or "",
@@ -153,16 +153,16 @@ class Config:
     short_term_count: int
     snapshot_log_threshold: int
     fronts: int | None
-    """Processes that answer HTTP beside the first one. None: chosen for the machine."""
+    """Number of frontend processes, which serve HTTP beside the main process. None: chosen for the machine."""
     recall_cache_bytes_max: int
     recalls_max: int
     finds_knowledge: bool
-    """Whether rules find in messages what people say of themselves and others."""
+    """Whether statements are extracted from messages by rules."""
     session_days: int
     """Sessions that nobody has written to for so long are forgotten; 0: none is."""
     history_days: int | None
-    record_history_days: int
     """None: all of the history is kept."""
+    record_history_days: int
     verify_hour: int | None
     """Hour in UTC of the daily verification. None: the node verifies only on request."""
     asks_for_keys: Literal["auto", "optional", "off"]
@@ -282,7 +282,7 @@ def _disk_reserve_bytes(reader: EnvironmentReader) -> int | None:
 def _finds_knowledge(reader: EnvironmentReader) -> bool:
     choice = reader.take(settings.KNOWLEDGE_EXTRACTOR)
     if choice == "openai":
-        reader.warnings.append("KNOWLEDGE_EXTRACTOR is 'openai', but no model reads messages in this version: rules do")
+        reader.warnings.append("KNOWLEDGE_EXTRACTOR is 'openai', but this version extracts statements only by rules")
     return choice != "off"
 
 
@@ -312,7 +312,7 @@ def _embedder(reader: EnvironmentReader) -> Embedder:
         if choice != "openai" and reader.given(setting) and not reader.given(settings.EMBEDDER_MODEL):
             reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, whose model takes no prefix")
     if choice != "openai" and reader.given(settings.EMBEDDING_CHUNK_BYTES):
-        reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which asks no server")
+        reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which uses no server")
     if choice not in PRETRAINED and reader.given(settings.EMBEDDER_MODEL):
         reader.warnings.append(
             f"ENGRAM_EMBEDDER_MODEL is set, but EMBEDDER is {choice!r}: memory can be moved to that model"
@@ -330,7 +330,7 @@ def _summaries(reader: EnvironmentReader) -> Summaries:
     for_a_model: tuple[Setting[Any], ...] = (settings.SUMMARIZER_MODEL, *own)
     for setting in for_a_model:
         if choice != "openai" and reader.given(setting):
-            reader.warnings.append(f"{setting.name} is set, but SUMMARIZER is {choice!r}, which asks no model")
+            reader.warnings.append(f"{setting.name} is set, but SUMMARIZER is {choice!r}, which uses no model")
     base_url, api_key = map(reader.take, own)
     if base_url is None:  # OPENAI_API_KEY goes to no other server than its own
         base_url, api_key = reader.take(settings.OPENAI_BASE_URL), api_key or reader.take(settings.OPENAI_API_KEY)
@@ -362,7 +362,7 @@ def _dimension(reader: EnvironmentReader, embedder: Embedder) -> int:
     model = reader.take(settings.EMBEDDING_MODEL)
     reader.check(
         model in MODEL_DIMENSIONS or reader.given(settings.EMBEDDING_DIMENSION),
-        f"EMBEDDING_DIMENSION must be set: the width of {model!r} is not known here",
+        f"EMBEDDING_DIMENSION must be set: the dimension of {model!r} is unknown",
     )
     return MODEL_DIMENSIONS.get(model, 0)
 
@@ -389,7 +389,7 @@ def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
 
 def _check_pairs(reader: EnvironmentReader) -> None:
     auth.check_keys(reader)
-    auth.check_together(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS takes all three")
+    auth.check_together(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS needs all three")
     heartbeat_ms, election_ms = reader.take(settings.HEARTBEAT_MS), reader.take(settings.ELECTION_MS)
     reader.check(
         election_ms >= 2 * heartbeat_ms,

@@ -50,7 +50,7 @@ NOT_A_PATH: Final = (
     (re.compile(r"[\x00-\x1f\x7f]"), "it has a control character in it; a \\ in double quotes makes some"),
     (re.compile(r" #"), "it has a comment after it"),
     (re.compile(r"%\w+%"), "variables are written as in ${HOME}"),
-    (re.compile(r"[$`]"), "no shell reads it: of what a shell replaces, only ~, $NAME and ${NAME} are known"),
+    (re.compile(r"[$`]"), "it is not expanded by a shell: only ~, $NAME and ${NAME} are supported"),
     *(
         [(re.compile(r"\\"), "folders are separated by / on this system"), (re.compile(r"^[A-Za-z]:"), A_PATH)]
         if os.sep == "/"
@@ -61,7 +61,7 @@ NOT_A_PATH: Final = (
 
 
 class EnvironmentReader:
-    """Takes values one by one and collects what is wrong with them."""
+    """Reads settings one at a time, and collects the problems and warnings."""
 
     def __init__(self, environ: Mapping[str, str], dotenv: Path | None) -> None:
         self.problems: list[str] = []
@@ -126,12 +126,12 @@ class EnvironmentReader:
         return meant
 
     def check(self, holds: bool, problem: str) -> None:  # noqa: FBT001 - reads like an assertion
-        """Note `problem` unless `holds`."""
+        """Report `problem` unless `condition` is true."""
         if not holds:
             self.note(problem)
 
     def note(self, problem: str) -> None:
-        """Keep `problem` for `finish`, once."""
+        """Store `problem` for `finish`, ignoring duplicates."""
         if problem not in self.problems:
             self.problems.append(problem)
 

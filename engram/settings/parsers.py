@@ -24,12 +24,12 @@ WEB_PORTS: Final = {"http": 80, "https": 443}
 
 
 def text(value: str) -> str:
-    """Take any text."""
+    """Parse any text."""
     return value
 
 
 def model(value: str) -> str | None:
-    """Take the name of a model or its folder; `off` is none."""
+    """Parse the name of a model or its folder; `off` is none."""
     return None if value.lower() == "off" else value
 
 
@@ -37,14 +37,14 @@ A_PATH: Final = "it takes a folder or file of this system, as in /var/lib/engram
 
 
 def path(value: str) -> Path:
-    """Take a file or folder."""
+    """Parse a file or folder."""
     if "://" in value:
         raise ValueError(A_PATH)
     return Path(value)
 
 
 def keys_of_issuer(value: str) -> Path | str:
-    """Take a file, or the https address of one."""
+    """Parse a file, or the https address of one."""
     return url("https")(value) if "://" in value else Path(value)
 
 
@@ -56,7 +56,7 @@ LANCE_SCHEMES: Final = (
 
 
 def lance_uri(value: str) -> str:
-    """Take a folder, or an address that LanceDB knows how to open."""
+    """Parse a folder, or an address that LanceDB knows how to open."""
     scheme, mark, _ = value.partition("://")
     if mark and scheme not in LANCE_SCHEMES:
         raise ValueError(
@@ -79,7 +79,7 @@ def integer(low: int, high: int) -> Callable[[str], int]:
 
 
 def fronts(value: str) -> int | None:
-    """Take a number of processes, or `auto`, which is None."""
+    """Parse a number of processes, or `auto`, which is None."""
     if value.lower() == "auto":
         return None
     try:
@@ -89,7 +89,7 @@ def fronts(value: str) -> int | None:
 
 
 def hour(value: str) -> int | None:
-    """Take an hour of the day, or `off`, which is None."""
+    """Parse an hour of the day, or `off`, which is None."""
     if value.lower() == "off":
         return None
     try:
@@ -116,17 +116,17 @@ def names(*options: str) -> Callable[[str], str]:
 
 
 def address(value: str) -> Address:
-    """Take `host:port`."""
+    """Parse `host:port`."""
     return parse_address(value)
 
 
 def peer(value: str) -> Address:
-    """Take `host:port`, where others reach something."""
+    """Parse `host:port`, where others reach something."""
     return parse_address(value, port_min=1)
 
 
 def peers(value: str) -> dict[int, Address]:
-    """Take a list of `id:host:port`, separated by commas."""
+    """Parse a list of `id:host:port`, separated by commas."""
     found: dict[int, Address] = {}
     for item in filter(None, map(str.strip, value.split(","))):
         identifier, _, written = item.partition(":")
@@ -148,7 +148,7 @@ def visible(value: str) -> bool:
 
 
 def header_text(value: str) -> str:
-    """Take the value of an HTTP header. Checked here: aiohttp's own error would print the secret."""
+    """Parse the value of an HTTP header. Checked here: aiohttp's own error would print the secret."""
     if not visible(value):
         raise ValueError("it takes visible ASCII characters only, without spaces")
     return value
@@ -173,7 +173,7 @@ def url(*schemes: str) -> Callable[[str], str]:
 
 
 def redis_url(value: str) -> str:
-    """Take the address of a Redis server; the driver would use another database if the one in it is no number."""
+    """Parse the address of a Redis server; the driver would use another database if the one in it is no number."""
     address = url("redis", "rediss")(value)
     database = urlsplit(address).path.removeprefix("/")
     if database and not (database.isascii() and database.isdigit()):
@@ -187,7 +187,7 @@ def listed(parse: Callable[[str], str]) -> Callable[[str], frozenset[str]]:
 
 
 def host(value: str) -> str:
-    """Take the name or address of a machine, and return it as a URL's `hostname` has it."""
+    """Parse the name or address of a machine, and return it as a URL's `hostname` has it."""
     claim = f"it takes names of hosts, with commas between, without scheme and port; {value!r} is not one"
     bare = value[1:-1] if value.startswith("[") and value.endswith("]") else value
     if ":" in bare:
@@ -205,7 +205,7 @@ def host(value: str) -> str:
 
 
 def host_and_port(value: str) -> str:
-    """Take a host, or one with a port."""
+    """Parse a host, or one with a port."""
     if value.count(":") == 1 or "]:" in value:
         address = parse_address(value, port_min=1)
         return str(Address(host(address.host), address.port))
@@ -213,7 +213,7 @@ def host_and_port(value: str) -> str:
 
 
 def origin(value: str) -> str:
-    """Take scheme, host and port of a page, and return them as a browser sends them in `Origin`."""
+    """Parse scheme, host and port of a page, and return them as a browser sends them in `Origin`."""
     claim = f"it takes origins of pages, with commas between, as in https://app.example.com; {value!r} is not one"
     try:
         parts = urlsplit(value)
@@ -227,14 +227,14 @@ def origin(value: str) -> str:
 
 
 def key(value: str) -> str:
-    """Take a key that is too long to be guessed."""
+    """Parse a key that is too long to be guessed."""
     if len(value) < KEY_CHARACTERS_MIN or not value.isascii() or not value.isprintable():
         raise ValueError(f"it takes {KEY_CHARACTERS_MIN} characters of ASCII or more, as `openssl rand -hex 32` makes")
     return value
 
 
 def umask(value: str) -> int:
-    """Take the mode bits that new files do not get."""
+    """Parse the mode bits that new files do not get."""
     if not re.fullmatch("0{0,2}[0-7]{1,2}", value):
         raise ValueError("it takes an octal number from 000 to 077: the node itself must read and write its files")
     return int(value, 8)
@@ -253,7 +253,7 @@ LOG_LEVELS: Mapping[str, LogLevel] = {
 
 
 def log_level(value: str) -> LogLevel:
-    """Take a level, or directives as RUST_LOG has them: in `info,engram=debug,hyper=warn` ours is debug."""
+    """Parse a level, or directives as RUST_LOG has them: in `info,engram=debug,hyper=warn` ours is debug."""
     levels: dict[str, str] = {}
     for directive in value.lower().split(","):
         target, _, level = directive.strip().rpartition("=")

@@ -177,7 +177,7 @@ class TestPaths:
             ("C:\\Users\\ada", "separated by /"),
             ("C:/Users/ada", "of this system"),
             ("%USERPROFILE%/data", "${HOME}"),
-            ("$(pwd)/data", "no shell reads it"),
+            ("$(pwd)/data", "not expanded by a shell"),
             ("/data # the disk", "comment"),
             ("/da\nta", "control character"),
             ("file:///data", "takes a folder"),
@@ -275,9 +275,7 @@ class TestEmbedder:
     def test_a_model_of_unknown_width_needs_one(self) -> None:
         unknown = {"OPENAI_BASE_URL": "http://localhost:1", "EMBEDDING_MODEL": "all-MiniLM-L6-v2"}
 
-        assert problems(unknown) == [
-            "EMBEDDING_DIMENSION must be set: the width of 'all-MiniLM-L6-v2' is not known here"
-        ]
+        assert problems(unknown) == ["EMBEDDING_DIMENSION must be set: the dimension of 'all-MiniLM-L6-v2' is unknown"]
         assert Config.from_env({**unknown, "EMBEDDING_DIMENSION": "384"}).embedding_dimension == 384
 
     def test_the_builtin_one_has_one_width(self) -> None:
@@ -403,7 +401,7 @@ class TestWhatThisVersionCannotDo:
             Config.from_env({"KNOWLEDGE_EXTRACTOR": choice}).finds_knowledge for choice in ("rules", "mock", "off")
         ] == [True, True, False]
         (warning,) = Config.from_env({"KNOWLEDGE_EXTRACTOR": "openai"}).warnings
-        assert "rules do" in warning
+        assert "only by rules" in warning
         assert "did you mean rules?" in problems({"KNOWLEDGE_EXTRACTOR": "rule"})[0]
 
 
@@ -440,7 +438,7 @@ class TestSummarizer:
 
     def test_a_model_that_nobody_asks_is_said(self) -> None:
         assert Config.from_env({"SUMMARIZER_MODEL": "m"}).warnings == (
-            "SUMMARIZER_MODEL is set, but SUMMARIZER is 'extractive', which asks no model",
+            "SUMMARIZER_MODEL is set, but SUMMARIZER is 'extractive', which uses no model",
         )
 
     def test_a_typo_is_no_summarizer(self) -> None:
@@ -512,15 +510,15 @@ class TestCluster:
             ({"RAFT_ADDR": ""}, "NODE_ID is set: it needs RAFT_ADDR"),
             (
                 {"RAFT_ADDR": "0.0.0.0:9001"},
-                "0.0.0.0:9001 tells other nodes nothing: RAFT_ADVERTISE_ADDR must name an address that they can reach",
+                "0.0.0.0:9001 is a wildcard address: RAFT_ADVERTISE_ADDR must name an address that other nodes can reach",
             ),
             (
                 {"RAFT_ADVERTISE_ADDR": "[::]:9001"},
-                "[::]:9001 tells other nodes nothing: RAFT_ADVERTISE_ADDR must name an address that they can reach",
+                "[::]:9001 is a wildcard address: RAFT_ADVERTISE_ADDR must name an address that other nodes can reach",
             ),
             (
                 {"ENGRAM_ADVERTISE_ADDR": "0.0.0.0:3000"},
-                "0.0.0.0:3000 tells clients nothing: ENGRAM_ADVERTISE_ADDR must name an address that they can reach",
+                "0.0.0.0:3000 is a wildcard address: ENGRAM_ADVERTISE_ADDR must name an address that clients can reach",
             ),
             (
                 {"ENGRAM_BIND_ADDR": "10.0.0.1:0"},
@@ -587,15 +585,15 @@ def test_a_part_of_what_goes_together_is_refused(subtests: pytest.Subtests) -> N
     for given, problem in [
         (
             ["ENGRAM_TLS_ADDR"],
-            "ENGRAM_TLS_CERT and ENGRAM_TLS_KEY must be set with ENGRAM_TLS_ADDR: TLS takes all three",
+            "ENGRAM_TLS_CERT and ENGRAM_TLS_KEY must be set with ENGRAM_TLS_ADDR: TLS needs all three",
         ),
         (
             ["ENGRAM_JWT_ISSUER", "ENGRAM_JWT_AUDIENCE"],
-            "ENGRAM_JWT_KEYS must be set with ENGRAM_JWT_ISSUER and ENGRAM_JWT_AUDIENCE: tokens of an issuer take all three",
+            "ENGRAM_JWT_KEYS must be set with ENGRAM_JWT_ISSUER and ENGRAM_JWT_AUDIENCE: tokens of an issuer need all three",
         ),
         (
             ["ENGRAM_TLS_CERT", "ENGRAM_TLS_KEY"],
-            "ENGRAM_TLS_ADDR must be set with ENGRAM_TLS_CERT and ENGRAM_TLS_KEY: TLS takes all three",
+            "ENGRAM_TLS_ADDR must be set with ENGRAM_TLS_CERT and ENGRAM_TLS_KEY: TLS needs all three",
         ),
     ]:
         with subtests.test(given=given):
