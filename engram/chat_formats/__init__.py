@@ -1,1 +1,1 @@
-"""Messages as the chat APIs of OpenAI and Anthropic have them: taken whole, compared, and given back. Pure."""
+"""Messages in the formats of OpenAI's and Anthropic's chat APIs: parsing, comparison, and rendering for either API. Pure."""

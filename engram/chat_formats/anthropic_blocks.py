@@ -1,4 +1,4 @@
-"""Anthropic's blocks of content, from a message of any of the chat APIs: what translations go through."""
+"""Converts a message of any chat API to Anthropic's content blocks, the intermediate form of all translations."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,7 +35,7 @@ def is_anthropic(message: Mapping[str, Any]) -> bool:
 
 
 def blocks_of(message: Mapping[str, Any]) -> Sequence[Block]:
-    """Return the content of a message of any dialect as Anthropic's blocks; what it has none for is left out."""
+    """Convert the content of a message of any dialect to Anthropic's blocks. Content without an equivalent is dropped."""
     if is_anthropic(message):
         return [{"type": "text", **_without_nulls(part)} for part in message["content"]]
     if "role" not in message:
@@ -47,7 +47,7 @@ def blocks_of(message: Mapping[str, Any]) -> Sequence[Block]:
 
 
 def arguments_of(text: object) -> Mapping[str, Any]:
-    """Return the arguments of a call, which a model wrote: what is no JSON object stands under `input`."""
+    """Parse the arguments that a model wrote for a tool call. A value that is not a JSON object is returned under `input`."""
     try:
         value = msgspec.json.decode(text) if isinstance(text, str) and text else text or {}
     except msgspec.DecodeError:
@@ -56,7 +56,7 @@ def arguments_of(text: object) -> Mapping[str, Any]:
 
 
 def _without_nulls(part: Mapping[str, Any]) -> Block:
-    """Return a part without the fields that an SDK writes down as null: requests may leave them out, but not all of them be null."""
+    """Drop the fields that an SDK serializes as null: a request may omit them, but not all of them accept null."""
     return {key: value for key, value in part.items() if value is not None}
 
 
@@ -97,7 +97,7 @@ def _result(call_id: object, content: object) -> Block:
 
 
 def _function_id(name: object) -> str:
-    """Return an id for a call from before calls had ids: it and its result have the function's name."""
+    """Return an id for a legacy function call, which has none. The call and its result share the function's name."""
     return f"function_{name}"
 
 

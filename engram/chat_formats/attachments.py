@@ -1,4 +1,4 @@
-"""What a message has beside its text, as a request sends it: calls of tools, results, thoughts, pictures and files. Pure."""
+"""The parts of a message besides its text, as a request sends them: tool calls, tool results, reasoning, images and files. Pure."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
@@ -27,16 +27,16 @@ _OF_TEXT: Final = frozenset({"text", "content"})
 
 
 class Attachments(NamedTuple):
-    """What costs something beside the text."""
+    """The parts besides the text that cost tokens."""
 
     json: str
-    """Empty where there is nothing."""
+    """The parts as JSON; empty if there are none."""
     media: int
     """How many pictures, files and sounds there are; none of them is in `json`."""
 
 
 def attachments_of(told: Sequence[Mapping[str, Any]], text: str) -> Attachments:
-    """Return what messages of a request have beside their `text`."""
+    """Return what the messages of a request contain besides their `text`."""
     fields: list[Mapping[str, Any]] = []
     media = 0
     for message in told:
@@ -61,7 +61,7 @@ def _media_in(parts: Sequence[Mapping[str, Any]]) -> int:
 
 
 def _textless(parts: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
-    """Return parts without texts, pictures and files; a part that is nothing else is left out."""
+    """Remove texts, images and files from `parts`, and drop the parts that have nothing else."""
     lighter = [_part_textless(part) for part in parts if not _is_media(part)]
     return [part for part in lighter if part.keys() - {"type"}]
 

@@ -1,6 +1,6 @@
-"""What is kept of messages, as JSON: checked before it is recorded, and compared by the fold.
+"""Validates the stored JSON of messages before it is recorded, and compares it for the fold.
 
-The comparisons are part of the fold: they say the same in every version.
+The comparisons are part of the fold, so their results must be the same in every version.
 """
 
 from collections.abc import Mapping
@@ -11,12 +11,12 @@ import msgspec
 from engram.errors import InvalidError
 
 DEPTH_MAX: Final = 100
-"""Of arrays and objects inside one another. The fold reads them, and no node may find too deep what another took."""
+"""Maximum nesting of arrays and objects. The fold decodes this JSON, so every node must be able to read what another accepted."""
 
 _ACTS: Final = (
     "tool_calls", "tool_call_id", "function_call", "call_id", "arguments", "input", "output", "action", "operation",
 )  # fmt: skip
-"""Fields that say what a message does; in others the same message may differ when it is sent again."""
+"""Fields with tool calls and results. Other fields may differ when the same message is sent again."""
 
 _WORDS: Final = ("text", "input_text", "output_text", "refusal")
 """Types of parts that are compared as the text of the message."""
@@ -26,10 +26,10 @@ _MARK: Final = "cache_control"
 
 
 def check_json(field: str, text: str) -> object:
-    """Return the value of JSON that is to be kept.
+    """Validate JSON that is to be stored, and return its value.
 
     Raises:
-        InvalidError: It is none, has several lines, or is nested too deeply.
+        InvalidError: It is not JSON, has several lines, or is nested too deeply.
     """
     try:
         value = msgspec.json.decode(text)
@@ -43,19 +43,19 @@ def check_json(field: str, text: str) -> object:
 
 
 def is_same_json(one: str, other: str | None) -> bool:
-    """Return whether two texts of JSON say the same: the order of an object's keys does not count."""
+    """Return whether two JSON texts are equal, ignoring the order of keys."""
     return other is not None and _ordered(msgspec.json.decode(one)) == _ordered(msgspec.json.decode(other))
 
 
 def has_same_calls_and_media(one: str, other: str | None) -> bool:
-    """Return whether what `one` calls, answers or shows is in `other`, too; both as `take` keeps messages."""
+    """Return whether `one` has no tool calls, tool results or media, or the same as `other`. Both are as `parse_message` stores them."""
     acts = _acts(one)
     return not acts or _ordered(acts) == _ordered({} if other is None else _acts(other))
 
 
 def _acts(original: str) -> Mapping[str, Any]:
     message = msgspec.json.decode(original)
-    if not isinstance(message, dict):  # imported so
+    if not isinstance(message, dict):  # an import may have stored any JSON
         message = {"content": [message]}
     content = message.get("content")
     parts = content if isinstance(content, list) else ()
@@ -65,7 +65,7 @@ def _acts(original: str) -> Mapping[str, Any]:
 
 
 def _plain(value: Any) -> Any:
-    """Return a value without marks and without fields that are null."""
+    """Return a value without `cache_control` fields and null fields."""
     if isinstance(value, dict):
         return {key: _plain(each) for key, each in value.items() if each is not None and key != _MARK}
     return [_plain(each) for each in value] if isinstance(value, list) else value

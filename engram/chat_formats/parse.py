@@ -1,7 +1,7 @@
-"""Taking a message as a chat API gives it: its role and its text for engram, and the rest to be given back.
+"""Parses a chat API message into its role, its text, and the JSON that is needed to restore it.
 
-What is kept is the message as it was sent, less the fields that engram has a place for. The text is not kept twice: where
-it stood in one piece, `TEXT` stands, an empty object, which no API has in these places.
+The stored JSON is the message as it was sent, without the fields that engram stores itself. The text is not stored twice: where it
+occurs in one piece, it is replaced by `TEXT_PLACEHOLDER`, an empty object, which no API uses in those positions.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,7 +13,7 @@ from engram.errors import InvalidError
 from engram.events import Role
 
 OWN: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
-"""Fields of a message that engram has a place for, besides `role` and `content`."""
+"""Fields of a message that engram stores itself, besides `role` and `content`."""
 
 TEXT: Final[Mapping[str, Any]] = {}
 
@@ -22,7 +22,7 @@ ROLES: Final[Mapping[str, Role]] = {
     "developer": "system",
     "function": "tool",
 }
-"""Roles of the chat APIs, and what they are here."""
+"""Engram's role for each role of the chat APIs."""
 
 ITEMS: Final[Mapping[str, Role]] = {
     "reasoning": "assistant",
@@ -33,34 +33,34 @@ ITEMS: Final[Mapping[str, Role]] = {
     "mcp_approval_response": "user",
     "compaction": "assistant",
 }
-"""Items of OpenAI's Responses API that have no role, but for calls and their outputs."""
+"""Roles for the item types of OpenAI's Responses API that have none, except calls and their outputs."""
 
 _TEXTS: Final = ("text", "input_text", "output_text", "refusal")
 _SILENT: Final = frozenset({"thinking", "redacted_thinking", "reasoning", "compaction"})
-"""Parts whose text is not said to anybody."""
+"""Types of parts whose text is not shown to the user."""
 
 _STREAMS: Final = ("stdout", "stderr")
-"""What a command of a shell wrote: its result is no part of a message, and has no type."""
+"""Output streams of a shell command. Its result is not a content part, and has no type."""
 
 _SAYING: Final = ("tool_calls", "tool_call_id", "function_call", "audio", "stop_reason")
-"""Fields that say something without a text."""
+"""Fields that make a message valid without a text."""
 
 
 class ParsedMessage(NamedTuple):
-    """A message as engram has it."""
+    """A message in the form that engram stores."""
 
     role: Role
     text: str
-    """Empty where nothing in it is text."""
+    """Empty if the message has no text."""
     original: str | None
-    """JSON of what was sent; None where role and text say it all."""
+    """The JSON that was sent; None if it has nothing but the role and the text."""
 
 
 def parse_message(message: Mapping[str, Any], place: str = "") -> ParsedMessage:
-    """Return what a message of a chat API is here; `place` stands before a field's name in an error.
+    """Parse a chat API message. `field_path` is the prefix of field names in errors.
 
     Raises:
-        InvalidError: It has no role, content that no message has, or neither a text nor anything else to say.
+        InvalidError: It has no role, its content is invalid, or it has neither text nor other content.
     """
     role = _role(message, place)
     content = message.get("content")
@@ -77,7 +77,7 @@ def parse_message(message: Mapping[str, Any], place: str = "") -> ParsedMessage:
 
 
 def role_of_item(kind: object) -> Role | None:
-    """Return whose an item of the Responses API without a role is; None when it is none."""
+    """Return the role for the type of a Responses API item that has no role; None if the type is unknown."""
     if not isinstance(kind, str):
         return None
     if kind.endswith("_call_output"):
@@ -98,7 +98,7 @@ def _role(message: Mapping[str, Any], place: str) -> Role:
 
 
 def _spoken(message: Mapping[str, Any], place: str) -> str:
-    """Return the text of a message whose content has none: a refusal, what was spoken, or what a tool returned."""
+    """Return the text of a message whose content has none: a refusal, an audio transcript, or a tool's output."""
     refusal, audio, output = message.get("refusal"), message.get("audio"), message.get("output")
     spoken = refusal or (audio.get("transcript") if isinstance(audio, dict) else None) or output
     if isinstance(spoken, list):
@@ -107,14 +107,14 @@ def _spoken(message: Mapping[str, Any], place: str) -> str:
 
 
 class _Piece(NamedTuple):
-    """A text, and whether it is one of those that citations have cut a text into."""
+    """A text, and whether it has citations, which split a text into fragments."""
 
     text: str
     is_cited: bool
 
 
 def _runs(pieces: Iterator[_Piece | None]) -> Iterator[str]:
-    """Yield texts; those that follow one another are one when there are citations among them."""
+    """Yield the texts. Adjacent fragments are joined if one of them has citations."""
     run: list[_Piece] = []
     for piece in (*pieces, None):
         if piece is not None:
@@ -128,7 +128,7 @@ def _runs(pieces: Iterator[_Piece | None]) -> Iterator[str]:
 
 
 def _parts(parts: Sequence[Any], place: str) -> Iterator[_Piece | None]:
-    """Yield the texts of parts in their order, and None for each that is something else."""
+    """Yield the texts of `parts` in order, and None for each part that is not text."""
     for number, part in enumerate(parts):
         if not isinstance(part, dict):
             raise InvalidError(
@@ -166,16 +166,16 @@ def _part(part: Mapping[str, Any], place: str) -> Iterator[_Piece | None]:
 def _text(part: Mapping[str, Any], key: str, place: str) -> str:
     text = part.get(key)
     if isinstance(text, dict):
-        text = text.get("value")  # so have the messages of OpenAI's Assistants API
+        text = text.get("value")  # the form of OpenAI's Assistants API
     if not isinstance(text, str):
         raise InvalidError(f"{place}.{key} is {'missing' if key not in part else _noun(part[key])}; it takes a string")
     return text
 
 
 def _says_something(message: Mapping[str, Any]) -> bool:
-    """Return whether a message without a text has something else: calls, a picture, an empty result of a tool.
+    """Return whether a message without text has other content: tool calls, an image, or an empty tool result.
 
-    An assistant may say nothing at all: models do, and the conversation is sent on with it.
+    An assistant's message may be empty: models produce such messages, and clients send them back with the conversation.
     """
     content = message.get("content")
     return (
@@ -193,7 +193,7 @@ def _lack(message: Mapping[str, Any]) -> str:
 
 
 def without_text(kept: Mapping[str, Any], text: str) -> Mapping[str, Any]:
-    """Return a message with `TEXT` where its text stands in one piece."""
+    """Return a message with `TEXT_PLACEHOLDER` wherever its text occurs in one piece."""
     content = kept.get("content")
     if not text or not content:
         return kept
@@ -205,7 +205,7 @@ def without_text(kept: Mapping[str, Any], text: str) -> Mapping[str, Any]:
 
 
 def has_text(part: Mapping[str, Any], text: object) -> bool:
-    """Return whether `text` is what a part of text says."""
+    """Return whether `part` is a text part whose text is `text`."""
     return part.get("type", "text") in _TEXTS and part.get("text") == text
 
 

@@ -1,4 +1,4 @@
-"""Giving a message back: as it was sent, or in the shape that OpenAI's or Anthropic's API takes."""
+"""Renders a stored message as it was sent, or in the format of OpenAI's or Anthropic's API."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
@@ -15,38 +15,38 @@ Dialect = Literal["openai", "anthropic"]
 Message = dict[str, Any]
 
 REASONING: Final = ("reasoning_content", "reasoning", "reasoning_details")
-"""What a model thought, as servers that speak OpenAI's protocol name it: some refuse a call of a tool that comes back without."""
+"""Names of the reasoning field in OpenAI-compatible servers. Some reject a tool call that is sent back without it."""
 
 _ASKED: Final = frozenset(
     {"role", "content", "refusal", "audio", "function_call", "tool_calls", "tool_call_id", *REASONING}
 )
-"""Fields that a request to OpenAI's Chat Completions, or to a server that speaks it, takes back."""
+"""Fields that a request to OpenAI's Chat Completions, or to a compatible server, accepts."""
 
 
 class Row(Protocol):
-    """The part of a stored message that is looked at."""
+    """The fields of a stored message that rendering needs."""
 
     @property
     def role(self) -> Role:
-        """Whose it is here."""
+        """The role in engram."""
 
     @property
     def name(self) -> str | None:
-        """Who speaks, where the role does not say it."""
+        """The name of the speaker, if it has one."""
 
     @property
     def text(self) -> str:
-        """What it says; empty where nothing in it is text."""
+        """The text; empty if the message has none."""
 
     @property
     def original(self) -> str | None:
-        """What was sent, as `take` keeps it."""
+        """The message as it was sent, in the form that `parse_message` stores."""
 
 
 def restore(original: str, text: str) -> Any:
     """Return a message as it was sent, less `id`, `name`, `timestamp`, `metadata` and `data`."""
     message = msgspec.json.decode(original)
-    if not isinstance(message, dict):  # imported so
+    if not isinstance(message, dict):  # an import may have stored any JSON
         return message
     content = message.get("content")
     if content == TEXT:
@@ -59,7 +59,7 @@ def restore(original: str, text: str) -> Any:
 
 
 def as_sent(row: Row) -> Message:
-    """Return a stored message as it was sent, as far as it is sound, with its `name`: that says which function was called."""
+    """Return a stored message as it was sent, without invalid parts. It includes `name`, which identifies the called function."""
     plain = {"role": row.role, "content": row.text}
     sent = plain if row.original is None else sanitize_message(restore(row.original, row.text)) or plain
     if row.name is not None:
@@ -68,14 +68,12 @@ def as_sent(row: Row) -> Message:
 
 
 def original_messages(row: Row, dialect: Dialect) -> Sequence[Message]:
-    """Return a stored message as a request to that API has it.
+    """Render a stored message for a request to the API of `dialect`.
 
-    One that was sent in this dialect comes back as it was, calls, results and pictures included; one of another is
-    translated. For OpenAI (Chat Completions) the results of several tools are several messages. What a dialect has no
-    words for (signed thinking, calls of a server's own tools, sounds) is left out of a translation, so there may be none.
-
-    For Anthropic a result of a tool is a user's message, and has to stand right behind its call: whoever puts messages
-    together joins those of one role. A `system` message keeps its role in both.
+    A message that was sent in this dialect is returned as it was, with its tool calls, results and images. Any other is translated.
+    For OpenAI (Chat Completions), each tool result becomes a message of its own. Content without an equivalent in the dialect (signed
+    thinking, calls of server-side tools, audio) is dropped, so the result may be empty. For Anthropic, a tool result is a user message
+    that must directly follow its call, so the caller has to merge consecutive messages of one role. A `system` message keeps its role.
     """
     sent = as_sent(row)
     if dialect == "anthropic":
@@ -91,9 +89,9 @@ def original_messages(row: Row, dialect: Dialect) -> Sequence[Message]:
 
 
 def _asked(sent: Message) -> Message:
-    """Return a message of an answer as the next request takes it."""
+    """Reduce a message from a response to the fields that a request accepts."""
     message = {key: value for key, value in sent.items() if key in _ASKED or key == "name"}
-    if message.get("tool_calls") == []:  # as some SDKs and servers say that there are none; the API refuses it
+    if message.get("tool_calls") == []:  # some SDKs and servers send this for no calls, but the API rejects it
         del message["tool_calls"]
     if isinstance(message.get("audio"), dict):
         message["audio"] = {"id": message["audio"].get("id")}
@@ -101,7 +99,7 @@ def _asked(sent: Message) -> Message:
 
 
 def _for_openai(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
-    """Yield results of tools first: they have to stand right behind their calls."""
+    """Convert blocks to OpenAI messages. Tool results come first, as they must directly follow their calls."""
     blocks = list(_uncut(blocks))
     for block in blocks:
         if block["type"] == "tool_result":
@@ -119,7 +117,7 @@ def _for_openai(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
 
 
 def _uncut(blocks: Sequence[Block]) -> Iterator[Block]:
-    """Yield blocks; texts that follow one another are one where citations have cut it into them."""
+    """Yield the blocks, joining adjacent text blocks that citations have split."""
     for is_text, some in groupby(blocks, lambda block: block.get("type", "text") == "text"):
         run = list(some)
         if is_text and any(block.get("citations") for block in run):

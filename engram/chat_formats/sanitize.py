@@ -1,7 +1,7 @@
-"""What readers can go by in a stored message. It may be any JSON: messages are kept as they were sent, and imported.
+"""Removes malformed fields and parts from a stored message. It may be any JSON: messages are stored as they were sent or imported.
 
-A field or part of another shape than the chat APIs give it is left out, as they would refuse it. What no reader looks into
-may be anything.
+A field or part that does not have the shape of the chat APIs is dropped, as they would reject it. Fields that engram never reads are
+not checked.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,7 +14,7 @@ Message = dict[str, Any]
 
 
 class _Called(Struct):
-    """What a call calls."""
+    """The function of a tool call."""
 
     name: str | None = None
     arguments: str | dict[str, Any] | None = None
@@ -30,7 +30,7 @@ class _Call(Struct):
 
 
 class _Fields(Struct):
-    """The fields of a message that are looked into."""
+    """The fields of a message that engram reads."""
 
     role: str = ""
     name: str | None = None
@@ -125,7 +125,7 @@ _SOURCES: Final[Mapping[str | None, type[Struct]]] = {
 
 
 def sanitize_message(message: object) -> Message:
-    """Return a message of a chat API without the fields and parts that have another shape there."""
+    """Return a chat API message without its malformed fields and parts."""
     if not isinstance(message, dict):
         return {}
     if not _fits(message, _Fields):
@@ -151,9 +151,9 @@ def _is_sound(part: Message) -> bool:
 
 
 def _part(part: Message) -> Message:
-    """Return a sound part with the parts in it, and with its text as a text."""
+    """Sanitize the parts nested in a valid part, and convert its text to a string."""
     text, source = part.get("text"), part.get("source")
-    if isinstance(text, dict):  # so have the messages of OpenAI's Assistants API
+    if isinstance(text, dict):  # the form of OpenAI's Assistants API
         value = text.get("value")
         part = {**part, "text": value if isinstance(value, str) else ""}
     if isinstance(source, dict):
