@@ -1,5 +1,5 @@
-"""What is true now, what was, and which message says so.
+"""Statements about people and things: what is true now, what was true, and the source message of each.
 
-An agent states that a subject has a relation to an object; the statement is a record in the log. Nothing is ever marked as outdated: what
-holds at a time is worked out when it is read, from all statements that are there. So if a false one is forgotten, the one before it holds again.
+An agent states that a subject has a relation to an object, and the statement is stored as a record in the log. Nothing is marked as
+outdated: validity is computed on every read from the existing statements. So forgetting a false statement restores the one before it.
 """

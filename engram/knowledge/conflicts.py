@@ -1,4 +1,4 @@
-"""Knowledge of many sessions as one: who says what, and where they disagree. Pure."""
+"""Combines the statements of many sessions, and finds those that contradict one another. Pure."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -11,16 +11,16 @@ from engram.knowledge.statements import SourcedStatement, ValidityPeriod, by_top
 
 
 class Conflict(NamedTuple):
-    """A subject of which different things are said, although there is one object at a time."""
+    """A subject with several current objects for a relation that allows only one."""
 
     subject: str
     relation: str
     held: Sequence[ValidityPeriod]
-    """What is said, by name."""
+    """The contradicting periods, sorted by object."""
 
 
 def named_by(said: Iterable[SourcedStatement], user_id: str | None) -> list[SourcedStatement]:
-    """Return the statements of a session as others read them: the user has a name there; without one, what is about the user is left out."""
+    """Prepare a session's statements for other readers: the user's empty subject becomes `user_id`. Without an id, those are dropped."""
     if user_id is None:
         return [each for each in said if each.statement.subject]
     return [
@@ -32,9 +32,9 @@ def named_by(said: Iterable[SourcedStatement], user_id: str | None) -> list[Sour
 
 
 def conflicts(said: Iterable[SourcedStatement], speakers: Mapping[str, str], at_ms: int) -> list[Conflict]:
-    """Return where speakers, given by session id, say different things last, or where the latest two things begin at the same time.
+    """Return the topics on which the current statements of different speakers disagree, or whose latest objects begin at the same time.
 
-    What one speaker says later is a change, and no conflict.
+    `speakers` maps session ids to speakers. A later statement of the same speaker is a change, not a conflict.
     """
     groups = by_topic(each for each in said if each.statement.replaces)
     found = (_conflict(group, speakers, at_ms) for _, group in sorted(groups.items()))

@@ -1,11 +1,10 @@
-"""Statements that people make about themselves and others, found without a model. Pure.
+"""Rule-based extraction of the statements that people make about themselves and others. Pure.
 
-Precision comes before number: a false statement is worse than none. Most messages are left after a look for some words; of the others only the
-clauses around these words are read. English alone: in other languages, clients state what is true.
+The rules favour precision over recall: a false statement is worse than none. Messages without a trigger word are skipped, and in the
+others only the clauses with such a word are read. Only English is supported; for other languages, clients add statements themselves.
 
-What people state in their messages, as statements. Pure.
-
-Nothing of it is stored: it follows from the messages, so a write costs nothing, and it is forgotten with its message.
+Extracted statements are not stored. They are derived from the messages, so they add no cost to a write, and are forgotten with their
+message.
 """
 
 import re
@@ -18,13 +17,13 @@ from engram.projections.primary.rows import MessageRow
 from engram.projections.state_machine.state import ENTRY_BITS
 
 CHARACTERS_MAX: Final = 16_384
-"""Of a message: what stands behind it is mostly pasted."""
+"""How much of a message is read: the rest of a longer one is usually pasted text."""
 
 FOUND_MAX: Final = 32
-"""In one message."""
+"""Limit of statements that are extracted from one message."""
 
 _NAME: Final = r"[A-Z][\w'&-]*(?: [A-Z][\w'&-]*){0,3}"
-"""Words with capitals: an object ends at the first small word behind them."""
+"""Capitalized words: an object ends at the first lower-case word."""
 
 _KIN: Final = (
     "sister|brother|mother|mom|mum|father|dad|son|daughter|wife|husband|partner|girlfriend|boyfriend|fiancée?|aunt|uncle|cousin|niece|nephew|"
@@ -50,14 +49,14 @@ class Found(NamedTuple):
     """A statement in a message."""
 
     subject: str
-    """Empty: who speaks."""
+    """Empty: the speaker."""
     relation: str
     object: str
     quote: str
 
 
 class _Rule(NamedTuple):
-    """A pattern with the groups `object` and, if it is not about who speaks, `subject`; `kin` ends the relation."""
+    """A pattern with the group `object`, and `subject` unless the speaker is meant. The group `kin` is appended to the relation."""
 
     pattern: re.Pattern[str]
     relation: str
@@ -138,11 +137,11 @@ _NO_NAMES: Final = frozenset(
         "Sunday",
     ]
 )
-"""Words with a capital at the beginning of a sentence that name nobody."""
+"""Words that may be capitalized, as at the start of a sentence, but are not names."""
 
 
 def statements_in(text: str) -> list[Found]:
-    """Return what a message of a person states."""
+    """Extract the statements from the text of a person's message."""
     if _worth_reading.search(text, 0, CHARACTERS_MAX) is None:
         return []
     plain = _code.sub(lambda code: " " * len(code[0]), text[:CHARACTERS_MAX])
@@ -170,11 +169,11 @@ def _stated(clause: str) -> Iterator[Found]:
 
 
 _PLACES: Final = 2**15
-"""Messages of one entry are told apart by so many places."""
+"""Number of distinct positions for the messages of one log entry."""
 
 
 def found_in(message: MessageRow) -> list[SourcedStatement]:
-    """Return what a message of a person states; who speaks is the user, unless the message has a name."""
+    """Extract the statements from a message with the role `user`. The speaker is the message's `name` if it has one, else the user."""
     if message.role != "user":
         return []
     first = (message.log_index << ENTRY_BITS) + message.ordinal % _PLACES * FOUND_MAX

@@ -1,4 +1,4 @@
-"""What is known as a graph: who is named, what is related to what, and how one leads to another. Pure."""
+"""Statements as a graph: entities, the edges between them, shortest paths, and Graphviz output. Pure."""
 
 import json
 from collections import defaultdict, deque
@@ -9,7 +9,7 @@ from engram.knowledge.normalization import USER, name_key, relation_key
 from engram.knowledge.statements import ValidityPeriod
 
 HOPS_MAX: Final = 6
-"""Longest path that is looked for: what is further away has nothing to do with one another."""
+"""Longest path that is searched: entities further apart count as unrelated."""
 
 EntityType = Literal["Person", "Organization", "Place", "Other"]
 Direction = Literal["Outgoing", "Incoming"]
@@ -22,11 +22,11 @@ _TYPES: Final[Mapping[str, tuple[EntityType, EntityType]]] = {
     **dict.fromkeys(("knows", "married to", "has friend", "has partner", "has wife", "has husband"), _PERSONS),
     **dict.fromkeys(("has sister", "has brother", "has mother", "has father", "has son", "has daughter"), _PERSONS),
 }
-"""What the subject and the object of a relation are."""
+"""The entity types of the subject and the object, by relation."""
 
 
 class Entity(NamedTuple):
-    """Something that statements name."""
+    """A subject or object of statements."""
 
     name: str
     type: EntityType
@@ -50,7 +50,7 @@ def name_of(subject: str) -> str:
 
 
 def entities(held: Iterable[ValidityPeriod]) -> list[Entity]:
-    """Return what is named, in order of appearance and as it was first written. Of several types the latest counts."""
+    """Return the entities in order of appearance, each in its first spelling. Of several types, the latest wins."""
     found: dict[str, Entity] = {}
     for each in held:
         of_subject, of_object = _TYPES.get(relation_key(each.relation), ("Other", "Other"))
@@ -63,7 +63,7 @@ def entities(held: Iterable[ValidityPeriod]) -> list[Entity]:
 
 
 def related(held: Sequence[ValidityPeriod], name: str) -> list[Step]:
-    """Return what is said of a name, and then what names it, each in the order given."""
+    """Return the outgoing edges of a name, then the incoming ones, each in the given order."""
     key = name_key(name)
     outgoing = [Step(each, "Outgoing") for each in held if name_key(name_of(each.subject)) == key]
     return [*outgoing, *(Step(each, "Incoming") for each in held if name_key(each.object) == key)]
@@ -72,9 +72,9 @@ def related(held: Sequence[ValidityPeriod], name: str) -> list[Step]:
 def path(
     held: Sequence[ValidityPeriod], start: str, end: str, *, is_directed: bool = True
 ) -> list[ValidityPeriod] | None:
-    """Return the fewest statements that lead from one name to another, the earliest of equals; None: there is no way.
+    """Return the shortest path from one name to another, the earliest of equal length; None if there is none.
 
-    `is_directed`: only from subjects to objects. A way from a name to itself is empty.
+    `is_directed`: follow edges only from subject to object. The path from a name to itself is empty.
     """
     steps = _steps(held, is_directed=is_directed)
     first, last = name_key(start), name_key(end)
@@ -92,7 +92,7 @@ def path(
 
 
 def _steps(held: Iterable[ValidityPeriod], *, is_directed: bool) -> Mapping[str, Sequence[tuple[str, ValidityPeriod]]]:
-    """Return for each name where statements lead from it."""
+    """Return the neighbours of each name, each with the period that connects them."""
     steps: defaultdict[str, list[tuple[str, ValidityPeriod]]] = defaultdict(list)
     for each in held:
         subject, thing = name_key(name_of(each.subject)), name_key(each.object)
@@ -118,5 +118,5 @@ def _lines(held: Sequence[ValidityPeriod]) -> Iterator[str]:
 
 
 def _quoted(text: str) -> str:
-    """Return a text as DOT takes it, which has the escapes of JSON for quotes, backslashes and line breaks."""
+    """Quote a text for DOT, which escapes quotes, backslashes and line breaks as JSON does."""
     return json.dumps(text, ensure_ascii=False)

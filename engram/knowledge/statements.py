@@ -1,4 +1,4 @@
-"""Statements, and from when to when each holds. Pure."""
+"""Statements, and the periods in which they are valid. Pure."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -14,7 +14,7 @@ COLLECTION: Final = "knowledge"
 """The collection of records that statements are kept in."""
 
 By = Literal["client", "rules"]
-"""Who says that a statement holds: a client stated it, or rules found it in a message."""
+"""The origin of a statement: a client added it, or rules extracted it from a message."""
 
 Topic = tuple[str, str]
 """Subject and relation, as they are compared: only statements with the same topic can end one another."""
@@ -33,9 +33,9 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """None: since it was stated."""
     valid_to_ms: int | None = None
     session_id: str | None = None
-    """In a user's home: the session of the message that says it."""
+    """In a user's home session: the session of the source message."""
     message_id: str | None = None
-    """In a user's home: the message that says it. In a session, the record itself has it."""
+    """In a user's home session: the source message. In a session, the record itself has it."""
 
 
 class SourcedStatement(NamedTuple):
@@ -44,7 +44,7 @@ class SourcedStatement(NamedTuple):
     statement: Statement
     statement_id: str
     slot: int
-    """Place in the log."""
+    """Position in the log."""
     log_index: int
     at_ms: int
     """When it was stated first."""
@@ -53,7 +53,7 @@ class SourcedStatement(NamedTuple):
     message_id: str | None = None
     by: By = "client"
     quote: str = ""
-    """Of rules: the words of the message that say it."""
+    """For an extracted statement: the words that it was extracted from."""
 
     @property
     def from_ms(self) -> int:
@@ -64,20 +64,20 @@ class SourcedStatement(NamedTuple):
 
 
 class ValidityPeriod(NamedTuple):
-    """What held for a time: equal statements that follow one another are one, with several sources."""
+    """A period in which a statement is true. Consecutive equal statements form one period with several sources."""
 
     subject: str
     relation: str
     object: str
     from_ms: int
     to_ms: int | None
-    """The first moment at which it held no more; None: no end is known."""
+    """The exclusive end; None: no end is known."""
     sources: Sequence[SourcedStatement]
     """In the order in which they begin to hold. There is at least one."""
 
     @property
     def slot(self) -> int:
-        """Place in the log of the first statement that says it: the order of lists."""
+        """The log position of its first source, by which lists are sorted."""
         return min(said.slot for said in self.sources)
 
     def holds_at(self, at_ms: int) -> bool:
@@ -96,7 +96,7 @@ _decoder = msgspec.json.Decoder(Statement)
 
 
 def statement_from_row(row: RecordRow, session_id: str = "") -> SourcedStatement:
-    """Return the statement of a record, which stands in the session `session_id`."""
+    """Decode the statement in a record of the session `session_id`."""
     statement = _decoder.decode(row.value)
     message_id = row.message_id or statement.message_id
     place = statement.session_id or session_id
@@ -104,12 +104,12 @@ def statement_from_row(row: RecordRow, session_id: str = "") -> SourcedStatement
 
 
 def topic_of(statement: Statement) -> Topic:
-    """Return what a statement is about."""
+    """Return the normalized subject and relation of a statement."""
     return name_key(statement.subject), relation_key(statement.relation)
 
 
 def by_topic(said: Iterable[SourcedStatement]) -> dict[Topic, list[SourcedStatement]]:
-    """Return statements by what they are about, in the order given."""
+    """Group statements by topic, keeping their order."""
     groups: defaultdict[Topic, list[SourcedStatement]] = defaultdict(list)
     for each in said:
         groups[topic_of(each.statement)].append(each)
@@ -117,13 +117,13 @@ def by_topic(said: Iterable[SourcedStatement]) -> dict[Topic, list[SourcedStatem
 
 
 def history(said: Iterable[SourcedStatement]) -> list[ValidityPeriod]:
-    """Return all that ever held, in log order. A client's statement that held for no known time begins at its end."""
+    """Return all validity periods, in log order. A client's statement without a known duration begins at its end."""
     held = [found for group in by_topic(said).values() for found in _history_of(group)]
     return sorted(held, key=attrgetter("slot"))
 
 
 def _history_of(group: list[SourcedStatement]) -> Iterator[ValidityPeriod]:
-    """Yield what statements with one subject and relation say."""
+    """Yield the validity periods of statements with the same subject and relation."""
     if len(group) == 1:  # most have no history
         [said] = group
         yield from _joined([(said, said.statement.valid_to_ms)])
@@ -162,7 +162,7 @@ def _ends(group: Sequence[SourcedStatement]) -> list[int | None]:
 
 
 def _joined(ended: Iterable[tuple[SourcedStatement, int | None]]) -> Iterator[ValidityPeriod]:
-    """Yield what statements with the same object say, given with their ends: those that touch are one."""
+    """Merge statements with the same object, each given with its end time, into periods. Those that touch or overlap form one."""
     held: ValidityPeriod | None = None
     for said, to_ms in ended:
         if held is not None and (held.to_ms is None or said.from_ms <= held.to_ms):
