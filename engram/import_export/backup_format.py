@@ -38,7 +38,7 @@ _PREFIX = struct.Struct(">II")
 
 
 class Head(msgspec.Struct, frozen=True, kw_only=True, tag="head"):
-    """Where a backup comes from."""
+    """The first frame of a backup: its origin."""
 
     engram: str
     """The version that wrote it."""
@@ -64,7 +64,7 @@ class Rows(msgspec.Struct, frozen=True, kw_only=True, tag="rows"):
                 Entry(term=term, index=index, kind=EntryKind(kind), data=data) for index, term, kind, data in self.rows
             ]
         except ValueError as error:
-            raise CorruptionError(f"a row of the backup cannot be one of a log: {error}") from None
+            raise CorruptionError(f"a row of the backup is not a valid log entry: {error}") from None
 
 
 class Tail(msgspec.Struct, frozen=True, kw_only=True, tag="tail"):
@@ -86,7 +86,7 @@ _decoder: msgspec.msgpack.Decoder[Frame] = msgspec.msgpack.Decoder(Frame)
 
 
 class BackupWriter:
-    """Makes the bytes of a backup, part by part."""
+    """Encodes a backup, frame by frame."""
 
     def __init__(self) -> None:
         self._sha256 = hashlib.sha256()
@@ -152,7 +152,7 @@ class BackupReader:
             CorruptionError: It ends too early.
         """
         if self._at + len(self._pending) == 0:
-            raise CorruptionError(f"this is no backup of engram: {describe_file_type(b'')}")
+            raise CorruptionError(f"this is not an engram backup: {describe_file_type(b'')}")
         if self.tail is None:
             raise CorruptionError(f"the backup ends too early, at byte {self._at + len(self._pending)}: it was cut off")
         if self._pending:
@@ -164,9 +164,9 @@ class BackupReader:
             return False
         if not self._pending.startswith(MAGIC):
             if self._pending.startswith(MAGIC.rstrip(b"1\n")):
-                raise CorruptionError("this backup is of a version that is not known here: a newer engram wrote it")
+                raise CorruptionError("this backup has an unknown format version: a newer engram wrote it")
             raise CorruptionError(
-                f"this is no backup of engram: {describe_file_type(bytes(self._pending[:BEGINNING_BYTES]))}"
+                f"this is not an engram backup: {describe_file_type(bytes(self._pending[:BEGINNING_BYTES]))}"
             )
         self._pass(len(MAGIC))
         return True

@@ -58,7 +58,7 @@ async def rows_at_one_index(log: CopiedLog, after: int = 0) -> AsyncGenerator[Se
             after = rows[-1].index
         if log.rewrites == rewrites:
             return
-    raise OverloadedError("rows are erased all the time: try again when fewer deletions are under way")
+    raise OverloadedError("rows keep being erased during the copy: try again when fewer deletions are under way")
 
 
 class Erased(Protocol):
@@ -116,7 +116,7 @@ class _Folded:
 async def export(
     log: CopiedLog, ledger: PrimaryStore, head: ExportHead, tenant: str, *, only_deletions: bool = False
 ) -> AsyncGenerator[bytes]:
-    """Yield the bytes of an export of one tenant's events in `log` as `head` says, up to the applied index at the start or later.
+    """Yield the bytes of an export of one tenant's events in `log` as selected by `head`, up to the applied index at the start or later.
 
     `only_deletions`: only what was deleted, without any content.
     Entries without events are left out (the log's own, and erased ones), and entries that had no effect: an import would

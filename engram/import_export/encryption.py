@@ -53,7 +53,7 @@ def _keys(path: Path, what: str, made: Callable[[str], Any]) -> Sequence[Any]:
             try:
                 keys.append(made(line))
             except (pyrage.RecipientError, pyrage.IdentityError) as error:
-                raise ConfigError(f"line {number} of {path} is no {what}: {error}") from None
+                raise ConfigError(f"line {number} of {path} is not a {what}: {error}") from None
     if not keys:
         raise ConfigError(f"{path} has no {what}")
     return keys

@@ -157,7 +157,7 @@ class ExportReader:
                 raise self._damaged("ends too early: it was cut off")
             self._take(line)
         if self.head is None:
-            raise CorruptionError(f"this is no export of engram: {describe_file_type(b'')}")
+            raise CorruptionError(f"this is not an engram export: {describe_file_type(b'')}")
         if self.end is None:
             raise CorruptionError(f"the export ends too early, after line {self._number}: it was cut off")
         return self.end
@@ -169,7 +169,7 @@ class ExportReader:
             entry = self._decode(line)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
             if self.head is None and not line.startswith(_BEGINNING):
-                raise CorruptionError(f"this is no export of engram: {describe_file_type(line)}") from None
+                raise CorruptionError(f"this is not an engram export: {describe_file_type(line)}") from None
             raise self._damaged(f"cannot be read: {_reason(line, error)}") from None
         self._sha256.update(line)
         self._sha256.update(b"\n")
@@ -195,16 +195,16 @@ class ExportReader:
         if entry.index <= self._index:
             raise self._damaged(f"has entry {entry.index}, after entry {self._index}")
         if len({(event.tenant, event.session_id) for event in entry.events}) != 1:
-            raise self._damaged("has not one session: an entry holds events of exactly one")
+            raise self._damaged("does not have exactly one session: all events of an entry belong to the same")
         if len({event.at_ms for event in entry.events}) != 1:
-            raise self._damaged("has not one time: the events of an entry were recorded together")
+            raise self._damaged("does not have exactly one time: the events of an entry were recorded together")
         self._index = entry.index
         self._entries += 1
         self._events += len(entry.events)
 
     def _checked(self, end: ExportEnd) -> ExportEnd:
         if end.sha256 != self._sha256.hexdigest():
-            raise self._damaged("has another SHA-256 than the lines before it: one of them was changed")
+            raise self._damaged("has a SHA-256 that does not match the lines before it: one of them was changed")
         if (end.entries, end.events) != (self._entries, self._events) or end.index < self._index:
             raise self._damaged(
                 f"says {end.entries} entries and {end.events} events; there are {self._entries} and {self._events}"

@@ -69,14 +69,14 @@ class Importer:
         before = self._checked or head
         if head.after > self._index:
             raise InvalidError(
-                f"the export begins after log entry {head.after}, and there is nothing before it but entry "
+                f"the export begins after log entry {head.after}, but the earlier exports end at entry "
                 f"{self._index}: name the exports before it first"
             )
         if (head.store_id, head.session_id, head.user_id) != (before.store_id, before.session_id, before.user_id):
             raise InvalidError("the exports are not of the same store and the same sessions: they do not go together")
         if head.after < self._index:
             raise InvalidError(
-                f"the export begins after log entry {head.after}, but entry {self._index} was there before"
+                f"the export begins after log entry {head.after}, but entry {self._index} is already imported"
             )
         self._checked = head
 

@@ -215,7 +215,7 @@ class OnlineImporter:
     ) -> tuple[list[_Planned], EngramError | None]:
         """Return the plans for the first of `lines`, and the error in the line after them, if there is one.
 
-        `graves` gets the sessions whose users were forgotten here.
+        The sessions whose users were forgotten here are added to `session_tombstones`.
         """
         entries = [Decoded(0, events) for line in lines for events in (line.events, _formerly(line))]
         now_ms = self._clock.now_ms()

@@ -1,9 +1,9 @@
-"""Compare an entry of an export with the state of this node: which events are new, and which are left out.
+"""Compares an entry of an export with the state of this node, to decide which events are recorded and which are skipped. Pure.
 
-Pure. Ids and times are those of the source. So known events can be recognized, and what was made after a deletion is
-kept. Importing the same export again records nothing.
+Ids and times are those of the source, so existing events are recognized, and data that was created after a deletion is kept.
+Importing the same export again records nothing.
 
-Users in an import: those who were forgotten here do not come back, and those who were forgotten in the source are forgotten here. Pure.
+Users who were forgotten here are not restored, and users who were forgotten in the source are forgotten here too.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -53,21 +53,21 @@ class ImportStatus(StrEnum):
     """What an import does with an event, and why."""
 
     NEW = "new"
-    THERE = "there"
-    """It is known here, or its effect was undone since."""
+    ALREADY_PRESENT = "there"
+    """It already exists here, or its effect was undone since."""
     FORGOTTEN = "forgotten"
     """Its subject was deleted here since."""
-    FOREIGN = "foreign"
+    INAPPLICABLE = "foreign"
     """Useless here: vectors of another model, a summary of missing messages, a worker's failure, a deletion of nothing."""
-    UNWANTED = "unwanted"
+    SKIPPED_DELETION = "unwanted"
     """A deletion, where deletions are to be left out."""
 
 
 _STATUSES: Final = {
     Outcome.ACCEPTED: ImportStatus.NEW,
-    Outcome.DUPLICATE: ImportStatus.THERE,
+    Outcome.DUPLICATE: ImportStatus.ALREADY_PRESENT,
     Outcome.DELETED: ImportStatus.FORGOTTEN,
-    Outcome.UNKNOWN: ImportStatus.FOREIGN,
+    Outcome.UNKNOWN: ImportStatus.INAPPLICABLE,
 }
 
 
@@ -103,11 +103,11 @@ def plan_entry(scene: TargetState, events: Sequence[Event], deletions: Deletions
         if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
             status = ImportStatus.NEW  # it keeps the position of a deleted message
         if isinstance(event, MessageEmbedded):
-            status, event = _vectors(life, event, arriving.get(event.message_id), scene.space)  # noqa: PLW2901 - as it is here
+            status, event = _vectors(life, event, arriving.get(event.message_id), scene.space)  # noqa: PLW2901 - adapted to this node
         if isinstance(event, RecordPut | RecordDeleted | SessionDeleted):
-            event = _adapted(life, event)  # noqa: PLW2901 - as it is here
+            event = _adapted(life, event)  # noqa: PLW2901 - adapted to this node
         if isinstance(event, MessagesSummarized):
-            status, event = _summary(life, event, arriving.keys())  # noqa: PLW2901 - as it is here
+            status, event = _summary(life, event, arriving.keys())  # noqa: PLW2901 - adapted to this node
         if isinstance(event, MessageAppended) and status is not ImportStatus.FORGOTTEN:
             arriving[event.message_id] = event
         statuses.append(status)
@@ -117,7 +117,7 @@ def plan_entry(scene: TargetState, events: Sequence[Event], deletions: Deletions
 
 
 def sort_known(scene: TargetState, events: Sequence[Event], deletions: Deletions) -> EntryPlan | None:
-    """Return a result without new events if the session of `scene` has all that the entry says; else None."""
+    """Return a plan without new events if the session of `target` already has all content of the entry; else None."""
     statuses = [_status(scene, event, deletions) for event in events if not isinstance(event, SessionCreated)]
     if not statuses or ImportStatus.NEW in statuses:
         return None
@@ -137,10 +137,10 @@ def needs_earlier(life: SessionState | None, events: Sequence[Event]) -> bool:
 
 def _status(scene: TargetState, event: Event, deletions: Deletions) -> ImportStatus:
     if deletions == "skip" and isinstance(event, DELETIONS):
-        return ImportStatus.UNWANTED
+        return ImportStatus.SKIPPED_DELETION
     life, rules = scene.life, RULES[type(event)]
     if scene.by_id and life is not None and isinstance(event, MessageAppended) and event.message_id in life.messages:
-        return ImportStatus.THERE
+        return ImportStatus.ALREADY_PRESENT
     session_ms = thing_ms = scene.graves.get(Subject(event.tenant, event.session_id), NEVER)
     if thing := rules.grave(event):
         thing_ms = scene.graves.get(Subject(event.tenant, event.session_id, thing), NEVER)
@@ -156,13 +156,13 @@ def _vectors(
     """Return the status of vectors, and the vectors adapted to the message that is here."""
     known = None if life is None else life.messages.get(event.message_id)
     if known is not None and known.embedding == DONE and known.model == space.model:
-        return ImportStatus.THERE, event
+        return ImportStatus.ALREADY_PRESENT, event
     text = known.text if known is not None else None if arriving is None else arriving.text
     is_forgotten = life is not None and event.message_id in life.tombstones
     if text is None or is_forgotten or (arriving is not None and arriving.text != text):
-        return ImportStatus.FOREIGN, event
+        return ImportStatus.INAPPLICABLE, event
     if (event.model, event.dimension) != space or not _are_sound(event, text):
-        return ImportStatus.FOREIGN, event
+        return ImportStatus.INAPPLICABLE, event
     source_index = 0 if known is None else known.log_index
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=source_index)
 
@@ -186,12 +186,12 @@ def _summary(
     known = {} if life is None else life.messages
     newest = known.get(event.message_ids[-1]) if event.message_ids else None
     if life is None or newest is None:
-        return ImportStatus.NEW if arriving >= {*event.message_ids} else ImportStatus.FOREIGN, event
+        return ImportStatus.NEW if arriving >= {*event.message_ids} else ImportStatus.INAPPLICABLE, event
     covered = summaries.coverage(life, event, newest.log_index)
     if covered is None:
-        return ImportStatus.FOREIGN, event
+        return ImportStatus.INAPPLICABLE, event
     if summaries.summarized_at(life, covered) is not None:
-        return ImportStatus.THERE, event
+        return ImportStatus.ALREADY_PRESENT, event
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=newest.log_index)
 
 
@@ -253,7 +253,7 @@ def _made_ms(event: Event) -> int:
 
 
 def owners_in(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, Subject]]:
-    """Return the events of an entry that create a session of a user, each with the subject of that user's grave."""
+    """Return the events of an entry that create a session with a user, each with the subject of that user's tombstone."""
     return [
         (event, Subject(event.tenant, "", user_digest(event.tenant, event.user_id).hex()))
         for event in events
@@ -262,7 +262,7 @@ def owners_in(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, Subject
 
 
 def forgotten_in(events: Sequence[Event], graves: Mapping[Subject, int]) -> Mapping[Subject, int]:
-    """Return the sessions that an entry creates for users who were forgotten here since, and when they were."""
+    """Return the sessions that an entry creates for users who were later forgotten here, with the time of that deletion."""
     return {
         Subject(event.tenant, event.session_id): graves[user]
         for event, user in owners_in(events)
@@ -271,10 +271,10 @@ def forgotten_in(events: Sequence[Event], graves: Mapping[Subject, int]) -> Mapp
 
 
 def with_graves(arrived: EntryPlan, graves: Mapping[Subject, int]) -> EntryPlan:
-    """Return the result for an entry with a grave for each session in `graves`, which was never here.
+    """Return the plan, preceded by a tombstone for each session in `tombstones`. These sessions never existed here.
 
-    So the other entries of these sessions, which name no user, are recognized in any later part of the import. The event forgets no
-    user: it only has the hash of the session's name, where a `SessionDeleted` would have the name.
+    The other entries of these sessions name no user; the tombstone identifies them in any later part of the import. The event forgets
+    no user: it only has the hash of the session id, where a `SessionDeleted` would have the id itself.
     """
     deletions = [
         UserForgotten(
@@ -291,10 +291,10 @@ def with_graves(arrived: EntryPlan, graves: Mapping[Subject, int]) -> EntryPlan:
 
 
 def sort_user(lives: Iterable[SessionState], event: UserForgotten, deletions: Deletions) -> EntryPlan:
-    """Return how an import treats a user who was forgotten in the source. Sessions that were created here since stay."""
+    """Return the plan for a user who was forgotten in the source. Sessions that were created here since then are kept."""
     if deletions == "skip":
-        return EntryPlan([], [ImportStatus.UNWANTED])
+        return EntryPlan([], [ImportStatus.SKIPPED_DELETION])
     wanted = msgspec.structs.replace(event, made_before_ms=event.at_ms)
     if not any(is_owned(life, wanted) for life in lives):
-        return EntryPlan([], [ImportStatus.FOREIGN])
+        return EntryPlan([], [ImportStatus.INAPPLICABLE])
     return EntryPlan([wanted], [ImportStatus.NEW])

@@ -1,6 +1,6 @@
 """The lines of a file in any Unicode encoding, with line ends of Windows, empty lines, or no last line end.
 
-It also detects what a file is that is neither a backup nor an export: people mix up files, and curl saves error answers as files.
+It also detects what a file is that is neither a backup nor an export: people mix up files, and curl saves error responses as files.
 """
 
 import codecs
@@ -108,7 +108,7 @@ _KNOWN: Final = (
     (b"\xfd7zXZ\0", "compressed with xz: unpack it first"),
     (b"\x28\xb5\x2f\xfd", "compressed with zstd: unpack it first, with `zstd -d`"),
     (b"PK\x03\x04", "a ZIP archive: unpack it first"),
-    (b"<", "a page of the web: look where it was downloaded from"),
+    (b"<", "a web page: check where it was downloaded from"),
 )
 
 _TAR: Final = slice(257, 262)
@@ -116,7 +116,7 @@ _TAR: Final = slice(257, 262)
 
 
 class _Problem(msgspec.Struct):
-    """An error that a node answered."""
+    """An error response of a node."""
 
     type: str
     detail: str = ""
@@ -137,5 +137,5 @@ def describe_file_type(beginning: bytes) -> str:
         pass
     else:
         if problem.type.startswith("urn:engram:problem:"):
-            return f"it is an error that a node answered: {problem.detail}"
+            return f"it is an error response of a node: {problem.detail}"
     return f"it begins with {beginning.decode(errors='replace')[:SHOWN]!r}"

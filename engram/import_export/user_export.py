@@ -15,7 +15,7 @@ GAP_ENTRIES_MAX: Final = 8
 
 
 class Copied(Log, Protocol):
-    """A log that is copied."""
+    """The log that a user's entries are exported from."""
 
     @property
     def applied_index(self) -> int:
@@ -63,7 +63,7 @@ class EntriesOfUser:
 
 
 def _run(indexes: "array[int]") -> Sequence[int]:
-    """Return the first of some ascending indexes, up to a wide gap."""
+    """Return the leading indexes of an ascending array, up to the first gap wider than `GAP_ENTRIES_MAX`."""
     end = next(
         (place for place in range(1, len(indexes)) if indexes[place] - indexes[place - 1] > GAP_ENTRIES_MAX),
         len(indexes),

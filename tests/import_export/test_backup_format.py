@@ -60,7 +60,7 @@ def test_what_follows_the_end_is_noticed() -> None:
 
 
 def test_a_backup_of_another_version_is_told_apart_from_what_is_none() -> None:
-    with pytest.raises(CorruptionError, match="of a version that is not known here"):
+    with pytest.raises(CorruptionError, match="unknown format version"):
         read([MAGIC.replace(b"1", b"2")])
-    with pytest.raises(CorruptionError, match="this is no backup of engram"):
+    with pytest.raises(CorruptionError, match="this is not an engram backup"):
         read([b"PK\x03\x04 something else"])

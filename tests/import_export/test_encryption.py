@@ -137,8 +137,8 @@ def test_a_file_need_not_be_read_to_its_end(tmp_path: Path, key: Path) -> None:
     [
         ("", "keys.txt has no public key, which begins with age1"),
         ("# nothing\n", "keys.txt has no public key"),
-        (f"{PUBLIC}\n{PRIVATE}", "keys.txt is no public key, which begins with age1: "),
-        (PUBLIC.replace("zvk", "zvj"), "keys.txt is no public key"),
+        (f"{PUBLIC}\n{PRIVATE}", "keys.txt is not a public key, which begins with age1: "),
+        (PUBLIC.replace("zvk", "zvj"), "keys.txt is not a public key"),
     ],
 )
 def test_what_is_no_public_key_is_told_and_not_quoted(text: str, said: str, tmp_path: Path) -> None:
@@ -156,5 +156,5 @@ def test_a_public_key_opens_nothing(tmp_path: Path) -> None:
     path = tmp_path / "keys.txt"
     path.write_text(PUBLIC)
 
-    with pytest.raises(ConfigError, match=r"line 1 of .* is no private key, which begins with AGE-SECRET-KEY-1"):
+    with pytest.raises(ConfigError, match=r"line 1 of .* is not a private key, which begins with AGE-SECRET-KEY-1"):
         opened(EARLIER, path)

@@ -149,15 +149,15 @@ LINES = CONTENT.splitlines(keepends=True)
 @pytest.mark.parametrize(
     ("content", "said"),
     [
-        (CONTENT.replace(b"hello", b"hullo"), "line 4 of the export has another SHA-256"),
-        (b"".join([LINES[0], LINES[2], LINES[3]]), "line 3 of the export has another SHA-256"),
+        (CONTENT.replace(b"hello", b"hullo"), "line 4 of the export has a SHA-256 that does not match"),
+        (b"".join([LINES[0], LINES[2], LINES[3]]), "line 3 of the export has a SHA-256 that does not match"),
         (b"".join(LINES[:3]), "the export ends too early, after line 3: it was cut off"),
         (b"".join(LINES[:3])[:-9], "line 3 of the export ends too early: it was cut off"),
-        (b"", "this is no export of engram: it is empty"),
+        (b"", "this is not an engram export: it is empty"),
         (CONTENT + LINES[2], "line 5 of the export follows the end"),
         (b"".join([LINES[0], LINES[2], LINES[1], LINES[3]]), "line 3 of the export has entry 1, after entry 2"),
-        (b"not json\n", "this is no export of engram: it begins with 'not json'"),
-        (CONTENT.replace(b"engram-export", b"somebody-else"), "this is no export of engram: it begins with"),
+        (b"not json\n", "this is not an engram export: it begins with 'not json'"),
+        (CONTENT.replace(b"engram-export", b"somebody-else"), "this is not an engram export: it begins with"),
         (LINES[0].replace(b'"after"', b'"before"'), "line 1 of the export cannot be read"),
         (CONTENT.replace(b'"version":1', b'"version":2'), "is of version 2; this engram reads version 1"),
         (CONTENT.replace(b'"MessageAppended"', b'"MessageImagined"'), "line 2 of the export cannot be read"),
@@ -172,7 +172,7 @@ def test_an_entry_of_two_sessions_is_none() -> None:
     writer = ExportWriter()
     content = writer.begin(HEAD) + writer.add(1, [said("m1"), said("m1", session_id="other")])
 
-    with pytest.raises(CorruptionError, match="line 2 of the export has not one session"):
+    with pytest.raises(CorruptionError, match="line 2 of the export does not have exactly one session"):
         list(ExportReader().feed(content))
 
 
@@ -180,7 +180,7 @@ def test_an_entry_of_two_times_is_none() -> None:
     writer = ExportWriter()
     content = writer.begin(HEAD) + writer.add(1, [said("m1", at_ms=1), said("m2", at_ms=2)])
 
-    with pytest.raises(CorruptionError, match="line 2 of the export has not one time"):
+    with pytest.raises(CorruptionError, match="line 2 of the export does not have exactly one time"):
         list(ExportReader().feed(content))
 
 

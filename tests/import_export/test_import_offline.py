@@ -139,10 +139,13 @@ def behind(after: int, **changes: str) -> ExportHead:
 @pytest.mark.parametrize(
     ("exports", "said"),
     [
-        ([exported(ENTRIES, behind(1))], "begins after log entry 1, and there is nothing before it"),
-        ([exported(ENTRIES[:1]), exported(ENTRIES, behind(2))], "begins after log entry 2, and there is nothing"),
-        ([exported(ENTRIES[:2]), exported(ENTRIES, behind(1))], "after log entry 1, but entry 2 was there before"),
-        ([exported(ENTRIES), exported(ENTRIES)], "after log entry 0, but entry 3 was there before"),
+        ([exported(ENTRIES, behind(1))], "begins after log entry 1, but the earlier exports end"),
+        (
+            [exported(ENTRIES[:1]), exported(ENTRIES, behind(2))],
+            "begins after log entry 2, but the earlier exports end",
+        ),
+        ([exported(ENTRIES[:2]), exported(ENTRIES, behind(1))], "after log entry 1, but entry 2 is already imported"),
+        ([exported(ENTRIES), exported(ENTRIES)], "after log entry 0, but entry 3 is already imported"),
         ([exported(ENTRIES[:2]), exported(ENTRIES, behind(2, store_id="another"))], "not of the same store"),
         ([exported(ENTRIES[:2]), exported(ENTRIES, behind(2, session_id="s"))], "not of the same store"),
     ],

@@ -59,10 +59,10 @@ def test_lines_have_the_numbers_that_an_editor_shows() -> None:
         (b"\x28\xb5\x2f\xfd\0\0\0", "compressed with zstd: unpack it first, with `zstd -d`"),
         (b"all.jsonl".ljust(257, b"\0") + b"ustar  \0", "a tar archive"),
         (b"SQLite format 3\0\0\n", "a SQLite database"),
-        (b"<!doctype html>\n<html>", "a page of the web"),
+        (b"<!doctype html>\n<html>", "a web page"),
         (
             b'{"type":"urn:engram:problem:overloaded","detail":"try again later"}',
-            "an error that a node answered: try again later",
+            "an error response of a node: try again later",
         ),
         (b'{"messages": []}', "it begins with '{\"messages\": []}'"),
     ],
@@ -71,12 +71,14 @@ def test_what_is_no_export_is_named(content: bytes, what: str) -> None:
     with pytest.raises(CorruptionError) as caught:
         read(content, 1 << 20)
 
-    assert str(caught.value).startswith("this is no export of engram: it ")
+    assert str(caught.value).startswith("this is not an engram export: it ")
     assert what in str(caught.value)
 
 
 def test_an_export_is_no_backup() -> None:
-    with pytest.raises(CorruptionError, match="this is no backup of engram: it is an export: `engram import` takes it"):
+    with pytest.raises(
+        CorruptionError, match="this is not an engram backup: it is an export: `engram import` takes it"
+    ):
         list(BackupReader().feed(EXPORT))
 
 

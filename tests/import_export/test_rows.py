@@ -136,7 +136,7 @@ async def test_reading_gives_up_when_there_is_no_end_of_erasing() -> None:
             return []
 
     log = Restless()
-    with pytest.raises(OverloadedError, match="erased all the time"):
+    with pytest.raises(OverloadedError, match="keep being erased"):
         _ = [rows async for rows in rows_at_one_index(log)]
 
     assert log.asked >= ROUNDS_MAX

@@ -1,7 +1,6 @@
-"""Finds the branch of a conversation that its user saw last. Regenerated answers and edited questions make new branches.
+"""Finds the branch of a conversation that its user saw last. Regenerated answers and edited questions create new branches.
 
-Every message names its parent. Where that is missing in the export, the branch continues with the message that was said before the
-gap.
+Every message names its parent. If the parent is missing from the export, the branch continues with the last message before the gap.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,13 +13,13 @@ class MessageBranch(NamedTuple):
 
     names: Sequence[str]
     gaps: int
-    """Number of places where messages between two of them are missing."""
+    """Number of gaps, where messages are missing from the export."""
 
 
 def branch_to(last: str | None, parents: Mapping[str, str | None], said: Sequence[str]) -> MessageBranch:
     """Return the branch that ends with `last`.
 
-    `parents` has the parent of each message, and `said` the messages in the order in which they were said, as far as that is known.
+    `parents` has the parent of each message, and `chronological` lists the messages by time, as far as that is known.
     The root is None, or the parent of the first message.
     """
     root = parents[said[0]] if said else None
@@ -41,7 +40,7 @@ def branch_to(last: str | None, parents: Mapping[str, str | None], said: Sequenc
 
 
 def _before_gaps(parents: Mapping[str, str | None], said: Sequence[str]) -> Mapping[str, str]:
-    """Return, by missing parent, the message that was said just before the first child of that parent."""
+    """Return, for each missing parent, the message just before its first child."""
     found: dict[str, str] = {}
     for before, name in pairwise(said):
         parent = parents[name]

@@ -36,10 +36,10 @@ _CANVAS: Final = "canmore."
 _NOTES: Final = "bio"
 
 _ABOUT_USER: Final = "chatgpt-about-user"
-"""The session with what the user told ChatGPT about themselves, and how it should answer."""
+"""The session for the user's custom instructions."""
 
 _NOTED: Final = "chatgpt-memory"
-"""The session with what ChatGPT noted of its user."""
+"""The session for ChatGPT's memory notes about the user."""
 
 _QUOTED: Final = re.compile(r"```(.*?)```", re.DOTALL)
 _GROUP: Final = re.compile(r"\\g<|\\\d")
@@ -51,7 +51,7 @@ def knows(record: Record) -> bool:
 
 
 def read(record: Record) -> Iterator[ForeignConversation]:
-    """Yield the conversation in a record, and what was noted or told there about the user."""
+    """Yield the conversation in a record, and the memory notes and custom instructions in it."""
     tree = {name: fields(node) for name, node in fields(record["mapping"]).items()}
     branch = _branch(tree, record.get("current_node"))
     sayings = [(name, said) for name in branch.names if (said := fields(tree[name].get("message")))]
@@ -116,7 +116,7 @@ def _parent(node: Mapping[str, Any]) -> str | None:
 
 
 def _unwanted(said: Mapping[str, Any]) -> str:
-    """Return why a message is left out; nothing if it is not."""
+    """Return why a message is skipped; an empty string if it is imported."""
     role = sound(fields(said.get("author")).get("role"))
     kind = sound(fields(said.get("content")).get("content_type"))
     if kind in _SETTINGS or role not in {"user", "assistant", "tool"}:
@@ -129,7 +129,7 @@ def _unwanted(said: Mapping[str, Any]) -> str:
 
 
 def _is_taken_otherwise(said: Mapping[str, Any]) -> bool:
-    """Return whether a message is read as a note, or as something that was told about the user."""
+    """Return whether a message is imported as a memory note or as custom instructions."""
     return said.get("recipient") == _NOTES or any(_instructions(said))
 
 
@@ -184,7 +184,7 @@ def _asked(said: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _notes(sayings: Sequence[tuple[str, Mapping[str, Any]]]) -> Sequence[ForeignMessage]:
-    """Return what ChatGPT noted of its user. Ids are hashes of the texts, as the same may be noted twice."""
+    """Return ChatGPT's memory notes about the user. Ids are hashes of the texts, as a note may be written twice."""
     noted = [(_text(said, is_answer=False).strip(), said) for _, said in sayings if said.get("recipient") == _NOTES]
     return [
         ForeignMessage(message_id=named("", text), role="user", text=text, at_ms=time_ms(said.get("create_time")))
@@ -194,7 +194,7 @@ def _notes(sayings: Sequence[tuple[str, Mapping[str, Any]]]) -> Sequence[Foreign
 
 
 def _told(sayings: Sequence[tuple[str, Mapping[str, Any]]]) -> Sequence[Fact]:
-    """Return what the user told ChatGPT about themselves, and how it should answer."""
+    """Return the user's custom instructions as facts."""
     facts = [fact for _, said in sayings for text in _instructions(said) for fact in facts_in(text)]
     return [*{fact.fact_id: fact for fact in facts}.values()]
 

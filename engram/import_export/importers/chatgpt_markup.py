@@ -44,7 +44,7 @@ def unmarked(text: str, metadata: Mapping[str, Any]) -> str:
 
 
 def _shown(metadata: Mapping[str, Any]) -> Mapping[str, str]:
-    """Return what was shown in place of marks, as far as the message says it."""
+    """Return the text that was displayed for each mark, as far as the metadata has it."""
     references = map(fields, items(metadata.get("content_references")))
     return {sound(each.get("matched_text")): sound(each.get("alt")).strip() for each in references}
 

@@ -94,7 +94,7 @@ def _conversation(record: Record) -> ForeignConversation:
 def _seen(
     saved: Sequence[Mapping[str, Any]], leaf: str, left_out: Counter[str]
 ) -> Sequence[tuple[int, Mapping[str, Any]]]:
-    """Return the messages of the branch that the user saw last, each with its place."""
+    """Return the messages of the branch that the user saw last, each with its position in the export."""
     times = [time_ms(said.get("created_at")) or 0 for said in saved]
     order = sorted(range(len(saved)), key=times.__getitem__) if all(at_ms > 0 for at_ms in times) else range(len(saved))
     places = {said["uuid"]: str(place) for place, said in enumerate(saved) if isinstance(said.get("uuid"), str)}

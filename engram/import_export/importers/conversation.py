@@ -1,4 +1,4 @@
-"""The common form of all formats: conversations, with who said what, and when. Missing fields get defaults."""
+"""The common form of all formats: conversations with messages and facts, and helpers to read untrusted JSON. Missing fields get defaults."""
 
 import hashlib
 import re
@@ -60,7 +60,7 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     title: str = ""
     user_id: str | None = None
     user_uuid: str | None = None
-    """The other program's internal id of the user, for want of an id that its users gave."""
+    """The other program's internal id of the user, used if there is no id that a client chose."""
     agent_id: str | None = None
     previous: "ForeignConversation | None" = None
     """The conversation as earlier versions read it, if they gave it other owners or another session."""
@@ -69,7 +69,7 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     left_out: Mapping[str, int] = Counter()
     """How many parts were left out, by reason."""
     hint: str = ""
-    """Something to tell the user."""
+    """Advice to print for the user."""
 
 
 def is_id(text: str) -> bool:
@@ -116,7 +116,7 @@ def is_picture(name: str) -> bool:
 
 
 def sound(text: object) -> str:
-    """Return a text that can be stored: unpaired surrogates, from programs that cut texts, are replaced; '' if it is no text."""
+    """Return a text that can be stored, with unpaired surrogates (from programs that truncate texts) replaced; '' for a non-string."""
     if not isinstance(text, str):
         return ""
     try:
@@ -127,10 +127,10 @@ def sound(text: object) -> str:
 
 
 def fields(value: object) -> Mapping[str, Any]:
-    """Return an object of JSON; an empty one if it is something else."""
+    """Return `value` if it is a JSON object, else an empty one."""
     return value if isinstance(value, dict) else {}
 
 
 def items(value: object) -> Sequence[Any]:
-    """Return a list of JSON; an empty one if it is something else."""
+    """Return `value` if it is a JSON array, else an empty one."""
     return value if isinstance(value, list) else ()

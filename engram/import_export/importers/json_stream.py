@@ -115,7 +115,7 @@ def _decoded(parts: Iterable[bytes]) -> Iterator[str]:
 
 
 class _Text:
-    """A JSON text, of which only what is being read is held."""
+    """Scans a JSON text, and buffers only the value that is being read."""
 
     def __init__(self, parts: Iterator[str]) -> None:
         self._parts = parts
@@ -125,7 +125,7 @@ class _Text:
         """Characters before those that are held."""
 
     def next_character(self) -> str:
-        """Return the next one that is no space, without taking it; nothing at the end."""
+        """Skip white space and return the next character without consuming it; an empty string at the end."""
         while True:
             self._at = _space.match(self._text, self._at).end()  # type: ignore[union-attr] # it always matches
             if self._at < len(self._text):
@@ -134,7 +134,7 @@ class _Text:
                 return ""
 
     def elements(self) -> Iterator[object]:
-        """Take a list, and yield what is in it."""
+        """Consume an array, and yield its elements."""
         self._take("[")
         if self.next_character() == "]":
             self._take("]")
@@ -145,7 +145,7 @@ class _Text:
                 return
 
     def parts_of_object(self) -> Iterator[Record]:
-        """Take an object, and yield what is in its lists of records, then the rest of it."""
+        """Consume an object. Yield the records in its lists, then its other members as one record."""
         self._take("{")
         others: dict[str, object] = {}
         pending: list[Record] = []
@@ -231,7 +231,7 @@ class _Text:
                 return value
 
     def _read_on(self, characters: int = 1) -> bool:
-        """Read at least so many more characters, if there are; return whether there were any."""
+        """Buffer at least `characters` more characters, or the rest of the text; return whether any were added."""
         held = [self._text[self._at :]]
         length = wanted = len(held[0])
         wanted += characters
@@ -252,4 +252,4 @@ class _Text:
 def _wrong(place: int, found: str) -> CorruptionError:
     if not found:
         return CorruptionError(f"it ends too early, after {place} characters: it was cut off")
-    return CorruptionError(f"it is no JSON from character {place + 1} on: {found[:_CUT_CHARACTERS]!r}")
+    return CorruptionError(f"it is not valid JSON from character {place + 1} on: {found[:_CUT_CHARACTERS]!r}")

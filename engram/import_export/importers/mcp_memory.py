@@ -25,7 +25,7 @@ def knows(record: Record) -> bool:
 
 
 def read(record: Record) -> Iterator[ForeignConversation]:
-    """Yield the session of the graph for each of its owners, with what a record says."""
+    """Yield the content of a record as one conversation for each of its owners."""
     is_graph = isinstance(record.get("entities"), list)
     parts = [*record["entities"], *items(record.get("relations"))] if is_graph else [record]
     by_owners: defaultdict[Owners, list[Record]] = defaultdict(list)

@@ -78,7 +78,7 @@ def read_all(found: Iterable[Record]) -> Iterator[ForeignConversation]:
             memories += 1
             users.add(owners_of(record).user_id)
             yield from read(record)
-        else:  # the relations of an answer follow its memories, and are about the same user
+        else:  # the relations in a response follow its memories, and are about the same user
             yield from read(record, Owners(users.pop()) if len(users) == 1 else _NOBODY)
             users.clear()
     if memories == PAGE:

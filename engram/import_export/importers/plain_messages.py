@@ -64,7 +64,7 @@ _OURS: Final = frozenset({*_ROLES[1:3], *_TEXTS[1:], *_SESSIONS, *_TIMES, *_IDS,
 """Fields that are not kept as a part of the message."""
 
 _NAMING: Final = frozenset({*_SESSIONS, *_TIMES, "user_id", "agent_id", "user_uuid", "user", ENVELOPE})
-"""The same, in any spelling."""
+"""Further such fields, matched in any spelling."""
 
 _BATCH_MESSAGES: Final = 100
 
@@ -110,11 +110,11 @@ def read_all(found: Iterable[Record], file: str) -> Iterator[ForeignConversation
 
 
 class _Entry(NamedTuple):
-    """A message, with what its file says about it."""
+    """A message record, with its position, time and owners."""
 
     record: Record
     position: int | None
-    """None: it is skipped, and only tells whom the replies to it belong to."""
+    """None: it is skipped, and only determines the owner of the replies to it."""
     at_ms: int | None
     owners: Owners
     previous: ForeignConversation
@@ -262,7 +262,7 @@ def _whole(value: object, depth: int = 0) -> Any:
 
 
 def _speaker(said: Record) -> str | None:
-    """Return who speaks, if it is a message."""
+    """Return the speaker of a record; None if it is not a message."""
     speaker = _role(said).strip()
     has_text = not said.keys().isdisjoint({*_TEXTS, "data", "tool_calls"})
     return speaker if speaker in _SPEAKERS and has_text else None

@@ -33,7 +33,9 @@ class Spool:
             offset = self._file.seek(0, os.SEEK_END)
             self._file.write(len(data).to_bytes(_LENGTH_BYTES) + data)
         except OSError as error:
-            raise StorageError(f"a temporary file: {error.strerror}; TMPDIR names a folder with more room") from error
+            raise StorageError(
+                f"a temporary file: {error.strerror}; set TMPDIR to a folder with more free space"
+            ) from error
         return offset
 
     def get(self, offset: int) -> Any:

@@ -1,4 +1,4 @@
-"""Zep: answers of its API, saved as JSON: messages of threads, facts, which are the edges of its graph, and its nodes.
+"""Zep: responses of its API, saved as JSON: messages of threads, facts, which are the edges of its graph, and its nodes.
 
 A graph has thousands of facts, so they are messages, which searches find. They go into a session of their own, together with Zep's
 summaries of people and things.
@@ -93,7 +93,7 @@ def _id(record: Record) -> object:
 
 
 def _unwanted(record: Record, *, is_message: bool) -> str:
-    """Return why a record is left out; nothing if it is not."""
+    """Return why a record is skipped; an empty string if it is imported."""
     if not is_message and (record.get("invalid_at") or record.get("expired_at")):
         return "facts that are no longer true"
     if is_message and _role(record) not in {"user", "assistant", "norole"}:
@@ -103,7 +103,7 @@ def _unwanted(record: Record, *, is_message: bool) -> str:
 
 
 def _role(record: Record) -> str:
-    """Return the role; older answers have the name in `role`, and the role in `role_type`."""
+    """Return the role; older responses have the name in `role`, and the role in `role_type`."""
     return sound(record.get("role_type") or record.get("role")) or ("norole" if "source" in record else "")
 
 

@@ -414,7 +414,7 @@ async def test_what_is_no_export_is_refused(http: aiohttp.ClientSession, content
     status, problem = await send(http, content)
 
     assert status == 400
-    assert problem["detail"].startswith("this is no export of engram: it ")
+    assert problem["detail"].startswith("this is not an engram export: it ")
     assert "imported" not in problem["detail"]
 
 

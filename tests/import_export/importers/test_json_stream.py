@@ -90,11 +90,11 @@ def test_a_list_in_a_list_is_a_conversation() -> None:
 @pytest.mark.parametrize(
     ("data", "reason"),
     [
-        (b'[{"a": 1} {"b": 2}]', "no JSON from character 11 on"),
-        (b'[{"a": x' + b" " * 99, "no JSON from character 8 on"),
-        (b'[{"a": 1},]', "no JSON from character 11 on: ']'"),
-        (b'[{"a": 1,}]', "no JSON from character 10 on: '}]'"),
-        (b"hello", "no JSON from character 1 on: 'hello'"),
+        (b'[{"a": 1} {"b": 2}]', "not valid JSON from character 11 on"),
+        (b'[{"a": x' + b" " * 99, "not valid JSON from character 8 on"),
+        (b'[{"a": 1},]', "not valid JSON from character 11 on: ']'"),
+        (b'[{"a": 1,}]', "not valid JSON from character 10 on: '}]'"),
+        (b"hello", "not valid JSON from character 1 on: 'hello'"),
         ('[{"a": "Zoë"}]'.encode("cp1252"), "not all in utf-8: it was saved in an older encoding"),
         (b"[" * 100_000, "cannot be read"),
     ],
