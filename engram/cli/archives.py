@@ -70,7 +70,7 @@ class ByteLimit:
             yield data
 
     def take(self, size_bytes: int, name: str) -> None:
-        """Count bytes; raises when there are too many."""
+        """Count bytes; raise CorruptionError if the total exceeds the limit."""
         self.read_bytes += size_bytes
         if self.read_bytes > UNPACKED_BYTES_MAX:
             raise CorruptionError(
@@ -117,7 +117,7 @@ def _unpacked_size(path: Path) -> int:
 
 
 class _Place(NamedTuple):
-    """Where a file is."""
+    """The name, modification time and nesting of a file."""
 
     name: str
     modified_ms: int
@@ -138,7 +138,7 @@ def _of_folder(folder: Path) -> list[Path]:
 
 
 def _is_of_people(name: str) -> bool:
-    """Return whether a file is the user's own, and not a hidden one or metadata of macOS."""
+    """Return whether a file is neither hidden nor macOS metadata."""
     return not any(part.startswith(".") or part == "__MACOSX" for part in name.split("/"))
 
 
@@ -151,10 +151,10 @@ def _of_path(path: Path, room: ByteLimit, depth: int) -> Iterator[Found]:
 
 
 def _of_stream(place: _Place, stream: io.BufferedReader, room: ByteLimit) -> Iterator[Found]:
-    """Yield a file, what is compressed in it, or the files in it."""
+    """Yield the file itself, its decompressed content, or the files in it if it is an archive."""
     beginning = _beginning(stream, place.name)
     if max(place.depth, place.packed) > DEPTH_MAX:
-        raise CorruptionError(f"{place.name}: archives and folders are in one another more than {DEPTH_MAX} times")
+        raise CorruptionError(f"{place.name}: archives and folders are nested more than {DEPTH_MAX} levels deep")
     if beginning.startswith(ZIP):
         yield from _of_archive(place, stream, room)
     elif beginning[TAR] == b"ustar":

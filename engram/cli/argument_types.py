@@ -1,4 +1,4 @@
-"""Types of command-line arguments: each function parses a text, or raises an error that says what is wrong with it."""
+"""Parsers for the values of command-line arguments. Each raises ArgumentTypeError with the reason if its text is invalid."""
 
 import argparse
 from pathlib import Path
@@ -13,18 +13,18 @@ from engram.util.addresses import PORT_MAX, parse_address
 
 
 def rights(value: str) -> list[str]:
-    """Return the rights in `value`, which are separated by commas."""
+    """Parse a comma-separated list of rights."""
     named = value.split(",")
     wrong = [right for right in named if right not in get_args(Right)]
     if wrong:
         raise argparse.ArgumentTypeError(
-            f"{wrong[0]!r} is no right: it takes any of {', '.join(get_args(Right))}, with commas"
+            f"{wrong[0]!r} is not a right: expected a comma-separated list of {', '.join(get_args(Right))}"
         )
     return named
 
 
 def url(value: str) -> str:
-    """Return the address of a node, without a slash at its end."""
+    """Parse the URL of a node, and return it without a trailing slash."""
     full = value if "://" in value else f"http://{value}"
     try:
         parts = urlsplit(full)
@@ -37,7 +37,7 @@ def url(value: str) -> str:
 
 
 def namespace(value: str) -> str:
-    """Return the id of the session that stands for a namespace of documents, whose labels are joined by dots."""
+    """Parse the dot-separated labels of a namespace, and return the id of the session that stores its documents."""
     try:
         return namespace_id(check_namespace(value.split(".")))
     except RequestError as error:
@@ -49,7 +49,7 @@ def address(value: str) -> str:
     try:
         return str(parse_address(value, port_min=1))
     except ValueError as error:
-        raise argparse.ArgumentTypeError(f"{value!r} is no address: {error}") from None
+        raise argparse.ArgumentTypeError(f"{value!r} is not a valid address: {error}") from None
 
 
 def port(value: str) -> int:
@@ -65,7 +65,7 @@ def after(value: str) -> int:
 
 
 def indexes(value: str) -> list[int]:
-    """Return the numbers in `value`, in order, each once."""
+    """Parse comma-separated positive integers, and return them sorted and without duplicates."""
     return sorted({index(each.strip()) for each in value.split(",")})
 
 
@@ -97,20 +97,20 @@ def limit(value: str) -> int | None:
 
 
 def index(value: str) -> int:
-    """Return a log index, or another count from 1 on."""
+    """Parse a log index, or another positive integer."""
     if not value.isdecimal() or int(value) < 1:
         raise argparse.ArgumentTypeError(f"{value!r} is not a whole number of 1 or more")
     return int(value)
 
 
 def path(value: str) -> Path:
-    """Return the path of a file or folder for which no standard stream can stand in."""
+    """Parse the path of a file or folder. `-` (a standard stream) is not accepted."""
     if value == "-":
         raise argparse.ArgumentTypeError("'-' (standard input or output) cannot be used here: name a path")
     return Path(value).absolute() if Path(value) == Path("-") else Path(value)
 
 
 def folder(value: str) -> str:
-    """Return the name of a folder as it was given, for a setting."""
+    """Check the path of a folder, and return it unchanged, for use as a setting."""
     path(value)
     return value

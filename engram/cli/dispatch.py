@@ -38,10 +38,10 @@ IN_USE: Mapping[str, str] = {
     **dict.fromkeys(("backup", "verify", "check", "export", "import", "rebuild", "reembed", "diff"), ASK_THE_NODE),
     "serve": "stop that one first, or give this one a folder of its own with --data-dir",
     "clean-ids": "stop the node first",
-    "log": "stop the node first; a running one tells its events at GET /events",
+    "log": "stop the node first; a running one lists its events at GET /events",
     "replay": "stop the node first, or take a backup of it (engram backup --url) and name that with --backup",
 }
-"""What to do where a node has the data folder open, by command."""
+"""Advice for each command when a running node has locked the data folder."""
 
 
 def main(argv: Sequence[str], on_loaded: Callable[[], None] = lambda: None) -> int:
@@ -68,7 +68,7 @@ def main(argv: Sequence[str], on_loaded: Callable[[], None] = lambda: None) -> i
 def _parse_and_run(argv: Sequence[str], on_loaded: Callable[[], None]) -> int:
     try:
         arguments = parser(__version__).parse_args(argv)
-    except SystemExit as stop:  # --help, --version, or arguments that make no sense: argparse has said why
+    except SystemExit as stop:  # --help, --version, or arguments that make no sense: argparse has printed the reason
         return int(stop.code or 0)
     return _run(arguments, on_loaded)
 
@@ -104,7 +104,7 @@ def _identify(arguments: argparse.Namespace, config: Config) -> None:
         said = config.operator_key
         key = said.value if said.file is None else _key_in(f"{said.name}_FILE", said.file)
     if key and not (key.isascii() and key.isprintable()):
-        raise ConfigError(f"what stands in {'ENGRAM_KEY' if path is None else path} is no key")
+        raise ConfigError(f"{'ENGRAM_KEY' if path is None else path} does not contain a valid key")
     from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
     node_client.identify(key, getattr(arguments, "tenant", None))

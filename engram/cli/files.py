@@ -130,11 +130,11 @@ async def chunks(name: str, *, private_key: Path | None = None) -> AsyncGenerato
 
 def _create(path: Path, unfinished: Path) -> BinaryIO:
     if path.exists():
-        raise ConfigError(f"{path} is there already: name another file, or move it away")
+        raise ConfigError(f"{path} already exists: name another file, or move it away")
     try:
         descriptor = os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, OWNER_ONLY)
     except OSError as error:
-        raise ConfigError(f"{path} cannot be made: {error.strerror}") from error
+        raise ConfigError(f"{path} cannot be created: {error.strerror}") from error
     return os.fdopen(descriptor, "wb")
 
 

@@ -91,7 +91,7 @@ async def _import_one(sender: "_Sender", file: str, from_line: int, progress: Sh
 
 
 def _told(imported: Imported, progress: ShownProgress) -> Imported:
-    """Print what was refused, and return the counts alone."""
+    """Print the refused lines, and return the result with only its counts."""
     for refusal in imported.refusals:
         progress.say(f"left out: {refusal.detail}")
     if imported.refused > len(imported.refusals):
@@ -101,7 +101,7 @@ def _told(imported: Imported, progress: ShownProgress) -> Imported:
 
 
 def _before(error: Exception, reached: int) -> int:
-    """Return the last line that was imported: the line before one that was refused by its number."""
+    """Return the last imported line: if the error names a line, the one before it."""
     named = _REFUSED_LINE.match(str(error))
     return reached if named is None else int(named[1]) - 1
 
@@ -109,7 +109,7 @@ def _before(error: Exception, reached: int) -> int:
 def _how_far(line: int) -> str:
     if line <= 1:
         return "nothing of it is known to be imported"
-    return f"everything up to line {line} is imported: run the command again, or go on with --from-line {line + 1}"
+    return f"everything up to line {line} is imported: run the command again, or resume with --from-line {line + 1}"
 
 
 def _summary(done: Sequence[Imported]) -> str:
@@ -167,7 +167,7 @@ class _Sender:
             except (aiohttp.ClientError, OSError) as error:
                 status, problem = 0, f"no node answers at {self._leader}: {reason(error)}"
             else:
-                if status == 200:  # noqa: PLR2004 - the one that has an answer
+                if status == 200:  # noqa: PLR2004 - the only status with a result
                     return decoded(self._leader, data, Imported)
                 problem = _problem(data, self._leader, status)
             if status and status not in BUSY:
@@ -203,7 +203,7 @@ def _problem(data: bytes, url: str, status: int) -> str:
     try:
         problem = msgspec.json.decode(data, type=Problem)
     except msgspec.MsgspecError:
-        return f"what answers at {url} with status {status} is no engram node"
+        return f"the server at {url} is not an engram node (status {status})"
     hint = "; --on-conflict skip leaves such lines out" if problem.code.endswith(("_conflict", "_deleted")) else ""
     return f"{problem.detail} ({problem.code}){hint}"
 

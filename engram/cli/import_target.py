@@ -1,4 +1,4 @@
-"""Look-ups in the node that gets an import: whom its sessions belong to, and what earlier imports left in them."""
+"""Look-ups in the target node of an import: the owners of its sessions, and the messages that earlier imports stored."""
 
 import asyncio
 from collections.abc import AsyncIterator

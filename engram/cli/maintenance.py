@@ -1,4 +1,4 @@
-"""Jobs of a running node, begun and watched over HTTP: `engram verify --url` and `engram rebuild --url`."""
+"""Starts and watches maintenance jobs of a running node over HTTP: `engram verify --url` and `engram rebuild --url`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -13,7 +13,7 @@ from engram.projections.maintenance.comparison import StoreDifference
 
 POLL_S: Final = 0.5
 ANSWER_S: Final = 30.0
-"""Timeout for a node's answer about its job."""
+"""Timeout for a request about a job."""
 
 Watched = TypeVar("Watched", JobView, MoveView)
 
@@ -65,7 +65,7 @@ async def _job(url: str, path: str, body: object, progress: ShownProgress) -> Jo
 async def watched(
     job: Watched, look: Callable[[], Awaitable[Watched]], step: Callable[[Watched], str], progress: ShownProgress
 ) -> Watched:
-    """Show the progress of a job until it ends, and return its final state; `look` requests the state, `step` names the current step."""
+    """Show the progress of a job until it ends, and return its final status. `step_name` returns the name of the current step."""
     told = None
     while job.state == "running" and job.total == 0:  # it has not begun
         await asyncio.sleep(POLL_S / 10)
@@ -82,7 +82,7 @@ async def watched(
                 job = await look()
                 if job.error != told and job.state != "failed":
                     told = job.error
-                    progress.say(f"it pauses: {told}" if told else "it goes on")
+                    progress.say(f"paused: {told}" if told else "resumed")
     return job
 
 

@@ -1,4 +1,4 @@
-"""Requests of commands to a running node, and their errors."""
+"""HTTP requests from commands to a running node, and their errors."""
 
 import asyncio
 import os
@@ -21,7 +21,7 @@ FAREWELL_S = 0.25
 """Time for TLS connections to shut down, as aiohttp's manual recommends."""
 
 SILENCE_S = 60.0
-"""Timeout for the next bytes of an answer."""
+"""Timeout for the next bytes of a response."""
 
 # OpenSSL's X509_V_ERR_* codes, from x509_vfy.h; the ssl module has no names for them.
 _OTHER_NAME = frozenset({62, 64})
@@ -35,7 +35,7 @@ _headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # n
 
 
 class RemoteError(EngramError):
-    """A node refused a request, or none answers at the address."""
+    """A node rejected a request, or is unreachable."""
 
 
 def identify(key: str | None, tenant: str | None) -> None:
@@ -48,7 +48,7 @@ def identify(key: str | None, tenant: str | None) -> None:
 
 
 def own_key() -> str | None:
-    """Return the key of this command; None: it was given none."""
+    """Return the API key of this command; None if it has none."""
     return _headers.get().get(KEY_HEADER)
 
 
@@ -85,7 +85,7 @@ def _trusted() -> ssl.SSLContext | bool:
 
 @asynccontextmanager
 async def stream_from(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
-    """GET a path of the node at `url`, and stream the answer.
+    """GET a path of the node at `url`, and stream the response.
 
     Raises:
         RemoteError: It does not answer, refuses, or breaks off.
@@ -102,7 +102,7 @@ async def stream_from(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes
 
 
 def silence(url: str, error: Exception) -> RemoteError:
-    """Return the error for a request to `url` without an answer, with the reason in plain words."""
+    """Return the error for a request to `url` that got no response, with the reason in plain words."""
     return RemoteError(f"no node answers at {url}: {reason(error)}{connection_hint(error)}")
 
 
@@ -148,35 +148,35 @@ def _certificate_problem(error: Exception, host: str) -> str:
 
 
 def refusal(url: str, status: int, data: bytes) -> RemoteError:
-    """Return the error for an answer that is no success."""
+    """Return the error for a response with an error status."""
     try:
         problem = msgspec.json.decode(data, type=Problem)
     except msgspec.MsgspecError:
-        return RemoteError(f"what answers at {url} with status {status} is no engram node")
+        return RemoteError(f"the server at {url} is not an engram node (status {status})")
     if problem.code == "unauthenticated" and own_key() is None:  # the node's own text is about headers
-        return RemoteError(f"this node asks for a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
+        return RemoteError(f"this node requires a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
     return RemoteError(f"{problem.detail} ({problem.code})")
 
 
 def decoded(url: str, data: bytes, kind: type[View]) -> View:
-    """Return the answer of the node at `url` as one of the API's types.
+    """Decode a response of the node at `url` as one of the API's types.
 
     Raises:
-        RemoteError: It is no such answer: another program answers there.
+        RemoteError: It does not have that type: another program listens there.
     """
     try:
         return msgspec.json.decode(data, type=kind)
     except msgspec.MsgspecError:
-        raise RemoteError(f"what answers at {url} is no engram node") from None
+        raise RemoteError(f"the server at {url} is not an engram node") from None
 
 
 async def ask(
     client: aiohttp.ClientSession, method: str, url: str, path: str, kind: type[View], body: object = None
 ) -> View:
-    """Return what the node at `url` answers; see `decoded`.
+    """Send a request to the node at `url`, and decode the response with `decode_response`.
 
     Raises:
-        RemoteError: It refuses, or is no node.
+        RemoteError: The server rejects the request, or is not an engram node.
     """
     async with client.request(method, url + path, json=body) as answer:
         data = await answer.read()

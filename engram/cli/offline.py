@@ -1,4 +1,4 @@
-"""The data folder of a stopped node."""
+"""Access to the log and the read models in the data folder of a stopped node."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -54,7 +54,7 @@ async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLo
         CorruptionError: It is damaged; never when `read_only`.
     """
     if not await asyncio.to_thread(config.log_path.exists):
-        raise ConfigError(f"there is no log at {config.log_path}; ENGRAM_DATA_DIR and RAFT_DB_PATH say where it is")
+        raise ConfigError(f"there is no log at {config.log_path}; ENGRAM_DATA_DIR and RAFT_DB_PATH set its location")
     log = await open_log_of(config, read_only=read_only)
     try:
         yield log
@@ -136,7 +136,7 @@ def check_empty(config: Config, or_else: str = "") -> None:
         taken.append(lance)
     if taken:
         raise ConfigError(
-            f"there is data already: {', '.join(map(str, taken))}. A log is made where there is none; name "
+            f"there is data already: {', '.join(map(str, taken))}. The data folder must be empty; name "
             f"another folder with --data-dir{or_else}"
         )
 
@@ -151,5 +151,5 @@ def prepare(config: Config) -> None:
         try:
             folder.mkdir(parents=True, exist_ok=True)
         except OSError as error:
-            raise ConfigError(f"the folder {folder} cannot be made: {error.strerror}") from error
+            raise ConfigError(f"the folder {folder} cannot be created: {error.strerror}") from error
     discard_unfinished(config.log_path)

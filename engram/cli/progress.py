@@ -8,7 +8,7 @@ from rich.console import Console
 
 
 class ShownProgress:
-    """Shows one step after the other."""
+    """Prints messages, and the progress of one step at a time."""
 
     def __init__(self, console: Console | None = None) -> None:
         self._console = console or Console(stderr=True, highlight=False, soft_wrap=True)

@@ -35,7 +35,7 @@ class LaterDeletions(NamedTuple):
             async with aclosing(self._in(file)) as deletions:
                 async for events in deletions:
                     count += len(events)
-            progress.say(f"{file} has {count} deletions that are later than the backup: they are done again")
+            progress.say(f"{file} has {count} deletions that are later than the backup: they are reapplied")
 
     async def behind(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
         """Yield the entries of the backup, and then one for each deletion."""

@@ -1,4 +1,4 @@
-"""Runs the commands. Each one's modules are imported when it runs: all of them take a second, which `--help` need not wait for."""
+"""Maps command names to functions. A command's modules are imported when it runs: importing all takes a second, too slow for `--help`."""
 
 import argparse
 import logging

@@ -38,7 +38,7 @@ STOP_S: Final = 2.0
 
 
 class PastClock(SystemClock):
-    """The time of the last event, which "last week" is relative to."""
+    """A clock fixed at the time of the last event, so that "last week" in a query is relative to that time."""
 
     def __init__(self, at_ms: int) -> None:
         self._at_ms = at_ms
@@ -111,7 +111,7 @@ async def serve(config: Config, log: Log, store: PrimaryStore, port: int, progre
     except OSError as error:
         raise ConfigError(f"cannot listen on {config.bind_host}:{port}: {error.strerror}; see --port") from error
     try:
-        progress.say(f"memory as of entry {store.applied_index}, to be read only: {server.url} (Ctrl-C ends it)")
+        progress.say(f"memory as of entry {store.applied_index}, read-only: {server.url} (stop with Ctrl-C)")
         await stopping.wait()
     finally:
         await server.stop()

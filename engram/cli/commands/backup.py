@@ -27,7 +27,7 @@ ENCRYPTED = f"{SUFFIX}.age"
 
 
 class BackupOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """Where to write, and of which node."""
+    """Options of `engram backup`."""
 
     target: str
     """A file, a folder, or `-` for standard output."""
@@ -36,7 +36,7 @@ class BackupOptions(msgspec.Struct, frozen=True, kw_only=True):
     is_running: bool = False
     """Whether that node is running; else its data folder is read."""
     is_stale: bool = False
-    """Whether the node is copied as it is, though others may have acknowledged more."""
+    """Whether to copy the node's current state, even if other nodes may have acknowledged later writes."""
     encrypt_to: Path | None = None
     """The file with the public keys to encrypt to; None: the backup is not encrypted."""
 
@@ -45,10 +45,10 @@ async def run(config: Config, wanted: BackupOptions, progress: ShownProgress) ->
     """Write a backup and check it while it is written.
 
     Raises:
-        ConfigError: There is no log, the file is there already, or there are no public keys where they should be.
+        ConfigError: There is no log, the file already exists, or there are no public keys where they should be.
         CorruptionError: The log, or what came over the network, is damaged.
         StorageError: The node runs and no `--url` was given, a disk failed, or the reader of standard output closed it.
-        RemoteError: The node that was named does not answer, or refuses.
+        RemoteError: The node at `--url` is unreachable, or rejects the request.
     """
     keys = None if wanted.encrypt_to is None else await asyncio.to_thread(public_keys, wanted.encrypt_to)
     path = await asyncio.to_thread(_path, wanted.target, SystemClock(), SUFFIX if keys is None else ENCRYPTED)
@@ -89,7 +89,7 @@ async def _source(
 
 
 def _path(target: str, clock: Clock, suffix: str) -> str:
-    """Return the file to write: `target`, or one named after the time in it when it is a folder."""
+    """Return the file to write: `target`, or, if that is a folder, a file in it that is named after the current time."""
     if target == STANDARD and sys.stdout.isatty():
         raise ConfigError("a backup is binary, and standard output is a terminal: redirect it, or name a file")
     if target == STANDARD or not Path(target).is_dir():

@@ -17,7 +17,7 @@ AUTHORITY_KEY: Final = "ca.key"
 
 
 class CertsOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """For which nodes, for how long, and where to put them."""
+    """Options of `engram cluster certs`."""
 
     nodes: Sequence[int]
     folder: Path
@@ -49,14 +49,12 @@ def _make(wanted: CertsOptions, progress: ShownProgress) -> None:
         except ValueError as error:
             raise ConfigError(f"{roots}, {key}: {error}") from None
         except FileNotFoundError as error:
-            raise ConfigError(
-                f"{error.filename} is not there: no certificate can be added to those of {folder} without it"
-            ) from None
+            raise ConfigError(f"{error.filename} is missing: it is needed to add certificates to {folder}") from None
     else:
         authority = x509.Authority.new("engram cluster", now_ms=now_ms, days=AUTHORITY_DAYS)
         _write(key, authority.pem.key)
         _write(roots, authority.pem.certificate)
-        progress.say(f"{key} signs for new nodes: keep it where no node is")
+        progress.say(f"{key} signs the certificates of new nodes: do not store it on a node")
     for node_id in wanted.nodes:
         place = folder / f"node-{node_id}"
         issued = authority.issue(name_of(node_id), now_ms=now_ms, days=wanted.days)

@@ -1,6 +1,6 @@
-"""`engram clean-ids`: take users' ids out of the names that earlier versions gave to sessions, in a node that does not run.
+"""`engram clean-ids`: removes user ids from the session ids that earlier versions generated. The node must be stopped.
 
-The new names are saved before the log is changed: they could not be computed from a log that is half renamed.
+The new ids are saved before the log is changed: they could not be computed from a log that is half renamed.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ OF_USERS: Final = ("claude-memory", "mcp-memory", "zep-facts", "zep", "mem0", "l
 """Prefixes, before the user's id, of the one session that imports made for a user of another program."""
 
 OWNED: Final = ("mem0", "letta")
-"""For these, an agent's name could stand between the prefix and the user's id."""
+"""For these, an agent's name could come between the prefix and the user's id."""
 
 SOURCE: Final = "source"
 """Key in the metadata of an imported session."""
@@ -48,7 +48,7 @@ Names = Mapping[tuple[str, str], str]
 
 
 class CleanIdsOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """The arguments of the command."""
+    """Options of `engram clean-ids`."""
 
     is_sure: bool
 
@@ -65,13 +65,13 @@ async def run(config: Config, wanted: CleanIdsOptions, progress: ShownProgress) 
     async with open_clean_log(config, progress) as (_, log, store):
         names = await asyncio.to_thread(_planned, plan) or await _names(log, store, progress)
         if not names:
-            progress.say("no session has an id that engram made with a user's id in it")
+            progress.say("no generated session id contains a user id")
             return 0
         if not wanted.is_sure:
             for (_, before), after in sorted(names.items()):
                 progress.say(f"{before} -> {after}")
             progress.say(
-                f"{len(names)} sessions are to be renamed: --yes does it. Who names them has to use the new ids then"
+                f"{len(names)} sessions are to be renamed: run again with --yes. Clients must then use the new ids"
             )
             return 0
         await asyncio.to_thread(_note, plan, names)
@@ -79,7 +79,7 @@ async def run(config: Config, wanted: CleanIdsOptions, progress: ShownProgress) 
     await asyncio.to_thread(_drop_lance, config)
     code = await rebuild.run(config, "all", progress)
     await asyncio.to_thread(remove, plan)
-    progress.say(f"{len(names)} sessions were renamed. Backups and exports of before have the old ids still")
+    progress.say(f"{len(names)} sessions were renamed. Earlier backups and exports still have the old ids")
     return code
 
 
@@ -142,7 +142,7 @@ def _renamed(event: Event, names: Names) -> Event:
 
 
 def _may_tell(session_id: str) -> bool:
-    """Return whether an id has the form of those that engram made with a user's id in them."""
+    """Return whether an id has the form of the generated ids that contain a user id."""
     return session_id.startswith((ADK, *(f"{name}-" for name in OF_USERS))) and not _HASHED.fullmatch(session_id)
 
 
@@ -153,7 +153,7 @@ def _without_user(session_id: str) -> str:
 
 
 def _new_name(session_id: str, user_id: str | None, agent_id: str | None, source: object) -> str | None:
-    """Return the id that an import or the kit's adapter gives this session now; None: users chose the id."""
+    """Return the id that an import or the ADK adapter would give this session now; None if a client chose the id."""
     kit = f"{ADK}{agent_id}:{user_id}"
     if session_id == kit or session_id.startswith(f"{kit}:"):
         parts = ["adk", agent_id, user_id, *([session_id[len(kit) + 1 :]] if session_id != kit else [])]

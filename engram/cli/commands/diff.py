@@ -38,7 +38,7 @@ AnyView = DifferenceView | DocumentsDifferenceView
 
 
 class DiffOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What to compare, where, and how to print it."""
+    """Options of `engram diff`."""
 
     session: str
     """Its id; that of a namespace stands for its documents."""
@@ -55,12 +55,12 @@ async def run(config: Config, wanted: DiffOptions, out: TextIO, progress: ShownP
 
     Raises:
         ConfigError: There is no log, or its vectors are not of the model that is set.
-        InvalidError, NotFoundError: A moment is not in the log, or the session was not there; a query is for sessions only.
+        InvalidError, NotFoundError: A moment is not in the log, or the session did not exist then; a query is for sessions only.
         RemoteError: The node does not answer, or refuses.
         StorageError, CorruptionError: A node runs, or the disk failed.
     """
     if wanted.query is not None and labels_of(wanted.session) is not None:
-        raise InvalidError("--query asks for contexts, which sessions have; leave it out with --namespace")
+        raise InvalidError("--query compares contexts, which only sessions have; omit it with --namespace")
     view = await (_stopped(config, wanted, progress) if wanted.url is None else _running(wanted.url, wanted))
     out.write(msgspec.json.encode(view).decode() + "\n" if wanted.is_json else "".join(_told(view)))
     return 0

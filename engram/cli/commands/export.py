@@ -20,7 +20,7 @@ from engram.util.clock import SystemClock
 
 
 class ExportOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What to export, and where to."""
+    """Options of `engram export`."""
 
     file: str
     url: str | None
@@ -33,10 +33,10 @@ class ExportOptions(msgspec.Struct, frozen=True, kw_only=True):
     tenant: str | None = None
     """For a stopped node; a running one knows the tenant by the key. None: the default tenant."""
     is_stale: bool = False
-    """Whether the node is copied as it is, though others may have acknowledged more."""
+    """Whether to copy the node's current state, even if other nodes may have acknowledged later writes."""
 
     def query(self) -> str:
-        """Return it as the query of GET /export."""
+        """Return the query string for GET /export."""
         stale = "true" if self.is_stale else None
         named = {
             "after": self.after,
@@ -52,10 +52,10 @@ async def run(config: Config, wanted: ExportOptions, progress: ShownProgress) ->
     """Write an export and check it while it is written.
 
     Raises:
-        ConfigError: There is no log, or the file is there already.
+        ConfigError: There is no log, or the file already exists.
         CorruptionError: The log, or what came over the network, is damaged.
         StorageError: The node runs and no `--url` was given, or a disk failed.
-        RemoteError: The node that was named does not answer, or refuses.
+        RemoteError: The node at `--url` is unreachable, or rejects the request.
     """
     reader = ExportReader()
     async with _source(config, wanted, progress) as parts, output(wanted.file) as file:

@@ -25,7 +25,7 @@ INTO_A_NODE = ", or start the node that has the data and name it with --url http
 
 
 class ImportOptions(ImportPolicy, frozen=True, kw_only=True):
-    """Which exports, in order, and where to."""
+    """Options of `engram import`. The files are imported in order."""
 
     files: Sequence[str]
     url: str | None
@@ -41,7 +41,7 @@ async def run(config: Config, wanted: ImportOptions, progress: ShownProgress) ->
         ConfigError: The data folder has something in it, there is no such file, or the exports do not go together.
         CorruptionError: An export is damaged.
         StorageError: A disk failed.
-        RemoteError: The node that was named refuses, or does not answer.
+        RemoteError: The node at `--url` is unreachable, or rejects the request.
     """
     if wanted.url is not None:
         return await import_into(wanted.url, wanted.files, wanted, progress)

@@ -40,11 +40,11 @@ REASONS_MAX: Final = 20
 _FORMAT_BYTES: Final = 64
 """An export of engram names its format this early."""
 
-_PLAIN: Final = 'messages of your own are taken as {"role": "user", "content": "..."}, in a list or a line each'
+_PLAIN: Final = 'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
 
 
 class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
-    """What to import, and whose it is."""
+    """Options of `engram import`, including those for exports of other programs."""
 
     kind: str | None
     """The program that wrote it; None: detected from the content."""
@@ -72,7 +72,7 @@ async def run(config: Config, wanted: ForeignImportOptions, progress: ShownProgr
         if wanted.user_id is not None or wanted.renamed_users or wanted.is_dry_run:
             raise ConfigError(
                 f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(wanted.files)} "
-                f"is none of {', '.join(FORMATS)}; --from says why"
+                f"is none of {', '.join(FORMATS)}; use --from to see why"
             )
         return await import_.run(config, wanted, progress)
     if wanted.user_id is not None:
@@ -151,7 +151,7 @@ def _is_other_json(beginning: bytes) -> bool:
 async def _converted(
     wanted: ForeignImportOptions, node: TargetNode | None, progress: ShownProgress
 ) -> AsyncIterator[Path]:
-    """Yield a temporary file, an export of engram made from the wanted files; it is deleted on exit."""
+    """Convert the input files to an engram export in a temporary file, and yield its path. The file is deleted on exit."""
     counter = None if wanted.url or wanted.is_dry_run else await asyncio.to_thread(TokenCounter)
     count = (lambda _: 0) if counter is None else counter.count  # a running node counts tokens itself
     made = ConversionOptions(
@@ -184,7 +184,7 @@ def _write_next(steps: Iterator[_Step], file: Path) -> _Step | None:
             with file.open("ab") as stream:
                 stream.write(step.data)
         except OSError as error:
-            raise StorageError(f"{file}: {error.strerror}; TMPDIR names a folder with more room") from error
+            raise StorageError(f"{file}: {error.strerror}; set TMPDIR to a folder with more free space") from error
     return step
 
 
@@ -229,7 +229,7 @@ def _lines(
 
 
 def _opened(found: Found, room: ByteLimit, wanted: str | None) -> tuple[str, Iterator[Record]] | None:
-    """Return the kind of a file, and its records; None: it is no export, or not of the kind that is wanted."""
+    """Return the format of a file and its records; None if it is not an export, or not of the expected format."""
     if not is_json(found.beginning):
         return None
     content = records(room.pieces(found))
@@ -244,7 +244,7 @@ def _opened(found: Found, room: ByteLimit, wanted: str | None) -> tuple[str, Ite
 
 def _stranger(found: Found, wanted: str | None) -> CorruptionError:
     hint = f"; {_PLAIN}" if is_json(found.beginning) else ""
-    return CorruptionError(f"this is no export of {_kinds(wanted)}: {describe_file_type(found.beginning)}{hint}")
+    return CorruptionError(f"this is not an export of {_kinds(wanted)}: {describe_file_type(found.beginning)}{hint}")
 
 
 def _kinds(wanted: str | None) -> str:

@@ -27,7 +27,7 @@ from engram.util.clock import SystemClock
 
 
 class KeyOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What to do, with which key, and which node to ask."""
+    """Options of `engram key`."""
 
     action: str
     url: str | None = None
@@ -43,11 +43,11 @@ class KeyOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def run(config: Config, wanted: KeyOptions, out: TextIO, progress: ShownProgress) -> int:
-    """Do what is wanted.
+    """Run the action in the options.
 
     Raises:
-        ConfigError: The settings do not say where the node is, or there is no key to sign a token with.
-        ClusterError: It does not answer, or refuses.
+        ConfigError: The settings do not give the node's address, or there is no key to sign a token with.
+        ClusterError: The node is unreachable, or rejects the request.
     """
     if wanted.action == "token":
         _sign(wanted, out, progress)
@@ -88,7 +88,7 @@ def _sign(wanted: KeyOptions, out: TextIO, progress: ShownProgress) -> None:
     claims = {"exp": ends_s, **{name: value for name, value in given.items() if value}}
     out.write(f"{sign(signer, msgspec.convert(claims, TokenClaims))}\n")
     out.flush()
-    progress.say(f"good until {format_time(1000 * ends_s)}, and as long as the key {signer.key_id}")
+    progress.say(f"valid until {format_time(1000 * ends_s)}, or until the key {signer.key_id} ends")
 
 
 def _body(wanted: KeyOptions) -> dict[str, object]:
@@ -137,6 +137,6 @@ async def pair(path: Path, out: TextIO, progress: ShownProgress) -> int:
     out.write(f"{public}\n")
     out.flush()
     progress.say(
-        f"{path} opens what is encrypted to this key, and nothing else does: keep it where no node is, and a copy of it"
+        f"{path} is the only way to decrypt backups for this key: keep a copy of it, and do not store it on a node"
     )
     return 0

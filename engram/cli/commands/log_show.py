@@ -19,17 +19,17 @@ EMPTY = "(empty)"
 MEMBERSHIP = "(membership)"
 
 PRIVATE = frozenset({"text", "metadata", "lists", "data", "original", "key", "value"})
-"""What people and their programs wrote: without `--text` only its size is shown."""
+"""Fields with user content: without `--text` only their size is shown."""
 
 UNSAID: Mapping[str, object] = {"clock_back": False, "lists": {}, "collection": ""}
-"""Fields that are shown only where they have another value: most events have this one."""
+"""Default values. A field is shown only if it differs from its default."""
 
 COMMON = frozenset({"session_id", "at_ms", "tenant"})
 """Fields that have a column of their own in a table, or are not shown in it."""
 
 
 class LogShowOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What to show, and how."""
+    """Options of `engram log show`."""
 
     first: int
     last: int | None
@@ -40,7 +40,7 @@ class LogShowOptions(msgspec.Struct, frozen=True, kw_only=True):
     with_text: bool
 
     def has(self, line: "EventLine") -> bool:
-        """Return whether a line is to be shown."""
+        """Return whether a line passes the session and type filters."""
         if self.session is not None and line.fields.get("session_id") != self.session:
             return False
         return self.type is None or line.type == self.type
@@ -56,7 +56,7 @@ class EventLine(NamedTuple):
 
 
 async def run(config: Config, wanted: LogShowOptions, out: TextIO) -> int:
-    """Print what is wanted to `out`.
+    """Print the selected events to `out`.
 
     Raises:
         ConfigError: There is no log.

@@ -1,4 +1,4 @@
-"""`engram reembed`: vectors of another embedder for every message, of a stopped node or, with `--url`, a running one."""
+"""`engram reembed`: embeds every message again with another embedder, in a stopped node or, with `--url`, a running one."""
 
 import asyncio
 from typing import Final
@@ -31,11 +31,11 @@ ANSWER_S: Final = 60.0
 """The node tests the embedder before it answers."""
 
 AWAY_S: Final = 30.0
-"""How long to wait for a node that restarts: it continues the move."""
+"""How long to wait for a node that restarts: it resumes the migration."""
 
 
 class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """The arguments of the command; without an embedder it only shows the progress of a move."""
+    """Options of `engram reembed`. Without an embedder the command only shows the progress of a running migration."""
 
     url: str | None
     embedder: str | None
@@ -44,7 +44,7 @@ class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
     base_url: str | None
 
     def means(self, move: MoveView) -> bool:
-        """Return whether the move that is under way is the one that is wanted."""
+        """Return whether the running migration is the one that these options request."""
         if self.embedder in OWN:
             return stored(move.model, move.dimension).kind == self.embedder
         return self.model == move.model and self.dimension in {None, move.dimension}
@@ -67,7 +67,9 @@ async def run(config: Config, wanted: ReembedOptions, progress: ShownProgress) -
     if wanted.url is not None:
         return await _move(wanted, wanted.url, progress)
     if wanted.body():
-        raise ConfigError("--embedder, --model, --dimension and --base-url need --url: without it the settings count")
+        raise ConfigError(
+            "--embedder, --model, --dimension and --base-url need --url: without it the embedder in the settings is used"
+        )
     return await _reembed(config, progress)
 
 
@@ -105,7 +107,7 @@ async def _embed(config: Config, foundation: NodeStorage, progress: ShownProgres
 
 
 async def _move(wanted: ReembedOptions, url: str, progress: ShownProgress) -> int:
-    """Start to move a node to another embedder, unless it is under way, and show the progress. The move continues if this is stopped."""
+    """Start migrating a node to another embedder, unless that has begun, and show the progress. It continues if the command is stopped."""
     timeout = aiohttp.ClientTimeout(total=ANSWER_S, connect=CONNECT_S)
     async with open_client(url, timeout) as client:
         try:
@@ -125,7 +127,7 @@ async def _move(wanted: ReembedOptions, url: str, progress: ShownProgress) -> in
 
 
 async def _begin(client: aiohttp.ClientSession, wanted: ReembedOptions, progress: ShownProgress) -> str:
-    """Begin the move; return the address of the leader, which runs it."""
+    """Start the migration, and return the URL of the leader, which runs it."""
     async with client.post(f"{wanted.url}{REEMBED_PATH}", json=wanted.body()) as answer:
         data = await answer.read()
         leader = str(answer.url.origin())

@@ -20,7 +20,7 @@ from engram.settings.config import Config
 
 
 class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """Which backup to restore; the settings name the data folder."""
+    """Options of `engram restore`. The data folder comes from the settings."""
 
     file: str
     decrypt_with: Path | None = None
@@ -53,7 +53,7 @@ async def run(config: Config, wanted: RestoreOptions, progress: ShownProgress) -
             state = await make_log(config.log_path, entries, node_id=node_id)
     if wanted.forgotten:
         async with open_clean_log(config, progress):  # this erases; after a crash the first start does it
-            progress.say("what was deleted again is in no file of the node")
+            progress.say("the reapplied deletions are erased from all files of the node")
     progress.say(
         f"{config.log_path} is the log of store {head.store_id} up to entry {tail.index}, as store {state.store_id} of node "
         f"{node_id}, in no cluster; the next start builds the read models. To make a cluster of it, start the other nodes with "

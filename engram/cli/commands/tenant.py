@@ -21,7 +21,7 @@ LIMITS = ("messages", "bytes", "sessions", "keys", "requests_per_s")
 
 
 class TenantOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """What to do, with which tenant, and which node to ask."""
+    """Options of `engram tenant`."""
 
     action: str
     url: str | None
@@ -35,11 +35,11 @@ class TenantOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def run(config: Config, wanted: TenantOptions, out: TextIO, progress: ShownProgress) -> int:
-    """Do what is wanted.
+    """Run the action in the options.
 
     Raises:
-        ConfigError: The settings do not say where the node is.
-        ClusterError: It does not answer, or refuses.
+        ConfigError: The settings do not give the node's address.
+        ClusterError: The node is unreachable, or rejects the request.
     """
     url = wanted.url or own_url(config)
     async with open_client(url, aiohttp.ClientTimeout(total=ANSWER_S, connect=CONNECT_S)) as client:

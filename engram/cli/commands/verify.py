@@ -124,7 +124,7 @@ async def _verify_copies(
 
 
 async def _go_on(_: float) -> None:
-    """Do not rest: there are no requests to answer."""
+    """Return at once: a stopped node has no requests to yield to."""
 
 
 @asynccontextmanager

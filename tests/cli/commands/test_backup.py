@@ -136,11 +136,11 @@ def damages(content: bytes) -> Iterator[tuple[str, bytes]]:
     yield "it was cut off", content[:-1]
     yield "it was cut off", content[:middle]
     yield "it was cut off", content[:7]
-    yield "this is no backup of engram: it is empty", b""
+    yield "this is not an engram backup: it is empty", b""
     yield "fails its checksum", content[:middle] + bytes([content[middle] ^ 1]) + content[middle + 1 :]
     yield "something follows its end", content + b"x"
-    yield "this is no backup", b"{}" + content
-    yield "a version that is not known here", content.replace(b"engram backup 1", b"engram backup 2", 1)
+    yield "this is not an engram backup", b"{}" + content
+    yield "unknown format version", content.replace(b"engram backup 1", b"engram backup 2", 1)
 
 
 def test_a_damaged_backup_is_named_and_nothing_is_written(folder: DataFolder, run: Run) -> None:
@@ -194,7 +194,7 @@ def test_a_file_that_is_there_is_not_overwritten(folder: DataFolder, run: Run) -
     result = run("backup", str(path))
 
     assert result.code == 2
-    assert f"{path} is there already" in result.err
+    assert f"{path} already exists" in result.err
     assert path.read_bytes() == before
 
 

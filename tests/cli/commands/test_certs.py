@@ -44,7 +44,7 @@ def test_nothing_is_signed_without_the_key_of_the_authority(run: Run, tmp_path: 
     done = run("cluster", "certs", "--nodes", "2", "certs")
 
     assert done.code == 2
-    assert "certs/ca.key is not there: no certificate can be added" in done.err
+    assert "certs/ca.key is missing: it is needed to add certificates" in done.err
     assert not (tmp_path / "certs" / "node-2").exists()
 
 

@@ -71,7 +71,7 @@ def test_what_is_there_has_another_name_and_who_was_forgotten_stands_in_no_file(
     assert list(found.values()) == [(ANN, 3)] * 3
     assert [session_id for session_id in found if ANN in session_id] == [f"mem0-notes-{ANN}"]
     assert run("verify").code == 0
-    assert "no session has an id" in run("clean-ids").err
+    assert "no generated session id" in run("clean-ids").err
 
 
 def test_stopped_halfway_it_goes_on(filled: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -149,7 +149,7 @@ async def test_an_address_without_a_port_is_refused_before_anything_is_asked(nod
     result = await nodes.cluster("add", "2", "127.0.0.1")
 
     assert result.code == 2
-    assert "'127.0.0.1' is no address: it takes host:port" in result.err
+    assert "'127.0.0.1' is not a valid address: it takes host:port" in result.err
 
 
 async def test_a_node_is_added_at_the_leader_and_votes_when_it_has_caught_up(
@@ -203,7 +203,7 @@ async def test_who_is_no_member_is_named_once_most_voters_know(nodes: Nodes) -> 
     result = await nodes.cluster("remove", "9")
 
     assert (result.code, nodes.leader.done) == (1, [("change_membership", [1, 2, 3], False, [9])])
-    assert result.err == "engram: node 9 is no member; members are 1, 2, 3, 4 (learner)\n"
+    assert result.err == "engram: node 9 is not a member; members are 1, 2, 3, 4 (learner)\n"
 
 
 async def test_the_last_voter_is_not_removed(nodes: Nodes) -> None:
@@ -212,7 +212,7 @@ async def test_the_last_voter_is_not_removed(nodes: Nodes) -> None:
     result = await nodes.cluster("remove", "1")
 
     assert (result.code, nodes.leader.done) == (1, [])
-    assert "node 1 is the only one that votes" in result.err
+    assert "node 1 is the only voter" in result.err
 
 
 async def test_nobody_is_removed_while_the_leader_is_not_known(nodes: Nodes) -> None:
@@ -265,7 +265,7 @@ async def test_nodes_that_send_one_another_the_request_are_left(nodes: Nodes) ->
     result = await nodes.cluster("transfer")
 
     assert (result.code, nodes.leader.done, nodes.follower.done) == (1, [], [])
-    assert "send one another the request" in result.err
+    assert "redirect to one another" in result.err
 
 
 async def test_a_leader_that_cannot_be_reached_is_named(nodes: Nodes, closed_port: int) -> None:
@@ -292,7 +292,7 @@ async def test_something_else_that_answers_is_no_node(nodes: Nodes, status: int)
     await runner.cleanup()
 
     assert (result.code, result.out) == (1, "")
-    assert f"what answers at http://127.0.0.1:{site.port}/cluster" in result.err
+    assert f"the server at http://127.0.0.1:{site.port}/cluster" in result.err
 
 
 @pytest.mark.parametrize(("host", "shown"), [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]")])

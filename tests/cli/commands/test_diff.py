@@ -118,7 +118,7 @@ async def test_a_running_node_tells_what_changed_in_documents(run: Run, url: str
         (["--session", "s1", "--to", "99"], "--to is 99; this node has applied the log up to entry 5"),
         (["--session", "s1", "--from", "4", "--to", "3"], "--from is log entry 4, which is after --to, log entry 3"),
         (["--session", "s2"], "session 's2' is unknown as of log entry 5"),
-        (["--namespace", "a", "--query", "x"], "--query asks for contexts, which sessions have"),
+        (["--namespace", "a", "--query", "x"], "--query compares contexts, which only sessions have"),
     ],
 )
 def test_what_cannot_be_compared_is_told_in_a_line(

@@ -44,7 +44,7 @@ def test_a_key_that_is_there_is_not_overwritten(keys: Path, run: Run) -> None:
     result = run("key", "pair", str(keys / "office.key"))
 
     assert (result.code, result.out) == (2, "")
-    assert "is there already" in result.err
+    assert "already exists" in result.err
     assert (keys / "office.key").read_text() == before
 
 
@@ -84,7 +84,7 @@ def test_what_is_missing_or_wrong_is_said_and_nothing_is_written(folder: DataFol
     for file, key, code, said in (
         (path, None, 2, f"{path} is encrypted: "),
         (path, "home.key", 2, f"{path} is encrypted to other keys than the one that was given"),
-        (path, "office.pub", 2, f"line 1 of {keys / 'office.pub'} is no private key"),
+        (path, "office.pub", 2, f"line 1 of {keys / 'office.pub'} is not a private key"),
         (path, "lost.key", 2, f"{keys / 'lost.key'} cannot be read: No such file"),
         (cut, "office.key", 1, f"{cut} was cut off, or is damaged"),
     ):
@@ -101,7 +101,7 @@ def test_without_a_public_key_there_is_no_backup(folder: DataFolder, run: Run, k
     result = run("backup", "--encrypt-to", str(keys / "office.key"), str(keys / "a.backup"))
 
     assert result.code == 2
-    assert "is no public key, which begins with age1" in result.err
+    assert "is not a public key, which begins with age1" in result.err
     assert not list(keys.glob("a.backup*"))
 
 

@@ -109,7 +109,7 @@ def test_exports_that_do_not_go_together_are_named(folder: DataFolder, run: Run)
 
     assert (alone.code, twice.code) == (2, 2)
     assert "name the exports before it first" in alone.err
-    assert "entry 5 was there before" in twice.err
+    assert "entry 5 is already imported" in twice.err
 
 
 def test_one_session_can_be_exported_to_standard_output(folder: DataFolder, run: Run) -> None:

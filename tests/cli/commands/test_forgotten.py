@@ -158,7 +158,7 @@ def test_deletions_that_begin_too_late_are_refused_and_nothing_is_written(past: 
     ("content", "code", "said"),
     [
         (None, 2, "cannot be read"),
-        (b"", 1, "this is no export of engram: it is empty"),
+        (b"", 1, "this is not an engram export: it is empty"),
         (b"engram backup 1\n", 1, "it is a backup"),
     ],
 )

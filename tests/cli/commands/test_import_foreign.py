@@ -179,7 +179,7 @@ def test_a_dry_run_only_tells(folder: DataFolder, run: Run, tmp_path: Path) -> N
     [
         (b"", "it is empty"),
         (b"Dear diary", "it begins with 'Dear diary'"),
-        (b'[{"text": "Hi"}]', """messages of your own are taken as {"role": "user", "content": "..."}"""),
+        (b'[{"text": "Hi"}]', """your own messages can be imported as {"role": "user", "content": "..."}"""),
         (CONTENT[: len(CONTENT) // 2], "it was cut off"),
         (CONTENT.decode().encode("cp1252"), "an older encoding"),
         (packed(conversations__json=CONTENT)[:-30], "is damaged, or was cut off"),
@@ -218,7 +218,7 @@ def test_archives_have_limits(folder: DataFolder, run: Run, tmp_path: Path, monk
     (tmp_path / "large.zip").write_bytes(packed(a=b"[" + b" " * 5_000_000 + CONTENT[1:]))
 
     for name in ("deep.zip", "deep.gz"):
-        assert "in one another more than" in run("import", "--from", "chatgpt", name).err
+        assert "nested more than" in run("import", "--from", "chatgpt", name).err
     monkeypatch.setattr(archives, "UNPACKED_BYTES_MAX", 4_000_000)
     assert "to unpack, which no export has" in run("import", "--from", "chatgpt", "large.zip").err
 
