@@ -9,7 +9,7 @@ from typing import Any
 from engram.disk.database import Connection
 
 ROWS_PER_STEP = (128, 64, 32, 16, 8, 4, 2, 1)
-"""Sizes of multi-row statements: few, since each is one to prepare, and all within SQLite's 32,766 parameters."""
+"""Row counts of multi-row statements: few, since each must be prepared, and all within SQLite's limit of 32,766 parameters."""
 
 _ROW = re.compile(r"VALUES (\([?, 0]+\))")
 """A row of parameters and zeros."""
@@ -39,9 +39,9 @@ def change_rows(connection: Connection, statement: str, rows: Sequence[Sequence[
 
 
 def look_up(connection: Connection, statement: str, keys: Sequence[Sequence[Any]]) -> list[Any]:
-    """Return what `statement`, which selects from a table with one row `VALUES (?,...)`, finds for all of `keys`.
+    """Run `statement`, a SELECT that joins one row `VALUES (?,...)`, for all of `keys`, and return the rows.
 
-    `keys` are all different. Many are looked up in one step, for the same reason as in `insert_rows`.
+    `keys` must be distinct. Many are looked up in one step, for the same reason as in `insert_rows`.
     """
     if len(keys) == 1:
         return connection.execute(statement, keys[0]).fetchall()

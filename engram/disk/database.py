@@ -34,7 +34,7 @@ _STORAGE_CODES = frozenset(
     }
 )
 _FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
-"""SQLITE_IOERR_SHMSIZE: no room for the index of the write-ahead log (the -shm file)."""
+"""SQLITE_IOERR_SHMSIZE: no disk space for the index of the write-ahead log (the -shm file)."""
 
 STATEMENTS_MAX = 256
 """Prepared statements cached for each connection: enough for every size of the multi-row statements."""
@@ -50,7 +50,7 @@ _PRIMARY_CODE = 0xFF
 
 
 class Pragma(NamedTuple):
-    """A pragma and the value that SQLite must give back when asked for it."""
+    """A pragma, and the value that SQLite must return when it is read back."""
 
     name: str
     value: str | int
@@ -66,8 +66,8 @@ class FileFormat(NamedTuple):
 class Database(aiosqlite.Connection):
     """One connection to one SQLite file, in autocommit mode, used only from its own thread.
 
-    After a failure of the disk or of the file every later call fails with that same error: what the handle holds is
-    unknown, and writing again could make a lost write look durable.
+    After a disk failure or corruption, every later call fails with the same error: the state of the handle is unknown, and
+    writing again could make a lost write look durable.
     """
 
     def __init__(self, path: Path, connector: Callable[[], Connection]) -> None:
@@ -108,10 +108,10 @@ class Database(aiosqlite.Connection):
             except sqlite3.Error as error:
                 translated = _translated(path, error)
                 if path.is_dir():
-                    translated = StorageError(f"{path} is a folder; it takes a file, such as {path / 'engram.db'}")
+                    translated = StorageError(f"{path} is a folder; expected a file, such as {path / 'engram.db'}")
                 elif isinstance(translated, StorageError) and not os.access(path.parent, os.W_OK):
-                    # SQLite says "disk I/O error" for a read-only disk
-                    translated = StorageError(f"{translated}: {path.parent} is not there, or cannot be written to")
+                    # SQLite reports "disk I/O error" for a read-only disk
+                    translated = StorageError(f"{translated}: {path.parent} does not exist, or is not writable")
                 raise translated from error
 
         database = cls(path, connect)
@@ -218,7 +218,7 @@ class Database(aiosqlite.Connection):
 
 
 def _until_nobody_waits(work: Callable[[], None]) -> Callable[[], None]:
-    """Return `work` for a connection's thread, but end quietly if the event loop is closed: errors of calls go to their callers."""
+    """Wrap the main function of a connection's thread to exit quietly if the event loop is closed; call errors go to their callers."""
 
     def run() -> None:
         with suppress(RuntimeError):
@@ -249,9 +249,9 @@ def transact(
 
 
 def alone(connection: Connection, function: Callable[[Connection], Result]) -> Result:
-    """Return what `function` returns; end any transaction or cursor that it leaves open.
+    """Call `function` and return its result; end any transaction or cursor that it leaves open.
 
-    Otherwise the connection would keep reading that old snapshot, and miss later writes of others.
+    Otherwise the connection would keep reading an old snapshot, and miss later writes of other connections.
     """
     try:
         return function(connection)
@@ -265,7 +265,7 @@ def alone(connection: Connection, function: Callable[[Connection], Result]) -> R
 
 
 def wal_of(path: Path) -> Path:
-    """Return the name of the write-ahead log of the file at `path`."""
+    """Return the path of the write-ahead log of the database at `path`."""
     return path.with_name(path.name + "-wal")
 
 
@@ -276,7 +276,7 @@ def recovered_frames(connection: Connection) -> int:
 
 
 def look_into(path: Path, function: Callable[[Connection], Result]) -> Result | None:
-    """Return what `function` finds in the file at `path`, opened read-only; None if it cannot be read.
+    """Open the file at `path` read-only and return the result of `function`; None if the file cannot be read.
 
     Raises:
         StorageError: Another process has it locked.
@@ -311,14 +311,14 @@ def is_empty(connection: Connection) -> bool:
 
 
 def quick_check(connection: Connection) -> list[str]:
-    """Return SQLite's own complaints about the file's structure, at most 100; none when it is sound."""
+    """Return the structural problems that SQLite's quick check reports, at most 100; empty if the file is intact."""
     return _complaints(connection, "PRAGMA quick_check(100)")
 
 
 def broken_indexes(connection: Connection, table: str | None = None) -> list[str]:
-    """Return the complaints of SQLite's integrity check, which also compares indexes with their tables; of the file or one table.
+    """Return the problems that SQLite's integrity check reports for the file or one table; it also compares indexes with tables.
 
-    If the check is interrupted, that is the last complaint.
+    If the check is interrupted, that is the last problem.
     """
     return _complaints(connection, f"PRAGMA integrity_check({'100' if table is None else table})")
 
@@ -362,7 +362,7 @@ def _apply(connection: Connection, setting: Pragma) -> None:
     row = connection.execute(f"PRAGMA {setting.name}").fetchone()
     got = None if row is None else row[0]
     if str(got).lower() != str(setting.value).lower():
-        raise StorageError(f"SQLite keeps {setting.name} at {got!r} where {setting.value!r} is needed")
+        raise StorageError(f"SQLite keeps {setting.name} at {got!r}, but {setting.value!r} is required")
 
 
 def _sync_wal(path: Path) -> None:
@@ -376,7 +376,7 @@ def _is_locked(error: sqlite3.Error) -> bool:
 
 
 def _translated(path: Path, error: sqlite3.Error) -> Exception:
-    """Return the error to raise for the driver's: our own for a bad disk or file, the same one for our own bugs."""
+    """Map a driver error to ours if the disk or the file is at fault; return it unchanged if it is a bug in our SQL."""
     code = getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE
     name = getattr(error, "sqlite_errorname", type(error).__name__)
     if _is_locked(error):
@@ -386,7 +386,7 @@ def _translated(path: Path, error: sqlite3.Error) -> Exception:
     if str(error).startswith(_DAMAGED):
         return CorruptionError(f"{path}: {error}")
     if str(error).startswith(_MISSING):
-        return CorruptionError(f"{path}: {error}: its tables are not as they were made")
+        return CorruptionError(f"{path}: {error}: the stored schema is damaged")
     if code in _STORAGE_CODES:
         is_full = getattr(error, "sqlite_errorcode", 0) in _FULL_CODES
         return (NoRoomError if is_full else StorageError)(f"{path}: {error} ({name})")

@@ -45,7 +45,7 @@ class PlainFile:
 
 
 def opened(path: Path, *, create: bool = False) -> PlainFile | None:
-    """Open `path`, to be read only unless `create`; None when it is not there."""
+    """Open `path`, read-only unless `create`; return None if it does not exist."""
     flags = os.O_RDWR | os.O_CREAT if create else os.O_RDONLY
     with _named(path):
         try:
@@ -82,13 +82,13 @@ def append(path: Path, data: bytes) -> None:
 
 
 def remove(path: Path) -> None:
-    """Remove a file, if it is there."""
+    """Remove a file, if it exists."""
     with _named(path):
         path.unlink(missing_ok=True)
 
 
 def remove_all(path: Path) -> None:
-    """Remove a file, or a folder with all that is in it, as far as that can be done."""
+    """Remove a file, or a folder recursively, ignoring errors inside the folder."""
     shutil.rmtree(path, ignore_errors=True) if path.is_dir() else remove(path)
 
 
@@ -108,7 +108,7 @@ def write_durably(path: Path, data: bytes) -> None:
 
 
 def size_bytes(path: Path) -> int:
-    """Return how long a file is; 0 when it is not there."""
+    """Return the size of a file; 0 if it does not exist."""
     with _named(path):
         return path.stat().st_size if path.exists() else 0
 
@@ -121,7 +121,7 @@ def free_bytes(folder: Path) -> int:
 
 
 def total_bytes(folder: Path) -> int:
-    """Return how large the disk of a folder is."""
+    """Return the capacity of the disk that holds `folder`."""
     with _named(folder):
         found = os.statvfs(folder)
         return found.f_blocks * found.f_frsize

@@ -10,7 +10,7 @@ from engram.errors import ConfigError
 GROUP, OTHERS = 0o070, 0o007
 
 NAMES = "ENGRAM_DATA_DIR and RAFT_DB_PATH"
-"""The settings that say where the folders are."""
+"""The settings that configure the folders, for error messages."""
 
 _log = logging.getLogger(__name__)
 
@@ -29,7 +29,7 @@ def prepare(folders: Collection[Path], umask: int) -> None:
     """Create missing `folders`. An existing one keeps its mode, with a warning if `umask` would restrict it.
 
     Raises:
-        ConfigError: One cannot be made.
+        ConfigError: One cannot be created.
     """
     for folder in dict.fromkeys(folders):
         try:
@@ -40,12 +40,12 @@ def prepare(folders: Collection[Path], umask: int) -> None:
             mode = S_IMODE(folder.stat().st_mode)
             open_to = mode & umask
         except OSError as error:
-            raise ConfigError(f"the folder {folder} cannot be made: {error.strerror}; see {NAMES}") from error
+            raise ConfigError(f"cannot create the folder {folder}: {error.strerror}; see {NAMES}") from error
         if mode & S_ISVTX:  # as /tmp is: to close it would lock out everybody else
-            _log.warning("all users of this machine write to the folder %s: give the node one of its own", folder)
+            _log.warning("all users of this machine can write to the folder %s: give the node its own folder", folder)
         elif open_to & (GROUP | OTHERS):
             who = ("g" if open_to & GROUP else "") + ("o" if open_to & OTHERS else "")
             _log.warning(
-                "others may read the folder %s: `chmod %s-rwx %s` ends that, and ENGRAM_UMASK says who may",
+                "other users can read the folder %s: run `chmod %s-rwx %s`, or allow it with ENGRAM_UMASK",
                 folder, who, folder,
             )  # fmt: skip

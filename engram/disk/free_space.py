@@ -1,7 +1,7 @@
-"""Free disk space: writes are refused while there is little, so that reads, deletions and restarts still work.
+"""Free disk space: writes are refused while it is low, so that reads, deletions and restarts still work.
 
-A full disk stops SQLite, and with it the node. So some space is kept free (the reserve), and some more is held by a spare file,
-which is deleted when others have filled the disk: that is enough to start, to answer, and to delete.
+A full disk stops SQLite, and with it the node. So some space is kept free (the reserve), and some more is held by a spare file.
+That file is deleted when other programs have filled the disk, which frees enough to start, to serve reads, and to delete.
 """
 
 import asyncio
@@ -69,12 +69,12 @@ def make_room(log_folder: Path, dispensable: Path, wanted_bytes: int = START_BYT
         if not log_folder.exists() or disk.free_bytes(log_folder) >= wanted_bytes:
             return
         if doomed.exists():
-            _log.warning("the disk is full: something goes that can be made again", extra={"path": str(doomed)})
+            _log.warning("the disk is full: deleting data that can be rebuilt", extra={"path": str(doomed)})
             disk.remove_all(doomed)
 
 
 class FreeSpaceGuard:
-    """The free space on the disks of `folders`, which are named by their contents; the spare file is in the log's folder."""
+    """Monitors the free space on the disks of `folders`, which are keyed by purpose; the spare file is in the "log" folder."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class FreeSpaceGuard:
         self._spare = folders["log"] / SPARE
         self._spare_bytes = min(reserve_bytes // SPARE_PART, SPARE_BYTES_MAX)
         self.is_ending = False
-        """Whether the node stops, and no write waits for free space any more: the next start completes what is left."""
+        """Whether the node is stopping: writes no longer wait for free space, and the next start completes what is left."""
         self._databases: dict[Path, Database] = {}
         self._written_bytes = 0
         """Bytes written since the last check."""
@@ -103,7 +103,7 @@ class FreeSpaceGuard:
 
     @classmethod
     async def of(cls, folders: Mapping[str, Path], reserve_bytes: int | None, dispensable: Path | None = None) -> Self:
-        """Return the room of `folders`; without `reserve_bytes`, with the default reserve for the log's disk.
+        """Create a guard for `folders`; without `reserve_bytes`, use the default reserve for the log's disk.
 
         `dispensable` is a folder that can be rebuilt, and is deleted if a deletion finds no free space.
         """
@@ -117,7 +117,7 @@ class FreeSpaceGuard:
         return self._refusal
 
     def check(self, size_bytes: int = 0) -> None:
-        """Return if there is enough free space for a write of `size_bytes`.
+        """Check that there is enough free space for a write of `size_bytes`, and count it.
 
         Raises:
             DiskFullError: Less than the reserve is free, or would be, counting what was written since the last check.
@@ -133,14 +133,14 @@ class FreeSpaceGuard:
         """Check the free space; `make_way` is awaited before writes begin to be refused.
 
         Raises:
-            StorageError: A folder is not there any more.
+            StorageError: A folder no longer exists.
         """
         written_bytes = self._written_bytes
         self.free_bytes = await asyncio.to_thread(self._measure)
         self._written_bytes -= written_bytes
         refusal = self._why_not()
         if (refusal is None) != (self._refusal is None):
-            _log.warning("%s", refusal or "there is room on the disk again: writes are taken")
+            _log.warning("%s", refusal or "the disk has free space again: writes are accepted")
             if refusal is not None and make_way is not None:
                 await make_way()
         self._refusal = refusal
@@ -170,15 +170,15 @@ class FreeSpaceGuard:
             except NoRoomError as error:
                 if self.is_ending:
                     raise
-                _log.warning("a write waits for room on the disk", extra={"error": str(error)})
+                _log.warning("a write is waiting for free disk space", extra={"error": str(error)})
                 await self.make_more(tries)
-        raise AssertionError("it goes on until there is room")
+        raise AssertionError("unreachable: the loop ends only by return or raise")
 
     async def make_more(self, tries: int) -> None:
-        """Free some space, and return when a write may be retried that has been retried `tries` times before.
+        """Free some space, and return when a write may be retried; `tries` is the number of its earlier retries.
 
         First the write-ahead logs are truncated, which can hold all recent writes. If that was not enough, each call deletes the
-        spare file, or else what can be rebuilt.
+        spare file, or else the rebuildable folder.
         """
         for database in list(self._databases.values()):
             with suppress(StorageError):  # the error occurs again in the database's writers, which raise it
@@ -217,7 +217,7 @@ class FreeSpaceGuard:
             try:
                 disk.allocate(self._spare, self._spare_bytes)
             except StorageError as error:
-                _log.warning("no room can be set aside", extra={"error": str(error)})
+                _log.warning("cannot create the spare file", extra={"error": str(error)})
                 disk.remove(self._spare)
         return {name: self._read(folder) for name, folder in self._folders.items()}
 
@@ -228,6 +228,6 @@ class FreeSpaceGuard:
             if free_bytes < self._reserve_bytes:
                 return (
                     f"{folder} has {free_bytes // MEBIBYTE} MiB free, and {self._reserve_bytes // MEBIBYTE} MiB "
-                    "are kept for reading and deleting (ENGRAM_DISK_RESERVE_MB): make room on the disk"
+                    "are kept for reading and deleting (ENGRAM_DISK_RESERVE_MB): free some disk space"
                 )
         return None

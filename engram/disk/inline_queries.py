@@ -84,7 +84,7 @@ class _Inline(Database):
 
 
 class Reader(_Inline):
-    """A connection that reads."""
+    """A read connection that runs small queries on the event loop."""
 
     async def run_small(self, question: Callable[[Connection], Answer]) -> Answer:
         """Run a query that reads little and changes nothing; like `run`, but mostly on the event loop.
@@ -124,7 +124,7 @@ def _within_limits(question: Callable[[Connection], Answer], connection: Connect
 
 
 class Writer(_Inline):
-    """The one connection that writes to a file, without waiting for the disk."""
+    """The only write connection of a file. It does not wait for the disk, and runs small transactions on the event loop."""
 
     def __init__(self, path: Path, connector: Callable[[], Connection]) -> None:
         super().__init__(path, connector)

@@ -104,7 +104,7 @@ def test_what_a_node_writes_is_its_owners_and_a_folder_that_was_there_keeps_its_
 
     assert data.stat().st_mode & 0o777 == 0o755
     assert served.modes == {0o700, 0o600}
-    assert f"`chmod go-rwx {data}` ends that" in served.server.log
+    assert f"`chmod go-rwx {data}`, or allow it" in served.server.log
 
 
 def test_its_data_folder_has_the_address_while_it_serves(served: Served) -> None:

@@ -197,12 +197,12 @@ async def test_a_damaged_page_is_corruption_when_it_is_read_and_a_complaint_of_t
 
 
 async def test_a_missing_folder_is_a_storage_error(tmp_path: Path) -> None:
-    with pytest.raises(StorageError, match=r"CANTOPEN.*: .*missing is not there, or cannot be written to"):
+    with pytest.raises(StorageError, match=r"CANTOPEN.*: .*missing does not exist, or is not writable"):
         _ = await Database.open(tmp_path / "missing" / "a.db", WAL)
 
 
 async def test_a_folder_in_its_place_is_told(tmp_path: Path) -> None:
-    with pytest.raises(StorageError, match=r"is a folder; it takes a file, such as .*/engram\.db"):
+    with pytest.raises(StorageError, match=r"is a folder; expected a file, such as .*/engram\.db"):
         _ = await Database.open(tmp_path, WAL)
 
 

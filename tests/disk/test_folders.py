@@ -26,8 +26,8 @@ def test_nobody_is_told_to_close_a_folder_that_all_users_share(
     prepare([tmp_path, tmp_path / "open"], 0o077)
 
     shared, own = caplog.messages
-    assert "give the node one of its own" in shared
-    assert f"`chmod go-rwx {tmp_path}/open` ends that" in own
+    assert "give the node its own folder" in shared
+    assert f"`chmod go-rwx {tmp_path}/open`, or allow it" in own
 
 
 def test_a_file_in_the_place_of_lancedb_is_told(tmp_path: Path) -> None:
