@@ -1,7 +1,7 @@
 """The members of the cluster, and the address book that is replicated with the membership.
 
-Each entry that changes the membership carries the members it adds or moves, as the context of its change, and each
-snapshot the whole book. So a node that was added later is known to all, and a redirect finds it.
+Each membership change carries, as its context, the members that it adds or moves; each snapshot carries the whole address book.
+So all nodes know the address of a node that was added later, and can redirect to it.
 """
 
 from collections.abc import Mapping
@@ -22,7 +22,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     store_id: str = ""
     """Id of its disk. A node with another disk has lost its votes and acknowledgements, and is refused."""
     is_due: bool = False
-    """It had a vote until its disk was lost, and gets one again once it has the log."""
+    """It was a voter until its disk was lost, and is promoted again once it has caught up."""
 
 
 AddressBook = Mapping[int, Member]
@@ -35,7 +35,7 @@ _decoder = msgspec.msgpack.Decoder(dict[int, Member])
 
 
 def encode_book(book: AddressBook) -> bytes:
-    """Return `book` as bytes, empty for an empty one; the same for equal books."""
+    """Encode an address book deterministically; an empty one is encoded as no bytes."""
     return _encoder.encode(dict(sorted(book.items()))) if book else b""
 
 
@@ -54,7 +54,7 @@ def decode_book(data: bytes) -> dict[int, Member]:
 
 
 class Roster:
-    """The membership and its address book, moved on by each change in log order."""
+    """The membership and its address book, updated by each change in log order."""
 
     def __init__(self, members: ConfState, book: AddressBook = NO_BOOK) -> None:
         self.members = members
@@ -97,7 +97,7 @@ class Roster:
             del self.book[node_id]
 
     def replace(self, members: ConfState, book: AddressBook) -> None:
-        """Take both from a snapshot; those in `book` that are not members go to `returning`."""
+        """Load both from a snapshot; nodes in the address book that are not members go to `pending_rejoins`."""
         self.members = members
         ids = self.ids
         self.book = {node_id: member for node_id, member in book.items() if node_id in ids}

@@ -1,7 +1,7 @@
-"""How the clocks of other nodes differ from this one's.
+"""Measures the clock skew between this node and the others.
 
-The leader's clock dates memories, so a clock that is an hour ahead dates them an hour ahead. A difference is measured to within
-one round trip.
+Memories are timestamped by the leader's clock, so any error of that clock ends up in the data. Skew is measured to within one
+round trip.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from engram.log.wire.peer import PeerStatus
 from engram.util.clock import Clock
 
 OFF_MS = 1_000
-"""Synchronized clocks differ by far less."""
+"""Smaller differences are ignored; synchronized clocks differ by far less."""
 
 AGAIN_S = 30.0
 """How often a clock is checked while all agree."""
@@ -48,9 +48,9 @@ class ClockSkewMonitor:
         self.ahead_ms: dict[int, int] = {}
         """How far each member's clock is ahead of this one's; negative: it is slow; 0: below OFF_MS."""
         self.is_off = False
-        """Whether most voters agree on another time."""
+        """Whether a majority of voters agree on a time that differs from this node's."""
         self._telling: set[int] = set()
-        """Members that report their time, which the first version does not."""
+        """Members that report their time, which the first released version does not."""
         self.folded: dict[int, StateDigest] = {}
         """Digest of the state that each member built from the log, as last reported."""
         self.levels: dict[int, int] = {}
@@ -76,10 +76,11 @@ class ClockSkewMonitor:
         self._replica.delay_elections(PATIENCE if self.is_off else 0)
         if self.is_off and not was_off:
             _log.warning(
-                "the clock of this node is off: it leads only if no other can", extra={"ahead_ms": self.ahead_ms}
+                "the clock of this node is skewed: it leads only if no other node can",
+                extra={"ahead_ms": self.ahead_ms},
             )
         elif was_off and not self.is_off:
-            _log.info("the clock of this node is right again")
+            _log.info("the clock of this node is in sync again")
 
     async def _compare(self, members: Collection[int]) -> None:
         """Ask the time of the members whose last check is old, or whose clock differed."""
@@ -111,7 +112,7 @@ class ClockSkewMonitor:
 
 
 def difference_ms(clock_ms: int, before_ms: int, after_ms: int) -> int:
-    """Return how far `clock_ms`, which was read between the two others, is outside them; 0 if that is below OFF_MS."""
+    """Return how far a remote `clock_ms` lies outside the local interval in which it was read; 0 if below SKEW_THRESHOLD_MS."""
     outside_ms = max(clock_ms - after_ms, 0) or min(clock_ms - before_ms, 0)
     return outside_ms if abs(outside_ms) >= OFF_MS else 0
 

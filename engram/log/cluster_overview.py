@@ -1,4 +1,4 @@
-"""The cluster as one of its nodes sees it: its members, which of them are away and why, and why this node cannot take part."""
+"""Builds the cluster status of one node: the members, which are unreachable and why, and why this node cannot take part."""
 
 import logging
 from collections.abc import Collection, Mapping, Sequence
@@ -13,7 +13,7 @@ from engram.log.wire.handshake import Refusal
 from engram.log.wire.peer import PeerStatus
 
 AWAY_S = 2.0
-"""A member that is gone for a shorter time was restarted, or its network had hiccups: not worth a log line."""
+"""Shorter absences are not logged: they are restarts or brief network failures."""
 
 _log = logging.getLogger(__name__)
 
@@ -134,11 +134,11 @@ class ParticipationState(NamedTuple):
     away: Mapping[int, str]
     """Members that it has no connection to, and why."""
     refused_disk: str = ""
-    """Why its disk is refused: it is a copy of that of a node that runs, or was replaced."""
+    """Why its disk is refused: it is a copy of a running node's disk, or was replaced."""
 
 
 def why_out(standing: ParticipationState) -> str:
-    """Return why the node cannot take part, and what to do; empty: it can, or waits for an election."""
+    """Return why the node cannot take part, and what to do; empty if it can, or only waits for an election."""
     node_id, cluster_id = standing.node_id, standing.cluster_id
     if standing.claim is not None:
         return _missed(standing, standing.claim)
@@ -151,7 +151,7 @@ def why_out(standing: ParticipationState) -> str:
         )
     if not standing.members:
         return (
-            f"this node is about to join cluster {cluster_id}, and waits for the log. Should that cluster be gone, empty this "
+            f"this node is about to join cluster {cluster_id}, and waits for the log. If that cluster no longer exists, empty this "
             "node's data folder"
         )
     if node_id not in standing.members or standing.is_stranger:
@@ -170,7 +170,7 @@ def _missed(standing: ParticipationState, claim: Claim) -> str:
         f"cluster {claim.cluster_id} knows node {node_id} with another disk: this one was emptied, or restored from a backup. On "
         f"node {claim.member_id}{where} run `engram cluster remove {node_id}`, {emptied} `engram cluster add {node_id} "
         f"{standing.address}`. If too few of its nodes are left for that, run `engram cluster recover` on the one with the "
-        "longest log. If that cluster is not to go on, stop its nodes"
+        "longest log. To abandon that cluster, stop its nodes"
     )
 
 
@@ -180,8 +180,8 @@ def _no_majority(standing: ParticipationState) -> str:
         if 2 * len(away) >= len(voters):
             reasons = "; ".join(f"node {node_id}: {why.removesuffix(_REPLACE)}" for node_id, why in away.items())
             return (
-                f"no majority, since {len(away)} of {len(voters)} voters are away: {reasons}. Start them; should they be lost for "
-                "good, `engram cluster recover` makes a cluster of this node"
+                f"no majority, since {len(away)} of {len(voters)} voters are away: {reasons}. Start them; if they are lost "
+                "permanently, `engram cluster recover` turns this node into a new cluster"
             )
     return ""
 
@@ -202,13 +202,13 @@ def why_away(peer: PeerStatus | None) -> str:
 def foreign_log(node_id: int, foreign_index: int, last_index: int) -> str:
     """Return why a leader whose log ends at `last_index` does not replicate to a member that claims entry `foreign_index`."""
     return (
-        f"{Refusal.HAS_MEMORIES}: node {node_id} says that it holds entry {foreign_index} of this log, which ends at "
-        f"{last_index}: it brought a log of its own. Remove it, empty its data folder, and add it again"
+        f"{Refusal.HAS_MEMORIES}: node {node_id} reports that it holds entry {foreign_index} of this log, which ends at "
+        f"{last_index}: it has a different log. Remove it, empty its data folder, and add it again"
     )
 
 
 class Absences:
-    """Remembers since when members are missing, and which of them were reported."""
+    """Tracks since when members are unreachable, and logs each absence and return once."""
 
     def __init__(self) -> None:
         self._since_s: dict[int, float] = {}
@@ -223,7 +223,7 @@ class Absences:
     def update(
         self, missing: Mapping[int, str], members: Collection[int], now_s: float, refused: Collection[int] = ()
     ) -> None:
-        """Update the missing `members` and the reasons; log each that is newly away, back, or newly `refused`."""
+        """Record which `members` are `missing`, with reasons; log each that is newly absent, back, or newly `refused`."""
         self._since_s = {node_id: self._since_s.get(node_id, now_s) for node_id in missing}
         for node_id in sorted(self._reported.keys() - missing.keys()):
             del self._reported[node_id]
@@ -236,6 +236,6 @@ class Absences:
                 _log.warning("a member is away", extra={"member_id": node_id, "reason": missing[node_id]})
 
     def forget(self) -> None:
-        """Report nothing more: another node leads."""
+        """Reset the tracker, because another node leads."""
         self._since_s.clear()
         self._reported.clear()

@@ -13,10 +13,10 @@ UNCOMMITTED_BYTES_MAX = 64 * 1024 * 1024
 """Limit on memory for when the disk cannot keep up."""
 
 MESSAGE_BYTES_MAX = 512 * 1024
-"""Of entries in one append to a follower, which delays the heartbeat after it."""
+"""Limit on the entries in one append to a follower, since it delays the next heartbeat."""
 
 INFLIGHT_BYTES_MAX = 4 * 1024 * 1024
-"""Of entries sent to a follower that it has not acknowledged; well below what its outbox holds."""
+"""Limit on the unacknowledged entries sent to a follower; well below the capacity of its outbox."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,7 +39,7 @@ class Options:
 
 
 def core_config(log: SqliteLog, rng: random.Random, options: Options, *, applied: int) -> RaftConfig:
-    """Return the options of the core of the node that `log` belongs to."""
+    """Return the Raft configuration of the node that `log` belongs to."""
     return RaftConfig(
         id=log.state.node_id,
         storage=log,

@@ -63,12 +63,14 @@ class Proposals:
         try:
             raw.propose(*payloads)
         except ProposalDroppedError as error:
-            raise InvariantViolation(f"entries up to {last_index} were promised their places: {error}") from error
+            raise InvariantViolation(
+                f"entries up to {last_index} were already assigned their indexes: {error}"
+            ) from error
         if raw.last_index != last_index:
-            raise InvariantViolation(f"entries up to {last_index} were promised their places, but got {raw.last_index}")
+            raise InvariantViolation(f"entries up to {last_index} were expected, but the log ends at {raw.last_index}")
 
     def committed(self, applied_index: int) -> None:
-        """Record how long those up to `applied_index` took."""
+        """Record the commit latency of the proposals up to `applied_index`."""
         if self._uncommitted and self._uncommitted[0][0] <= applied_index:
             now_s = self._clock.monotonic_s()
             while self._uncommitted and self._uncommitted[0][0] <= applied_index:

@@ -1,7 +1,7 @@
 """Connects a replica to the transport: addresses of members, incoming messages, lost connections.
 
-A node knows the addresses of the others from the address book that travels with the membership. What they say themselves in a
-hello is newer: a node may have moved while this one was away.
+A node learns the addresses of the others from the address book that is replicated with the membership. The address that a node
+announces in its hello takes precedence: it may have moved while this one was down.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ class Claim(NamedTuple):
 
     cluster_id: str
     member_id: int
-    """The member that dialled last."""
+    """The member that last tried to connect."""
     http_address: str
     """Where clients reach that member; empty: not known."""
 
@@ -85,7 +85,7 @@ class TransportAdapter(MessageSender, TransportHandler):
         level: The highest payload level that this node can read.
         read_index: Returns the log index that its readers see; None: the applied index.
         rng: For the jitter of the transport's backoff.
-        tls: The certificate that this node shows the others; None: they talk without TLS.
+        tls: The certificate that this node presents to the others; None: they talk without TLS.
     """
 
     def __init__(
@@ -158,7 +158,7 @@ class TransportAdapter(MessageSender, TransportHandler):
         return self._stranger_index > self._replica.applied_index
 
     def member(self, node_id: int) -> Member | None:
-        """Return where a node is: what it stated itself, else the address book's entry."""
+        """Return a node's addresses and disk id: as it announced them, else from the address book."""
         if node_id == self._replica.node_id:
             return self.own
         return self._announced.get(node_id) or self._replica.roster.book.get(node_id)
@@ -211,7 +211,7 @@ class TransportAdapter(MessageSender, TransportHandler):
         self._replica.report_unreachable(node_id)
 
     async def copied(self, hello: Hello) -> str:
-        """Return why the sender of `hello`, which was checked, is only a copy of a node that runs; empty: it is none."""
+        """Return an error message if the sender of a validated `hello` is a copy of a running node; else an empty string."""
         known = self.member(hello.sender)
         if known is None or known.store_id != hello.store_id or known.address == hello.address:
             return ""
@@ -262,7 +262,7 @@ class TransportAdapter(MessageSender, TransportHandler):
         return known.store_id if known is not None else ""
 
     def known_up_to(self, node_id: int) -> int:
-        """Return the log index that the answer of `store_of` is based on."""
+        """Return the log index that the result of `expected_store_id` is based on."""
         newer = self._newer_disk(node_id)
         return self._replica.applied_index if newer is None else newer.log_index
 

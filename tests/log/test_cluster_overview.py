@@ -29,7 +29,7 @@ async def test_a_member_with_an_empty_disk_says_who_misses_it_and_forms_nothing(
             trouble = node.cluster.status().trouble
             assert f"cluster {holder.log.state.cluster_id} knows node {node.id} with another disk" in trouble
             assert f"`engram cluster remove {node.id}`" in trouble
-            with pytest.raises(ConflictError, match="no new cluster is formed without what that one holds") as raised:
+            with pytest.raises(ConflictError, match="a new cluster would lack that cluster's data") as raised:
                 await node.cluster.initialize()
             assert raised.value.code == "already_clustered"
 

@@ -198,7 +198,5 @@ async def test_a_node_with_another_disk_counts_for_no_majority(tmp_path: Path) -
         wiped.wipe()
         await wiped.start()
 
-        with pytest.raises(
-            NotReadyError, match=rf"of the voters \[{wiped.id}\], which there would be, only \[\] answer"
-        ):
+        with pytest.raises(NotReadyError, match=rf"of the resulting voters \[{wiped.id}\], only \[\] answer"):
             await leader.cluster.change_membership([wiped.id], retain=True)

@@ -19,7 +19,7 @@ class RaftConfig:
     """The options of one node. The defaults are for a cluster on an unreliable network.
 
     Raises:
-        ValueError: An option makes no sense; the message says which.
+        ValueError: An option is invalid; the message names it.
     """
 
     id: int
@@ -36,11 +36,11 @@ class RaftConfig:
     async_storage_writes: bool = False
     """Ready carries STORAGE_APPEND and STORAGE_APPLY, which are answered when done, in place of advance()."""
     max_bytes_per_message: int = UNLIMITED
-    """Of entries in one append; a single entry may be larger. 0: one entry each."""
+    """Limit on the entries in one append; a single entry may be larger. 0: one entry each."""
     max_committed_bytes_per_ready: int = UNLIMITED
-    """Of entries that are being applied at the same time."""
+    """Limit on the entries that are being applied at the same time."""
     max_uncommitted_bytes: int = UNLIMITED
-    """Of payloads a leader appends before the first of them is committed. A proposal into an empty tail may exceed it."""
+    """Limit on a leader's uncommitted payloads. A proposal may exceed it if nothing else is uncommitted."""
     max_inflight_messages: int = 256
     """Appends a follower is sent before it answers the first."""
     max_inflight_bytes: int = UNLIMITED

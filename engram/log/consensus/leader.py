@@ -125,7 +125,7 @@ def _handle_append_response(raft: Raft, progress: Progress, message: Message) ->
 
 def _feed(raft: Raft, progress: Progress, node_id: int) -> None:
     """Send the next entries to a member that answered; once it has all, complete a leadership transfer to it."""
-    while raft.maybe_send_append(node_id, send_if_empty=False):  # there may be room for several now
+    while raft.maybe_send_append(node_id, send_if_empty=False):  # several may fit the window now
         pass
     if node_id == raft.transferee and progress.match == raft.log.last_index:
         raft.send_timeout_now(node_id)

@@ -35,7 +35,7 @@ _AFTER_APPEND = frozenset({MessageType.APPEND_RESPONSE, MessageType.VOTE_RESPONS
 
 
 class Raft:
-    """A node. Everything is public to this package, and nothing but `step` and `tick` of `stepping` may be called."""
+    """The state of one node. Internal to this package: it is driven only through `step` and `tick` of `stepping`."""
 
     def __init__(self, config: RaftConfig) -> None:
         hard_state, conf_state = config.storage.initial_state()
@@ -71,12 +71,12 @@ class Raft:
 
     @property
     def hard_state(self) -> HardState:
-        """What must be durable."""
+        """The state that must be durable."""
         return HardState(self.term, self.vote, self.log.committed)
 
     @property
     def soft_state(self) -> SoftState:
-        """What need not be."""
+        """The volatile state."""
         return SoftState(self.leader_id, self.role)
 
     @property
@@ -142,7 +142,7 @@ class Raft:
                 self.send_append(node_id)
 
     def broadcast_heartbeat(self) -> None:
-        """Tell all others who leads; their answers confirm the reads that wait."""
+        """Send heartbeats to all other members; their responses confirm the pending reads."""
         context = self.reads.heartbeat_context()
         for node_id in self.tracker.ids():
             if node_id != self.id:
@@ -215,7 +215,7 @@ class Raft:
         self._require(self.append_entries((Entry(0, 0),)))
 
     def abort_transfer(self) -> None:
-        """Keep leading."""
+        """Cancel the leadership transfer, if one is in progress."""
         self.transferee = NO_NODE
 
     # Membership.
@@ -232,7 +232,7 @@ class Raft:
         try:
             adopted = self.adopt(confchange.restore(self.tracker, state, self.log.last_index))
         except confchange.ConfChangeError as error:
-            raise InvariantViolation(f"membership {state} makes no sense: {error}") from error
+            raise InvariantViolation(f"membership {state} is invalid: {error}") from error
         if adopted != _sorted(state):
             raise InvariantViolation(f"membership {state} was restored as {adopted}")
 
@@ -335,7 +335,9 @@ class Raft:
 
     def _require(self, holds: bool) -> None:  # noqa: FBT001 - reads as the claim it is given
         if not holds:
-            raise InvariantViolation(f"node {self.id} is {self.role.name} in term {self.term}: it cannot do this")
+            raise InvariantViolation(
+                f"node {self.id} is {self.role.name} in term {self.term}: invalid state transition"
+            )
 
 
 def _sorted(state: ConfState) -> ConfState:

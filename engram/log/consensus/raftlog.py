@@ -133,7 +133,7 @@ class RaftLog:
 
         Raises:
             CompactedError: It is older.
-            UnavailableError: It is newer.
+            EntryUnavailableError: It is newer.
         """
         term = self.unstable.term(index)
         if term is not None:
@@ -271,7 +271,7 @@ class RaftLog:
         return self.slice(self.applying + 1, self._max_appliable(allow_unstable=allow_unstable) + 1, room)
 
     def has_next_committed(self, *, allow_unstable: bool) -> bool:
-        """Return whether there is something to apply, and room for it."""
+        """Return whether there are entries to apply, and the limit on bytes being applied allows more."""
         if self._paused or self.unstable.snapshot is not None:  # the snapshot must be installed first
             return False
         # That is `applying < _max_appliable(...)`, without the call: this is asked 21 times a proposal, and costs 5 % less.

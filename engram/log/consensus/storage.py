@@ -6,7 +6,7 @@ The rules below are the contract; every implementation passes the same test suit
 * The entry before the first is compacted, but its term is known. It is the last entry of the snapshot, or an earlier one; in a
   new log it has index 0.
 * The snapshot's index is from `first_index() - 1` to the commit index. Entries at or below it may still be there.
-* No method blocks. Entries are durable or about to be: one may be read as soon as the core was told that it is written.
+* No method blocks. Entries are durable or about to be: one may be read as soon as the core was notified that it is written.
 """
 
 from bisect import bisect_left
@@ -49,7 +49,7 @@ class Storage(Protocol):
 
         Raises:
             CompactedError: It is older.
-            UnavailableError: It is newer.
+            EntryUnavailableError: It is newer.
         """
 
     def entries(self, low: int, high: int, max_bytes: int | None = None) -> Sequence[Entry]:
@@ -59,7 +59,7 @@ class Storage(Protocol):
 
         Raises:
             CompactedError: `low` is older than the first entry.
-            UnavailableError: `high` is beyond the last entry + 1.
+            EntryUnavailableError: `high` is beyond the last entry + 1.
         """
 
     def snapshot(self) -> Snapshot:

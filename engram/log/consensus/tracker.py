@@ -1,4 +1,4 @@
-"""What a leader knows of each member: how much of the log it holds, and how fast it may be sent more."""
+"""The leader's view of each member: how much of the log it has, and how fast more may be sent to it."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -80,7 +80,7 @@ class Progress:
     pending_snapshot: int = 0
     """In SNAPSHOT: the index of the one that was sent."""
     recent_active: bool = False
-    """A message of it came since the last quorum check."""
+    """Whether it sent a message since the last quorum check."""
     append_paused: bool = False
     """No append until it answers one, or a heartbeat."""
     is_learner: bool = False
@@ -95,7 +95,7 @@ class Progress:
         return self.append_paused or self.state is ProgressState.SNAPSHOT
 
     def is_addressed(self, session: int) -> bool:
-        """Return whether an answer of `session` is for this one; 0, an answer without a session, is accepted."""
+        """Return whether a response with `session` belongs to this replication session; 0, no session, is accepted."""
         return session in {0, self.session}
 
     def become_probe(self) -> None:

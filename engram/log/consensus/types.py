@@ -26,7 +26,7 @@ ENTRY_OVERHEAD_BYTES = 16
 
 
 class InvariantViolation(FatalError):  # noqa: N818 - the word the literature uses
-    """The core or its driver has a bug. Going on could lose committed entries: stop the node."""
+    """The core or its driver has a bug. Continuing could lose committed entries: stop the node."""
 
 
 class DropReason(StrEnum):
@@ -213,7 +213,7 @@ def decode_conf_change(entry: Entry) -> ConfChange:
 
 
 class MessageType(IntEnum):
-    """What a message says. The numbers are etcd's."""
+    """The kind of a message. The numbers are etcd's."""
 
     HUP = 0
     """Local: campaign."""
@@ -292,7 +292,7 @@ RESPONSES = frozenset(
         MessageType.STORAGE_APPLY_RESPONSE,
     }
 )
-"""Answers: refused if they come from a node that is not a member."""
+"""Responses are refused if they come from a node that is not a member."""
 
 LOCAL_ONLY = frozenset(
     {

@@ -1,8 +1,8 @@
-"""A small file beside the log that records up to where it was durable; no crash makes it wrong.
+"""A small file beside the log that records up to which position the log was durable; it stays correct after any crash.
 
 Only the last transaction in SQLite's write-ahead log needs it: the log itself proves that earlier ones were durable
-(`engram.log.disk.wal`). It is written after each commit, when that is durable, and not synced itself. So it is never ahead of the
-durable log. After a killed process it is up to date, after a power cut it may be outdated or missing.
+(`engram.log.disk.wal`). The marker is written after each commit is durable, and is not synced itself, so it is never ahead of the
+durable log. After a killed process it is up to date; after a power cut it may be outdated or missing.
 
 Everything here runs in the database's thread.
 """
@@ -33,25 +33,25 @@ _LOOK_FRAMES = 4
 
 
 class Mark(NamedTuple):
-    """A place in the write-ahead log up to which everything was durable, and the last log entry then."""
+    """A position in the write-ahead log up to which everything was durable, and the last log index at that time."""
 
     place: WalPlace
     last_index: int
 
     def encoded(self) -> bytes:
-        """Return what the file holds."""
+        """Return the contents of the marker file."""
         place = self.place
         data = _MARK.pack(_MAGIC, _VERSION, *place.salts, place.frames, *place.total, self.last_index)
         return data + _CRC.pack(google_crc32c.value(data))
 
 
 def mark_of(path: Path) -> Path:
-    """Return the name of the mark of the log at `path`."""
+    """Return the path of the flush marker of the log at `path`."""
     return path.with_name(path.name + "-mark")
 
 
 def read_mark(path: Path) -> Mark | None:
-    """Return the mark of the log at `path`; None where there is none that can be used.
+    """Return the flush marker of the log at `path`; None if it is missing or invalid.
 
     Raises:
         StorageError: The disk failed.
@@ -76,10 +76,10 @@ def _decoded(data: bytes) -> Mark | None:
 
 
 class Marker:
-    """Writes the mark of one open log.
+    """Writes the flush marker of one open log.
 
-    It reads the headers of the frames that SQLite appends. It begins with the generation after the one that was found at the
-    opening: that one may end in frames of a transaction that a crash has cut short.
+    It reads the headers of the frames that SQLite appends. It begins with the WAL generation after the one that existed when the log
+    was opened: that one may end in frames of a transaction that a crash cut short.
     """
 
     def __init__(self, path: Path, mark: PlainFile, wal: PlainFile, found: Sum | None) -> None:
@@ -97,7 +97,7 @@ class Marker:
 
     @classmethod
     def open(cls, path: Path, found: Sum | None) -> Self:
-        """Open the files of the log at `path`, which is open, and had the generation `found` in its write-ahead log.
+        """Open the marker and the write-ahead log of the open log at `path`; `salts_at_open` identify the WAL generation found then.
 
         Raises:
             StorageError: The disk failed.
@@ -105,11 +105,11 @@ class Marker:
         wal = disk.opened(wal_of(path))
         mark = disk.opened(mark_of(path), create=True)
         if wal is None or mark is None:
-            raise StorageError(f"{path}: there is no write-ahead log beside it, or no mark")
+            raise StorageError(f"{path}: its write-ahead log or its flush marker is missing")
         return cls(path, mark, wal, found)
 
     def note(self, last_index: int) -> None:
-        """Note that all that is committed now is durable, up to the log entry `last_index`.
+        """Record that all commits so far are durable, up to the log entry `last_index`.
 
         Raises:
             StorageError: The disk failed.

@@ -1,7 +1,7 @@
 """Creates a log file from given entries, atomically.
 
-The file is written under another name, closed, and only then named as the log. So after a crash there is no log, and
-what was written so far is removed by the next attempt.
+The file is written under a temporary name, closed, and only then renamed. So a crash leaves no log, and the next attempt removes
+the partial file.
 """
 
 import asyncio
@@ -74,7 +74,7 @@ async def fill(database: Database, state: State, entries: AsyncIterator[Sequence
         await database.transact(partial(rows.insert, entries=batch))
         state = _ending_in(state, batch[-1])
     if state.last_index == 0:
-        raise CorruptionError("there is no entry in it to make a log of")
+        raise CorruptionError("it contains no entries to create a log from")
     await database.transact(partial(rows.save_state, state=state))
     await database.run(partial(_check, state=state))
     if not await database.truncate_wal():

@@ -26,7 +26,7 @@ _PROBLEMS_MAX = 1000
 """The check of a file ends after this many problems."""
 
 _COPIES = 4
-"""Free disk space that a rebuild needs, in times of the entries' size: new pages may be half full, and some space must be left."""
+"""Free disk space that a rebuild needs, as a multiple of the entries' size: new pages may be half full, and some space must remain."""
 
 
 class _DatabaseFile:
@@ -88,7 +88,7 @@ class Recovery:
         last_index = look_into(self._path, lambda connection: rows.load_state(connection).last_index)
         told = f"{wal_of(self._path)}: {self.ending.damage}"
         if last_index is None:
-            raise CorruptionError(f"{told}. What can still be read of the log is not sound")
+            raise CorruptionError(f"{told}. The rest of the log is damaged too")
         if mark is not None and mark.last_index <= last_index:
             raise CorruptionError(f"{told}: a vote, or what else was written after log entry {last_index}")
         until = f"; {mark_of(self._path).name} says that there were {mark.last_index}" if mark else ""
@@ -96,7 +96,7 @@ class Recovery:
 
 
 class Opened(NamedTuple):
-    """What of the file is kept in memory."""
+    """The parts of the file that are kept in memory."""
 
     state: State
     window: Window
@@ -107,8 +107,8 @@ def boot(connection: Connection, new: State, window_bytes_max: int) -> Opened:
     """Open the file for a node that is about to run; an empty file is given the state `new` first.
 
     Raises:
-        CorruptionError: Anything is not as it was written. Then nothing in the file was changed.
-        ConfigError: It is another node's.
+        CorruptionError: The file is damaged; nothing in it was changed.
+        ConfigError: It belongs to another node.
     """
     found = rows.found_format(connection)
     if found is None:
@@ -118,7 +118,7 @@ def boot(connection: Connection, new: State, window_bytes_max: int) -> Opened:
     state = rows.load_state(connection)
     if state.node_id != new.node_id:
         raise ConfigError(
-            f"the log is that of node {state.node_id}; this is node {new.node_id}: start it with NODE_ID={state.node_id}, or "
+            f"the log belongs to node {state.node_id}; this is node {new.node_id}: start it with NODE_ID={state.node_id}, or "
             "with a data folder of its own"
         )
     for problem in rows.problems(connection, state):
@@ -141,9 +141,9 @@ def boot(connection: Connection, new: State, window_bytes_max: int) -> Opened:
 
 
 async def give_room_back(database: Database, opened: Opened) -> Opened:
-    """Rebuild the file if most of it is free space left by erased entries; nothing else ever makes it smaller.
+    """Rebuild the file if most of it is free space left by erased entries; nothing else ever shrinks it.
 
-    This is done at the opening, since later all writes would have to wait for it. It is skipped if the disk has no room for a second copy.
+    This runs at startup, since later all writes would have to wait for it. It is skipped if a second copy does not fit on the disk.
     """
     state = await database.run(partial(_rebuilt, folder=database.path.parent, state=opened.state))
     if state is None:
@@ -169,12 +169,12 @@ def look(connection: Connection) -> Opened:
 
 
 def find_problems(connection: Connection, found: list[Damage]) -> None:
-    """Add to `found` what is wrong with the file, at most 1000 things.
+    """Add the problems of the file to `problems`, at most 1000.
 
     Raises:
-        CorruptionError: So much that the search cannot go on.
+        CorruptionError: The file is too damaged for the check to continue.
     """
     if rows.found_format(connection) is None:
-        found.append(Damage(None, "the file has nothing in it, not even an empty log"))
+        found.append(Damage(None, "the file is empty: it contains no log"))
         return
     found.extend(islice(rows.problems(connection, rows.load_state(connection)), _PROBLEMS_MAX))

@@ -60,7 +60,7 @@ class Window:
         del self._entries[:dropped]
 
     def move_base(self, index: int) -> None:
-        """Allow entries at or below `index` to be dropped when room is needed."""
+        """Allow entries at or below `index` to be evicted when the cache is over its limit."""
         first = self.first_index
         passed = self._entries[self.base_index + 1 - first : index + 1 - first]
         self.size_above_base_bytes -= sum(map(_size, passed))
@@ -89,7 +89,7 @@ class Window:
 
         Raises:
             CompactedError: It is older.
-            UnavailableError: It is beyond the last.
+            EntryUnavailableError: It is beyond the last.
         """
         place = index - self.first_index
         if place < -1:
@@ -103,7 +103,7 @@ class Window:
 
         Raises:
             CompactedError: One is on disk only: a follower that needs it gets a snapshot.
-            UnavailableError: One is beyond the last.
+            EntryUnavailableError: One is beyond the last.
         """
         first = self.first_index
         if low < first:

@@ -1,9 +1,9 @@
-"""SQLite's write-ahead log, read before SQLite does: where it ends, and whether it may end there.
+"""Reads SQLite's write-ahead log before SQLite does, to find where recovery will end and whether that loses durable frames.
 
 SQLite ends its recovery at the first frame with a wrong checksum, such as one that a crash left half written. A flipped bit in a
-durable frame looks the same to it, and all frames after it are lost without an error. The two can be told apart: each commit is
+durable frame looks the same to it, and all frames after it are lost without an error. The two can be distinguished: each commit is
 durable before the next transaction writes its first frame. So a frame whose checksum continues that of a commit proves that this
-commit, and all before it, was durable. A `Mark` proves it up to its place.
+commit, and all before it, was durable. A `FlushMarker` proves it up to its position.
 
 The format is that of https://www.sqlite.org/fileformat2.html#walformat, which is stable. Checksums are cumulative over the
 frames, and linear, modulo 2**32: what a frame adds to them does not depend on those before.
@@ -39,23 +39,23 @@ class Bytes(Protocol):
 
 
 class WalPlace(NamedTuple):
-    """A place in a write-ahead log: after so many frames of the generation with these `salts`."""
+    """A position in a write-ahead log: after `frames` frames of the generation with these `salts`."""
 
     salts: Sum
     frames: int
     total: Sum
-    """The checksum there."""
+    """The cumulative checksum at that position."""
 
 
 class Ending(NamedTuple):
     """Where SQLite's recovery ends."""
 
     salts: Sum | None
-    """None when SQLite takes nothing from the file."""
+    """None if SQLite recovers nothing from the file."""
     frames: int
-    """How many frames it takes: up to the last commit."""
+    """The number of recovered frames: up to the last commit."""
     damage: str = ""
-    """Why it must not end there; empty when it may."""
+    """Why ending there would lose durable frames; empty if it would not."""
 
     @property
     def starts_over(self) -> bool:
@@ -100,9 +100,9 @@ class _Sums(NamedTuple):
 
 
 def examine(wal: Bytes, database: Bytes, mark: WalPlace | None) -> Ending:
-    """Return where SQLite will end its reading of `wal`, and whether that can be the end of what was durable.
+    """Return where SQLite's recovery of `wal` will end, and whether that loses durable frames.
 
-    `mark` is a place up to which everything was durable.
+    `marker` is a position up to which everything was durable.
     """
     header = _header(wal)
     if header is None:
@@ -121,7 +121,7 @@ def examine(wal: Bytes, database: Bytes, mark: WalPlace | None) -> Ending:
         if mark is not None and frame.number == mark.frames:
             at_mark = total
     bad = committed + 1 if broken is None else broken.number
-    damage = f"frame {bad} is not as it was written, and what it belongs to was durable"
+    damage = f"frame {bad} is damaged, although its transaction was durable"
     if mark is not None and mark.salts == header.salts and (committed < mark.frames or at_mark != mark.total):
         return Ending(header.salts, committed, damage)
     if broken is not None and _goes_on(frames, broken, total, header.salts, sums):
@@ -161,9 +161,9 @@ def _was_commit(frame: _Frame, got: Sum, sums: _Sums) -> bool:
 
 
 def _lost_with_the_header(wal: Bytes, database: Bytes) -> str:
-    """Return what is wrong with a log whose header is damaged; nothing if all that it holds is in the database too.
+    """Describe the loss caused by a damaged WAL header; empty if all its committed pages are in the database too.
 
-    SQLite takes nothing from it. After a crash that is right: a header is written anew only when the database has
+    SQLite recovers nothing from such a log. After a crash that is correct: the header is rewritten only when the database has
     everything, and no frame is written before the header is durable.
     """
     (page_bytes,) = struct.unpack(">H", database.read(18, 0)[16:].ljust(2, b"\0"))

@@ -83,7 +83,7 @@ def founded(state: State, cluster_id: str, members: ConfState, book: AddressBook
         ConfigError: The log is not empty, or its node is in a cluster.
     """
     if state.last_index or state.cluster_id or state.base_members != ConfState():
-        raise ConfigError("a cluster begins on a node whose log is empty and that is in no cluster yet")
+        raise ConfigError("a cluster can only be created on a node whose log is empty and that is in no cluster yet")
     entry = _founding(members, book)
     after = replace(
         state,

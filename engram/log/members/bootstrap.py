@@ -17,7 +17,7 @@ from engram.log.wire.grpc_io import StreamError
 from engram.log.wire.handshake import FORMING
 
 INTRODUCE_S = 3.0
-"""How long a node has to introduce itself."""
+"""Timeout of a request for a node's introduction."""
 
 AT_ONCE_S = 2.0
 """How long a node retries while others seem to form a cluster, too: several may get the request at once."""
@@ -112,7 +112,7 @@ class ClusterBootstrap:
             await self._bring_in(book)
 
     async def contradiction(self) -> str:
-        """Return why no cluster can be formed of this node, which leads alone, and its peers; empty: one can, or is.
+        """Return why this standalone leader and its peers cannot form a cluster; empty if they can, or already have.
 
         Writes to such a node could be lost: only one of several logs can become that of a cluster.
         """
@@ -145,7 +145,7 @@ class ClusterBootstrap:
             await self._membership.set_voters(voters, retain=False)
 
     async def _go_on(self) -> None:
-        """Bring in the peers that are still outside, or without a vote, if no node but this one has a vote yet.
+        """Add and promote the peers that are not voters yet, if this node is still the only voter.
 
         This completes a formation that was interrupted while the log was replicated to the others.
         """
@@ -153,8 +153,8 @@ class ClusterBootstrap:
         cluster_id = self._log.state.cluster_id
         if not roster.ids:
             raise UnsettledError(
-                f"node {own_id} is about to join cluster {cluster_id}, and waits for its log: try again in a moment. Should that "
-                "cluster be gone, empty its data folder",
+                f"node {own_id} is about to join cluster {cluster_id}, and waits for its log: try again in a moment. If that "
+                "cluster no longer exists, empty its data folder",
                 code="already_clustered",
             )
         if own_id not in roster.ids or self._exchange.is_stranger:

@@ -131,9 +131,7 @@ class MembershipChanges:
 
         await wait(is_done, CHANGE_S, "the change of the membership did not take effect")
         if not self._holds(changes):
-            raise NoLeaderError(
-                "another leader's entry stands where the change was appended; nothing was changed: try again"
-            )
+            raise NoLeaderError("another leader's entry replaced the change; nothing was changed: try again")
 
     async def wait_caught_up(self, node_id: int) -> None:
         """Return when a member has the log, except for the latest entries.
@@ -155,11 +153,11 @@ class MembershipChanges:
         except TimeoutError:
             raise CatchUpError(
                 f"node {node_id} holds the log up to entry {self._match(node_id)} of {self._replica.commit_index} after "
-                f"{CATCH_UP_S:g} s; repeat the request to wait on"
+                f"{CATCH_UP_S:g} s; repeat the request to keep waiting"
             ) from None
 
     async def _check_alive(self, voters: frozenset[int]) -> None:
-        """Return if most of `voters` answer: without that majority the cluster could not write or change anything any more."""
+        """Raise unless a majority of `voters` respond: without it the cluster could no longer write or change anything."""
         answered: set[int] = set()
 
         async def ask(node_id: int) -> None:
@@ -177,7 +175,7 @@ class MembershipChanges:
         if is_majority(answered, voters):
             return
         raise NotReadyError(
-            f"of the voters {sorted(voters)}, which there would be, only {sorted(answered)} answer: nothing could be written "
+            f"of the resulting voters {sorted(voters)}, only {sorted(answered)} answer: nothing could be written "
             "or changed any more. Start the others, or remove one of those first"
         )
 
@@ -218,18 +216,20 @@ class MembershipChanges:
 
 
 def is_majority(some: Collection[int], voters: Collection[int]) -> bool:
-    """Return whether `some`, all of them among `voters`, can decide for all."""
+    """Return whether `node_ids`, a subset of `voters`, are a majority of them."""
     return 2 * len(some) > len(voters)
 
 
 async def wait(holds: Callable[[], bool], timeout_s: float, complaint: str) -> None:
-    """Wait until `holds` is true; raises TimedOutError with `complaint` after `timeout_s`."""
+    """Poll until `condition` is true; raises TimedOutError with `message` after `timeout_s`."""
     try:
         async with asyncio.timeout(timeout_s):
             while not holds():  # noqa: ASYNC110  no event signals the progress of other nodes
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
-        raise TimedOutError(f"{complaint} within {timeout_s:g} s; it may yet: repeat the request to wait on") from None
+        raise TimedOutError(
+            f"{complaint} within {timeout_s:g} s; it still may: repeat the request to keep waiting"
+        ) from None
 
 
 async def wait_settled(replica: Replica, exchange: TransportAdapter, voters: frozenset[int]) -> None:
@@ -259,8 +259,8 @@ async def wait_settled(replica: Replica, exchange: TransportAdapter, voters: fro
             task.cancel()
     if not is_known.is_set():
         raise TimedOutError(
-            f"the membership has changed, but of the voters {sorted(voters)} only {sorted(settled)} said within "
-            f"{SETTLE_S:g} s that they know: do not stop those who were dropped, and repeat the request to wait on"
+            f"the membership has changed, but of the voters {sorted(voters)} only {sorted(settled)} confirmed it within "
+            f"{SETTLE_S:g} s: do not stop the removed nodes yet, and repeat the request to keep waiting"
         )
 
 

@@ -1,6 +1,6 @@
-"""Disaster recovery: makes a new cluster of the last node of one whose other nodes are lost, with all of its log.
+"""Disaster recovery: turns the last surviving node of a cluster into a new cluster, keeping its whole log.
 
-The new cluster has an id of its own: should a lost node come back, the two refuse each other.
+The new cluster has a new id: if a lost node comes back, the two refuse each other.
 """
 
 import asyncio
@@ -33,12 +33,12 @@ class Recovered(NamedTuple):
 
 
 async def recover(log: SqliteLog, own: Member, peers: Mapping[int, str], tls: NodeTls | None = None) -> Recovered:
-    """Make a cluster of one node: that of `log`, at the address `own`.
+    """Turn the node of `log` into a single-node cluster, with the addresses of `own_member`.
 
-    The others are tried at the addresses in the log, and at `peers`, with `tls` where they have it.
+    The other members are probed first, at their addresses in the log and in `peers`, using `tls` if given.
 
     Raises:
-        ConfigError: It is in no cluster, or has no entries, or one of the others answers. Nothing was changed.
+        ConfigError: It is in no cluster, or has no entries, or another member responds. Nothing was changed.
     """
     state = log.state
     others = await _others(log)
@@ -51,7 +51,7 @@ async def recover(log: SqliteLog, own: Member, peers: Mapping[int, str], tls: No
 
 
 def check_recoverable(node_id: int, cluster_id: str, last_index: int) -> None:
-    """Return if a node belongs to a cluster, and has entries.
+    """Check that a node belongs to a cluster, and has entries.
 
     Raises:
         ConfigError: It does not, or has none.
@@ -63,10 +63,10 @@ def check_recoverable(node_id: int, cluster_id: str, last_index: int) -> None:
 
 
 def check_lost(node_id: int, last_index: int, alive: Collection[Introduction], size: int) -> None:
-    """Return if none of the others of a cluster of `size` is `alive`.
+    """Check that no other member of a cluster of `cluster_size` nodes is `alive`.
 
     Raises:
-        ConfigError: One is. The message says what that means.
+        ConfigError: One is. The message explains what to do.
     """
     if not alive:
         return
@@ -82,7 +82,7 @@ def check_lost(node_id: int, last_index: int, alive: Collection[Introduction], s
 
 
 async def _others(log: SqliteLog) -> AddressBook:
-    """Return who belongs to the cluster besides this node, as far as its log goes."""
+    """Return the other members of the cluster, according to this node's log."""
     book = Roster(log.state.base_members, log.state.base_book).book
     for entry in await log.membership_changes(log.state.last_index):
         change = decode_conf_change(entry)

@@ -1,7 +1,7 @@
-"""Which nodes may form a cluster, and which may join one: decided from their introductions, before anything is changed.
+"""Checks, from their introductions and before anything is changed, whether nodes may form or join a cluster.
 
-A log is one history. Two nodes that each have entries of their own can never be members of one cluster: neither could take
-over what the other holds without losing its own. So at most one node brings a log, and it is the one that forms the cluster.
+Logs cannot be merged. Two nodes that each have their own entries can never be members of one cluster: neither could take over
+the other's entries without losing its own. So at most one node brings a log, and that node forms the cluster.
 """
 
 from collections.abc import Collection, Sequence
@@ -15,7 +15,7 @@ HAS_MEMORIES = "has_memories"
 
 
 class UnsettledError(ConflictError):
-    """Another node forms a cluster just now, or has just done so: this one may be a member of it in a moment."""
+    """Another node is forming a cluster, or has just done so: this one may become a member of it shortly."""
 
 
 def has_log(node: Introduction) -> bool:
@@ -29,19 +29,19 @@ def is_free(node: Introduction) -> bool:
 
 
 def check_forming(own: Introduction, others: Sequence[Introduction]) -> None:
-    """Return if `own`, which is in no cluster, may form one with `others`.
+    """Check that `own`, which is in no cluster, may form one with `others`.
 
     Raises:
-        ConflictError: One of them belongs to a cluster already (`already_clustered`), or another than `own` has memories
-            (`has_memories`); an UnsettledError if that may change by itself.
+        ConflictError: One of them belongs to a cluster already (`already_clustered`), or a node other than `own` has memories
+            (`has_memories`); a `FormationInProgressError` if that may change by itself.
     """
     for node in (own, *others):
         if node.claimed_by:
             raise ConflictError(
-                f"node {node.node_id} is a member of cluster {node.claimed_by}, which looks for it with another disk: no new "
-                f"cluster is formed without what that one holds. Remove node {node.node_id} there and add it again; if too "
-                "few of its nodes are left for that, run `engram cluster recover` on the one with the longest log. If that "
-                "cluster is not to go on, stop its nodes, and try again half a minute later",
+                f"node {node.node_id} is a member of cluster {node.claimed_by}, which expects it with another disk: a new "
+                f"cluster would lack that cluster's data. Remove node {node.node_id} there and add it again; if too "
+                "few of its nodes are left for that, run `engram cluster recover` on the one with the longest log. To abandon "
+                "that cluster, stop its nodes, and try again half a minute later",
                 code="already_clustered",
             )
     for node in others:
@@ -52,8 +52,8 @@ def check_forming(own: Introduction, others: Sequence[Introduction]) -> None:
             )
         if node.cluster_id and not has_log(node):
             raise UnsettledError(
-                f"node {node.node_id} at {node.address} is about to join cluster {node.cluster_id}, and has no log yet. Should "
-                "that cluster be gone, empty its data folder and start it",
+                f"node {node.node_id} at {node.address} is about to join cluster {node.cluster_id}, and has no log yet. If "
+                "that cluster no longer exists, empty its data folder and start it",
                 code="already_clustered",
             )
         if node.cluster_id:
@@ -75,7 +75,7 @@ def _check_one_log(own: Introduction, others: Sequence[Introduction]) -> None:
         raise ConflictError(
             f"nodes {named} have memories of their own, and a cluster has one history: keep the data folder of one of them (that "
             f"of node {longest.node_id} has the longest log, up to entry {longest.last_index}), empty those of the others, start "
-            "them, and ask the one with the memories",
+            "them, and send the request to the one with the memories",
             code=HAS_MEMORIES,
         )
     if holders and holders[0] is not own:
@@ -88,7 +88,7 @@ def _check_one_log(own: Introduction, others: Sequence[Introduction]) -> None:
 
 
 def check_joining(node: Introduction, cluster_id: str) -> None:
-    """Return if `node` may become a member of `cluster_id`, or is one.
+    """Check that `node` may become a member of `cluster_id`, or is one.
 
     Raises:
         ConflictError: It belongs to another cluster (`already_clustered`), or has memories of its own (`has_memories`).
@@ -110,12 +110,12 @@ def check_joining(node: Introduction, cluster_id: str) -> None:
 
 
 def check_disk(node: Introduction, store_id: str, connected_at: str = "") -> None:
-    """Return if `node` has the disk `store_id`, which the cluster has on record for this member; empty: none is on record.
+    """Check that `node` has the disk `store_id`, which the cluster has on record for this member; empty: none is on record.
 
-    `connected_at` is where the member with that disk answers; empty: it does not.
+    `connected_at` is the address where the member with that disk responds; empty: it does not.
 
     Raises:
-        ConflictError: It has another one: `member_conflict`.
+        ConflictError: It has another disk: `member_conflict`.
     """
     if store_id in {"", node.store_id}:
         return
@@ -127,7 +127,7 @@ def check_disk(node: Introduction, store_id: str, connected_at: str = "") -> Non
         )
     emptied = "empty its data folder, start it, and add it again" if has_log(node) else "then add it again"
     raise ConflictError(
-        f"node {node.node_id} is a member, but the node at {node.address} has another disk: it has forgotten what it promised. "
+        f"node {node.node_id} is a member, but the node at {node.address} has another disk: its votes and acknowledgements are lost. "
         f"Remove node {node.node_id} first, {emptied}",
         code="member_conflict",
     )

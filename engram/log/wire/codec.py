@@ -1,7 +1,7 @@
-"""Encoding of what nodes send each other: messages, greetings, and the parts of a snapshot.
+"""Encoding of what nodes send each other: Raft messages, handshakes, and the parts of a snapshot.
 
-Only what may come from a network is encoded or accepted: no message of a node to itself, and none in the name of its
-disk or its state machine, which the core would believe.
+Only messages that may cross the network are encoded or accepted: no local message types, and no message whose sender is the
+local append or apply thread, which the core would trust.
 """
 
 from collections.abc import Sequence
@@ -141,7 +141,7 @@ class SnapshotAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def message_bytes(message: Message) -> int:
-    """Return a size that the encoded `message` does not exceed, and comes close to where size matters."""
+    """Return an upper bound of the encoded size of `message`, which is nearly exact for large messages."""
     size = MESSAGE_OVERHEAD_BYTES + len(message.context)
     for entry in message.entries:
         size += ENTRY_OVERHEAD_BYTES + len(entry.data)
@@ -168,7 +168,7 @@ def decode_batch(data: bytes) -> Batch:
     """Return what `encode_batch` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     batch = _parsed(wire.Batch, data)
     hello = _fields(Hello, batch.hello) if batch.HasField("hello") else None
@@ -184,7 +184,7 @@ def decode_welcome(data: bytes) -> Welcome:
     """Return what `encode_welcome` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     return _fields(Welcome, _parsed(wire.Welcome, data))
 
@@ -198,7 +198,7 @@ def decode_introduction(data: bytes) -> Introduction:
     """Return what `encode_introduction` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     return _fields(Introduction, _parsed(wire.Introduction, data))
 
@@ -214,7 +214,7 @@ def decode_rows(data: bytes) -> Sequence[Entry]:
     """Return what `encode_rows` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     return [_entry(entry) for entry in _parsed(wire.Rows, data).entries]
 
@@ -243,7 +243,7 @@ def decode_frame(data: bytes) -> SnapshotFrame:
     """Return what `encode_frame` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     frame = _parsed(wire.SnapshotFrame, data)
     return SnapshotFrame(
@@ -254,7 +254,7 @@ def decode_frame(data: bytes) -> SnapshotFrame:
 
 
 def encode_answer(answer: SnapshotAnswer) -> bytes:
-    """Return what the receiver of a transfer says, as a frame."""
+    """Encode a response of the receiver of a snapshot transfer."""
     welcome = None if answer.welcome is None else wire.Welcome(**msgspec.structs.asdict(answer.welcome))
     encoded = wire.SnapshotAnswer(welcome=welcome, after=answer.after, is_installed=answer.is_installed)
     return encoded.SerializeToString()
@@ -264,7 +264,7 @@ def decode_answer(data: bytes) -> SnapshotAnswer:
     """Return what `encode_answer` was given.
 
     Raises:
-        MalformedError: `data` is invalid.
+        MalformedMessageError: `data` is invalid.
     """
     answer = _parsed(wire.SnapshotAnswer, data)
     return SnapshotAnswer(

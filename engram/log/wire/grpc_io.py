@@ -19,7 +19,7 @@ MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 FRAME_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
 
 STREAMS_MAX = 256
-"""Concurrent incoming streams, including those of dead nodes and of strangers."""
+"""Concurrent incoming streams, including those of dead nodes and of unknown callers."""
 
 KNOCK_S = 1.0
 
@@ -55,7 +55,7 @@ _CLIENT = (
 )
 
 _BEFORE_THE_CAUSE = "Failed to connect to remote host: "
-"""gRPC says this, and twice the address, before it says why."""
+"""gRPC puts this text, and the address twice, before the actual cause."""
 
 _FAILURES = (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError)
 
@@ -117,7 +117,7 @@ async def _connection(address: str, node_id: int, tls: NodeTls | None) -> AsyncI
 
 
 async def _knock(address: str) -> None:
-    """Return if `address` accepts connections: a node that starts to listen just after TLS was tried would be taken for one without it.
+    """Check that `address` accepts TCP connections: a node that starts listening just after the TLS attempt would seem to lack TLS.
 
     Raises:
         StreamError: It does not.
@@ -146,7 +146,7 @@ class Incoming:
     def __init__(self, context: _Context) -> None:
         self._context = context
         self.named = _named(context)
-        """The nodes that the caller's certificate is for; None: it came without TLS."""
+        """The node ids in the caller's certificate; None if it connected without TLS."""
 
     async def read(self) -> bytes | None:
         """Return the next frame; None at the end of the stream."""
@@ -170,7 +170,7 @@ class Incoming:
 
 Serve: TypeAlias = Callable[[Incoming], Awaitable[None]]
 Answer: TypeAlias = Callable[[bytes], Awaitable[bytes | None]]
-"""None: it does not take such a request now."""
+"""Returns the response; None if it does not handle such requests at the moment."""
 
 
 class GrpcServer:
@@ -179,7 +179,7 @@ class GrpcServer:
     Args:
         streams: Handlers of streams, by method name.
         answers: Handlers of unary requests, by method name. With TLS, only nodes get an answer.
-        tls: The certificate to show; None: without TLS.
+        tls: The certificate to present; None: without TLS.
     """
 
     def __init__(self, streams: Mapping[str, Serve], answers: Mapping[str, Answer], tls: NodeTls | None = None) -> None:

@@ -1,7 +1,7 @@
-"""Which node may open a stream to which. Ports and names are reused, identities are not: every hello names both nodes.
+"""Validates the handshake of each stream. Ports and host names are reused, identities are not: every hello names both nodes.
 
-A node in no cluster yet, whose cluster id is empty, joins the first cluster whose hello names its store id; unless it has a log
-of its own, which would contradict that cluster's.
+A node that is in no cluster yet, whose cluster id is empty, joins the first cluster whose hello names its store id, unless it has
+its own log, which would conflict with that cluster's.
 """
 
 from collections.abc import Callable
@@ -34,7 +34,7 @@ class Refusal(StrEnum):
     HAS_MEMORIES = "has_memories"
     """The node has entries that are not the cluster's."""
     WRONG_CERTIFICATE = "wrong_certificate"
-    """The certificate of the sender is not that of the node that it says it is."""
+    """The certificate of the sender is not that of the node that it claims to be."""
     COPY = "copy"
     """The node runs elsewhere, with the disk that the sender has a copy of."""
     STALE = "stale"
@@ -46,7 +46,7 @@ class Refusal(StrEnum):
 
 
 class RefusedError(Exception):
-    """A stream must not go on; the message says what was expected and what came."""
+    """A stream was refused; the message states what was expected and what was received."""
 
     def __init__(self, refusal: Refusal, detail: str) -> None:
         super().__init__(detail)
@@ -200,7 +200,7 @@ class HandshakeValidator:
         self._streams[hello.sender] = hello
 
     def note(self, hello: Hello) -> None:
-        """Remember the start that `hello`, which was checked, comes from.
+        """Record the boot epoch of the sender of a validated `hello`.
 
         Raises:
             RefusedError: A newer one is known by now.
@@ -268,29 +268,29 @@ class HandshakeValidator:
 
 
 class _Start(NamedTuple):
-    """One start of a node. The disk counts them, so starts from different disks cannot be compared."""
+    """One boot of a node. Epochs are counted on its disk, so boots from different disks cannot be compared."""
 
     store_id: str
     boot_epoch: int
 
 
 def check_certificate(named: frozenset[int] | None, node_id: int | None = None) -> None:
-    """Check that a caller's certificate, which is for the nodes `named`, is for `node_id`; None: for any node.
+    """Check that the node ids in a caller's certificate include `node_id`; if that is None, any node id is enough.
 
-    `named` is None for one that came without TLS, which only a listener that takes such callers lets through.
+    `certificate_node_ids` is None for a caller without TLS, which gets here only if the server accepts plaintext.
 
     Raises:
-        RefusedError: It is not. The cluster's CA may have signed certificates for others, too.
+        RefusedError: They do not. The cluster's CA may have signed certificates for other purposes, too.
     """
     if named is None or (named and node_id is None) or node_id in named:
         return
     said = " and ".join(f"node {each}" for each in sorted(named)) or "no node"
-    caller = "somebody" if node_id is None else f"node {node_id}"
+    caller = "the caller" if node_id is None else f"node {node_id}"
     raise RefusedError(Refusal.WRONG_CERTIFICATE, f"{caller} shows a certificate for {said}")
 
 
 def is_older(hello: Hello, known: Hello) -> bool:
-    """Return whether `hello` is no newer than `known`, which is of the same sender."""
+    """Return whether `hello` is no newer than `latest`, which is from the same sender."""
     if hello.store_id != known.store_id:
         return False
     return (hello.boot_epoch, hello.stream) <= (known.boot_epoch, known.stream)

@@ -13,7 +13,7 @@ from engram.log.wire.codec import message_bytes
 
 RESERVE_MESSAGES = 1_024
 RESERVE_BYTES = 1024 * 1024
-"""Room beyond the limits for small messages: votes and heartbeats pass when appends have filled the rest."""
+"""Extra capacity for small messages: votes and heartbeats still fit when appends have filled the queue."""
 
 MERGED_BYTES_MAX = 256 * 1024
 """Larger messages are not merged: the other end can begin with the first."""
@@ -21,7 +21,7 @@ MERGED_BYTES_MAX = 256 * 1024
 _BULK = frozenset({MessageType.APPEND, MessageType.PROPOSE})
 
 _PULSES = frozenset({MessageType.HEARTBEAT, MessageType.HEARTBEAT_RESPONSE})
-"""Of equal ones only the first is queued."""
+"""Duplicates of these are not queued."""
 
 
 class Outbox:

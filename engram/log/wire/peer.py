@@ -91,9 +91,9 @@ class PeerTransport(Protocol):
 
 
 class Peer:
-    """One other node at one address. When a node moves, it gets a new `Peer`.
+    """The outgoing connection to one node at one address; it is replaced when the node moves.
 
-    Where no node answers there, or another one does, the two addresses are tried in turn, if `other_address` is given.
+    If `fallback_address` is given, the two addresses are tried in turn while no node, or the wrong one, responds.
     """
 
     def __init__(
@@ -143,7 +143,7 @@ class Peer:
             self._task.cancel()
 
     def greet_again(self) -> None:
-        """Open a new stream in the place of the one that there is: its welcome says what has changed since."""
+        """Replace the open stream by a new one, whose welcome has the other node's current state."""
         if self._is_connected:
             self._is_outdated = True
             self._wake.set()

@@ -59,7 +59,7 @@ class Receiver:
 
         Raises:
             RefusedError: They are not for this node, or there is a newer transfer.
-            MalformedError: They are corrupt, or have a gap.
+            MalformedMessageError: They are corrupt, or have a gap.
             StreamError: The stream broke.
         """
         transfer = _opening(await self._frame(stream, self._options.greeting_s))
@@ -113,7 +113,7 @@ class Receiver:
         await self._ask(transfer, lambda: self._exchange.snapshot_rows(entries))
 
     async def _ask(self, transfer: _Transfer, question: Callable[[], Awaitable[T]]) -> T:
-        """Await a call of the exchange to its end; calls of two transfers never overlap."""
+        """Run a call of the handler to completion; calls of two transfers never overlap."""
         return await self._transport.complete(self._answered(transfer, question))
 
     async def _answered(self, transfer: _Transfer, question: Callable[[], Awaitable[T]]) -> T:

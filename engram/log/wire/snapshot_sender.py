@@ -177,7 +177,7 @@ class Sender:
             await self._write(stream, SnapshotPart(rows=b"", sha256=digest, is_last=True))
             await stream.finish()
             if not (await self._answer(stream, self._options.snapshot_progress_s)).is_installed:
-                raise MalformedMessageError("something else than that it is installed was answered")
+                raise MalformedMessageError("the receiver did not confirm the installation")
 
     async def _offer(self, stream: Outgoing, message: Message) -> int:
         greeting = SnapshotFrame(hello=self._transport.hello(message.to), offer=message)
@@ -185,11 +185,11 @@ class Sender:
             await stream.write(codec.encode_frame(greeting))
         welcome = (await self._answer(stream, self._options.greeting_s)).welcome
         if welcome is None:
-            raise MalformedMessageError("no welcome was answered")
+            raise MalformedMessageError("the receiver sent no welcome")
         self._transport.check_welcome(message.to, welcome)
         after = (await self._answer(stream, self._options.snapshot_progress_s)).after
         if after is None:
-            raise MalformedMessageError("where to go on from was not answered")
+            raise MalformedMessageError("the receiver sent no index to resume from")
         return after
 
     async def _send_rows(self, stream: Outgoing, message: Message, after: int) -> bytes:

@@ -1,14 +1,12 @@
 """Messages between nodes: one gRPC stream for each direction, opened by the sender.
 
-Only the order within a stream is guaranteed; the core repeats lost messages. All queued messages for a node share one frame,
+Only the order within a stream is guaranteed; the core resends lost messages. All queued messages for a node share one frame,
 since a frame costs far more than a message. When an attempt to connect fails, the queue is dropped.
 
-Everything runs on one loop, and only `TransportAdapter.received` may wait; meanwhile the sender is blocked, first by the flow control of
-HTTP/2 and then by its own full outbox.
+Everything runs on one loop, and only `TransportHandler.on_messages` may wait; meanwhile the sender is blocked, first by the flow
+control of HTTP/2 and then by its own full outbox.
 
-Snapshots do not travel here, but on a connection of their own: see engram/log/wire/snapshot_sender.py.
-
-Tasks that are completed even if their caller is cancelled: their changes may be on disk already.
+Snapshots use a separate connection: see engram/log/wire/snapshot_sender.py.
 """
 
 import asyncio
@@ -42,7 +40,7 @@ T = TypeVar("T")
 
 
 class ShieldedTasks:
-    """The running tasks."""
+    """Tasks that run to completion even if their caller is cancelled: their changes may be on disk already."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -140,7 +138,7 @@ class Transport:
 
         Raises:
             ConfigError: The address cannot be listened at.
-            Exception: What the exchange raised.
+            Exception: What the handler raised.
         """
         server = GrpcServer(
             {"Messages": partial(self._serve, self._receive), "Snapshot": partial(self._serve, self._receiver.serve)},
@@ -200,7 +198,7 @@ class Transport:
         return await introduce(node_id, address, timeout_s, self._tls)
 
     def take_requests(self, answer: Callable[[bytes], Awaitable[bytes]]) -> None:
-        """Let `answer` handle the client requests that other nodes forward."""
+        """Set the handler of client requests that other nodes forward."""
         self._answer = answer
 
     async def pass_on(self, node_id: int, address: str, request: bytes, timeout_s: float) -> bytes:
@@ -227,7 +225,7 @@ class Transport:
             peer.start(self._group)
 
     def remove_peer(self, node_id: int) -> None:
-        """Send nothing to `node_id` any more, and take nothing from it unless the exchange lets it in again."""
+        """Stop sending to `node_id`, and refuse its messages unless the handler accepts a new hello from it."""
         self._door.forget(node_id)
         self.plain_peers.discard(node_id)
         self._sender.forget(node_id)
@@ -237,7 +235,7 @@ class Transport:
             peer.cancel()
 
     def greet_again(self) -> None:
-        """Ask all who are connected for a new welcome."""
+        """Reopen the streams to all connected peers, to get a new welcome from each."""
         for peer in self._peers.values():
             peer.greet_again()
 
@@ -296,7 +294,7 @@ class Transport:
         )
 
     def check_welcome(self, node_id: int, welcome: Welcome) -> None:
-        """Check that a welcome comes from the node that was greeted, and hand it to the exchange."""
+        """Check that a welcome comes from node `node_id`, and pass it to the handler."""
         self._door.check_welcome(node_id, welcome)
         self._tell(partial(self._exchange.welcomed, node_id, welcome))
 
@@ -306,7 +304,7 @@ class Transport:
         return await self.complete(self._let_in(hello))
 
     async def read_rows(self, after: int, up_to: int) -> Sequence[Entry]:
-        """Return the first rows of (after, up_to]; raises StreamError if the exchange fails."""
+        """Return the first rows of (after, up_to]; raises StreamError if the handler fails."""
         return await self.call_exchange(self._exchange.snapshot_read(after, up_to))
 
     def backoff_s(self, failures: int) -> float:
@@ -314,19 +312,19 @@ class Transport:
         return backoff_s(failures, self._rng, first_s=self._options.backoff_s, max_s=self._options.backoff_max_s)
 
     def report_broken(self, node_id: int) -> None:
-        """Tell the exchange in the next turn of the loop, never within one of its own calls."""
+        """Notify the handler in the next iteration of the loop, never within one of its own calls."""
         self._tell_soon(partial(self._exchange.broken, node_id))
 
     def report_unreachable(self, node_id: int) -> None:
-        """Tell the exchange in the next turn of the loop, never within one of its own calls."""
+        """Notify the handler in the next iteration of the loop, never within one of its own calls."""
         self._tell_soon(partial(self._exchange.unreachable, node_id))
 
     def report_snapshot(self, node_id: int, *, ok: bool) -> None:
-        """Tell the exchange; only timers call this."""
+        """Notify the handler; only timers call this."""
         self._tell(partial(self._exchange.snapshot_sent, node_id, ok=ok))
 
     async def call_exchange(self, answer: Awaitable[T]) -> T:
-        """Return the exchange's answer; raises StreamError if it fails, which stops this transport."""
+        """Await a call of the handler; raises StreamError if it fails, which stops this transport."""
         try:
             return await answer
         except Exception as error:

@@ -141,7 +141,7 @@ def test_an_empty_file_is_not_shown_as_an_empty_log(folder: DataFolder, run: Run
     result = run("log", "show")
 
     assert result.code == 1
-    assert f"{folder.log_path}: the file has nothing in it" in result.err
+    assert f"{folder.log_path}: the file is empty" in result.err
 
 
 def test_a_wrong_number_is_explained_in_words(run: Run) -> None:

@@ -52,7 +52,7 @@ def test_an_empty_log_file_is_named(folder: DataFolder, run: Run) -> None:
     result = run("verify")
 
     assert result.code == 1
-    assert "the file has nothing in it" in result.err
+    assert "the file is empty" in result.err
     assert result.err.endswith("1 problem\n")
 
 

@@ -126,7 +126,7 @@ def test_a_bit_in_any_transaction_but_the_last_is_found(written: Written) -> Non
         for bit in bits_of_frame(number):
             ending = written.examined(flipped(written.wal, bit))
 
-            assert ending.damage == f"frame {number} is not as it was written, and what it belongs to was durable"
+            assert ending.damage == f"frame {number} is damaged, although its transaction was durable"
             assert ending.frames < number
 
 

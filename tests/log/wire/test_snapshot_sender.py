@@ -275,9 +275,9 @@ AFTER = SnapshotAnswer(after=0)
 @pytest.mark.parametrize(
     ("answers", "error"),
     [
-        ([AFTER], "no welcome was answered"),
-        ([welcomed(), welcomed()], "where to go on from was not answered"),
-        ([welcomed(), AFTER, AFTER], "something else than that it is installed was answered"),
+        ([AFTER], "the receiver sent no welcome"),
+        ([welcomed(), welcomed()], "the receiver sent no index to resume from"),
+        ([welcomed(), AFTER, AFTER], "the receiver did not confirm the installation"),
         ([welcomed(), AFTER], "the other end closed the stream"),
         ([welcomed("wiped")], "node 2 has store 'wiped', and is known with 'store-2'"),
     ],
