@@ -1,6 +1,6 @@
 // Made from a node's OpenAPI document by tools/client_types.py: change it there.
 
-/** Who logs in. */
+/** The credentials for a console login. */
 export interface Login {
   /** A key, or a token. */
   key: string;
@@ -11,7 +11,7 @@ export interface Health {
   status?: "ok";
 }
 
-/** The node can serve; `waiting`, which is told only to who asks with `waiting=true`: once others are there. */
+/** The node can serve requests. `waiting`, returned only with `waiting=true`: it can once other nodes are up. */
 export interface Ready {
   status: "ready" | "waiting";
   dependencies: Array<DependencyView>;
@@ -19,7 +19,7 @@ export interface Ready {
   members?: number;
 }
 
-/** One thing that the node stands on. */
+/** The state of one dependency of the node. */
 export interface DependencyView {
   name: string;
   ready: boolean;
@@ -28,13 +28,13 @@ export interface DependencyView {
   detail: string;
 }
 
-/** What is known of one name. */
+/** The relations of one entity. */
 export interface EntityPage {
   entity_name: string;
   related: Array<RelatedView>;
 }
 
-/** What a name is related to. */
+/** An entity that another one is related to. */
 export interface RelatedView {
   name: string;
   entity_type: "Organization" | "Other" | "Person" | "Place";
@@ -45,14 +45,14 @@ export interface RelatedView {
   current: boolean;
 }
 
-/** How one name leads to another: nothing for a name and itself, null if there is no way. */
+/** The path from one entity to another: empty if they are the same, null if there is none. */
 export interface PathView {
   from: string;
   to: string;
   path: Array<EdgeView> | null;
 }
 
-/** Something that holds, or held. */
+/** A relation between two entities that is or was valid. */
 export interface EdgeView {
   from: string;
   relationship_type: string;
@@ -68,7 +68,7 @@ export interface EdgeView {
   sources: Array<Source>;
 }
 
-/** Who says it: a client's statement, or a message. */
+/** The source of an edge: a client's statement, or a message. */
 export interface Source {
   /** Forgets it in `DELETE .../knowledge/statements/{statement_id}`. */
   statement_id: string | null;
@@ -82,7 +82,7 @@ export interface Source {
   quote: string;
 }
 
-/** All that is known, in one piece. */
+/** A whole knowledge graph, without pages. */
 export interface KnowledgeExport {
   /** `global`: of all shared sessions. */
   session_id: string;
@@ -90,14 +90,14 @@ export interface KnowledgeExport {
   edges: Array<EdgeView>;
 }
 
-/** Something that is named. */
+/** An entity that statements mention. */
 export interface EntityView {
   name: string;
   entity_type: "Organization" | "Other" | "Person" | "Place";
   attributes?: Record<string, string>;
 }
 
-/** What the sessions say that are `Shared`. */
+/** The combined knowledge of all `Shared` sessions. */
 export interface SharedKnowledgeView {
   entities: Array<EntityView>;
   edges: Array<EdgeView>;
@@ -105,7 +105,7 @@ export interface SharedKnowledgeView {
   sessions_left_out?: number;
 }
 
-/** Who names something. */
+/** The sessions that mention an entity. */
 export interface EntitySources {
   entity_name: string;
   /** Ids of sessions, sorted. */
@@ -117,7 +117,7 @@ export interface ConflictList {
   conflicts: Array<ConflictView>;
 }
 
-/** Different things that are said of one subject, although there is one at a time. */
+/** Different objects for a subject and a relation that can have only one at a time. */
 export interface ConflictView {
   from: string;
   relationship_type: string;
@@ -125,7 +125,7 @@ export interface ConflictView {
   statements: Array<EdgeView>;
 }
 
-/** A session to make. */
+/** A session to create. */
 export interface NewSession {
   session_id?: string | null;
   agent_id?: string | null;
@@ -190,7 +190,7 @@ export interface Work {
   embedding: number;
 }
 
-/** Work that was given up: why stands in the session's history, as `WorkAbandoned`. */
+/** Background work that was abandoned; the reason is in the session's history, as `WorkAbandoned`. */
 export interface GivenUp {
   /** Messages without vectors. */
   embedding: number;
@@ -198,7 +198,7 @@ export interface GivenUp {
   summary: number;
 }
 
-/** A message in a list of sessions. */
+/** The latest message of a session, as a preview. */
 export interface LastSaid {
   role: "assistant" | "system" | "tool" | "user";
   name: string | null;
@@ -213,7 +213,7 @@ export interface SessionList {
   next_cursor: string | null;
 }
 
-/** A session from far away. */
+/** An overview of a session: sampled messages, and marks for other events. */
 export interface Outline {
   messages: number;
   points: Array<OutlinePoint>;
@@ -221,14 +221,14 @@ export interface Outline {
   marks: Array<OutlineMark>;
 }
 
-/** A message of a session, and where it stands. */
+/** A message of a session, and its position. */
 export interface OutlinePoint {
   id: string;
   role: "assistant" | "system" | "tool" | "user";
   tokens: number;
   /** How many messages were said before it, deleted ones included. */
   position: number;
-  /** Log index that it is known from: a value for `as_of`. */
+  /** Log index at which it was added: a value for `as_of`. */
   index: number;
   timestamp: string;
 }
@@ -238,7 +238,7 @@ export interface OutlineMark {
   kind: "deletion" | "fact" | "summary";
   /** How many messages were said before it, deleted ones included. */
   position: number;
-  /** Log index that it is known from. */
+  /** Log index of its event. */
   index: number;
 }
 
@@ -266,8 +266,8 @@ export interface NewMessage {
 }
 
 /**
- * What a session is made with, if this write makes it. One that is there keeps what it has; another `user_id` or
- * `agent_id` than its own is a conflict.
+ * The attributes of the session, if this write creates it. An existing session keeps its attributes; another
+ * `user_id` or `agent_id` than its own is a conflict.
  */
 export interface Owner {
   user_id?: string | null;
@@ -303,12 +303,12 @@ export interface NewMessages {
   session?: Owner | null;
 }
 
-/** What became of a batch, in its order. */
+/** The results of a batch, in its order. */
 export interface MessagesDone {
   messages: Array<Written>;
 }
 
-/** What became of one message of a batch. */
+/** The result for one message of a batch. */
 export interface Written {
   id: string;
   index: number;
@@ -358,7 +358,7 @@ export interface DifferenceView {
   pinned: Array<FactView>;
   unpinned: Array<Gone>;
   summarized: Array<GotSummary>;
-  /** Null: the session was not there. */
+  /** Null: the session did not exist. */
   visibility_before: "Private" | "Shared" | null;
   visibility_after: "Private" | "Shared";
   counts_before: Counts | null;
@@ -366,14 +366,14 @@ export interface DifferenceView {
   context?: ContextChange | null;
 }
 
-/** Something that was deleted; what it was is forgotten. */
+/** A deleted item; its content is erased. */
 export interface Gone {
   id: string;
   /** Log index of the deletion. */
   index: number;
 }
 
-/** A message that got vectors, at first or in place of others. */
+/** A message that was embedded, for the first time or again. */
 export interface GotVectors {
   id: string;
   index: number;
@@ -389,7 +389,7 @@ export interface FactView {
   pinned_at: string;
 }
 
-/** Messages that left the conversation, and the summary that stands for them. */
+/** A summary, and the messages that it replaces in the conversation. */
 export interface GotSummary {
   id: string;
   index: number;
@@ -400,14 +400,14 @@ export interface GotSummary {
 /** How the context for a query changed. */
 export interface ContextChange {
   query: string;
-  /** The context's text; null: the session was not there. */
+  /** The context's text; null: the session did not exist. */
   before: string | null;
   after: string;
   added: Array<Shown>;
   removed: Array<Shown>;
 }
 
-/** A piece of a context, and where it comes from. */
+/** An item of a context, and where it comes from. */
 export interface Shown {
   section: "conversation" | "core" | "knowledge" | "memories" | "summaries" | "today" | "wishes";
   id: string;
@@ -417,7 +417,7 @@ export interface Shown {
 }
 
 /**
- * The answer. The budget applies to `context`; `system` and `messages` have the same content in the format of a
+ * A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a
  * model's API.
  */
 export interface Context {
@@ -700,9 +700,9 @@ export interface ChangedDocument {
   index: number;
   /** Null: that version is not kept any more. */
   value: Record<string, unknown> | null;
-  /** The version before; null: it was not there. */
+  /** The version before; null: it did not exist. */
   index_before: number | null;
-  /** Null: it was not there, or is not kept any more. */
+  /** Null: it did not exist, or is not kept any more. */
   value_before: Record<string, unknown> | null;
 }
 
@@ -722,11 +722,11 @@ export interface EventHistory {
   previous_cursor?: string | null;
 }
 
-/** Something that happened. Which fields there are is a matter of its type. */
+/** An event. Its type determines which fields it has. */
 export interface EventView {
   /** Log index of its entry. */
   index: number;
-  /** Its place among the events of the entry. */
+  /** Its index among the events of the entry. */
   position: number;
   type: "FactPinned" | "FactUnpinned" | "MessageAppended" | "MessageDeleted" | "MessageEmbedded" | "MessagesSummarized" | "RecordDeleted" | "RecordPut" | "SessionCreated" | "SessionDeleted" | "SessionExpired" | "UserForgotten" | "VisibilityChanged" | "WorkAbandoned";
   at: string;
@@ -777,7 +777,7 @@ export interface EventView {
   /** The parts of the value that a search looks at. */
   paths?: Array<string>;
   expires_at?: string;
-  /** The version that had to be there; 0: none. */
+  /** The required version; 0: it had to be new. */
   expected_index?: number;
   /** The last entry that changed a session which expired. */
   last_index?: number;
@@ -793,7 +793,7 @@ export interface ChunkView {
   vector?: string;
 }
 
-/** A document as it is to be. */
+/** The new state of a document. */
 export interface NewDocument {
   /** A JSON object of at most 256 KiB. */
   value: Record<string, unknown>;
@@ -801,7 +801,7 @@ export interface NewDocument {
   index?: Array<string> | false | null;
   /** Seconds after which it is forgotten. */
   expires_in_s?: number | null;
-  /** Whose the namespace is, if this write makes it. */
+  /** The owner of the namespace, if this write creates it. */
   user_id?: string | null;
   agent_id?: string | null;
 }
@@ -852,7 +852,7 @@ export interface DocumentFilter {
   in?: Record<string, Array<unknown>> | null;
   /** A text with this in it, or a list with this item. */
   contains?: Record<string, unknown> | null;
-  /** A text with this in it, in capitals or not. */
+  /** A text with this in it, ignoring case. */
   icontains?: Record<string, string> | null;
 }
 
@@ -885,12 +885,12 @@ export interface NamespaceList {
   next_cursor: string | null;
 }
 
-/** What to do in one request: reads see what was there before its writes. */
+/** The operations of one request: reads see the state before its writes. */
 export interface DocumentOps {
   ops: Array<DocumentOp>;
 }
 
-/** One of these. */
+/** One operation of a batch: exactly one field is set. */
 export interface DocumentOp {
   get?: DocumentName | null;
   put?: PutOp | null;
@@ -900,7 +900,7 @@ export interface DocumentOp {
   namespaces?: NamespacesQuery | null;
 }
 
-/** Which document. */
+/** Identifies a document. */
 export interface DocumentName {
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
@@ -919,13 +919,13 @@ export interface PutOp {
   index?: Array<string> | false | null;
   /** Seconds after which it is forgotten. */
   expires_in_s?: number | null;
-  /** Whose the namespace is, if this write makes it. */
+  /** The owner of the namespace, if this write creates it. */
   user_id?: string | null;
   agent_id?: string | null;
   /** 1 to 16 labels without dots. */
   namespace: Array<string>;
   key: string;
-  /** The version that must be there; 0: none. */
+  /** The required version; 0: it must not exist. */
   if_index?: number | null;
 }
 
@@ -938,7 +938,7 @@ export interface DeleteOp {
   user_id?: string | null;
   /** Refused with `session_conflict` if the namespace has another owner. */
   agent_id?: string | null;
-  /** The version that must be there; 0: none. */
+  /** The required version; 0: it must not exist. */
   if_index?: number | null;
 }
 
@@ -1045,35 +1045,35 @@ export interface NewStatement {
   replaces?: boolean | null;
   /** Left out: when its message was said, else now. */
   valid_from?: string | null;
-  /** The first moment at which it is true no more. */
+  /** The first moment at which it is no longer true. */
   valid_to?: string | null;
   /** A later statement with the same id corrects this one. */
   id?: string | null;
-  /** The message that says it. */
+  /** Its source message. */
   message_id?: string | null;
   /** Of a statement about a user: the session of that message. */
   session_id?: string | null;
 }
 
-/** What became of statements, in their order. */
+/** The results, in the order of the statements. */
 export interface StatementsDone {
   statements: Array<StatementDone>;
 }
 
-/** What became of a statement. */
+/** The result of recording a statement. */
 export interface StatementDone {
   id: string;
   index: number;
   status: "changed" | "created" | "duplicate";
-  /** Objects that were current, and are no more. */
+  /** Objects that are no longer current. */
   ended: Array<string>;
   /** Other objects of the same subject and relation that are current, too. */
   beside: Array<string>;
-  /** There are others beside it, and `replaces` was left out. */
+  /** `beside` is not empty, and `replaces` was omitted. */
   warning?: string | null;
 }
 
-/** What is known, as a graph. */
+/** The knowledge of a session, as a graph. */
 export interface KnowledgeView {
   session_id: string;
   entities: Array<EntityView>;
@@ -1119,7 +1119,7 @@ export interface SummaryView {
 
 /** How to summarize. */
 export interface Consolidate {
-  /** Also replace the summaries that are there, as after a change of the summarizer. */
+  /** Also replace the existing summaries, as after a change of the summarizer. */
   again?: boolean;
 }
 
@@ -1144,9 +1144,9 @@ export interface JobView {
   ended_at: string | null;
   /** The log entry that the comparison reached. */
   index: number;
-  /** What differs; of `done` and none: all is as it should be. */
+  /** The differences; empty with `done`: everything matches. */
   findings: Array<FindingView>;
-  /** What was not compared, and why; what a store says that is away. */
+  /** What was not compared, and why; errors of unavailable stores. */
   notes: Array<string>;
   /** Why it failed. */
   error: string | null;
@@ -1158,58 +1158,58 @@ export interface FindingView {
   /** The read model. */
   model: string;
   session_id: string | null;
-  /** What within the session; empty: the session itself. */
+  /** The key within the session; empty: the session itself. */
   key: string;
-  /** The log entry that made it what it should be; 0: none alone. */
+  /** The log entry that set the expected value; 0: no single one. */
   index: number;
   what: string;
 }
 
-/** What to drop and write again. */
+/** Which projection to drop and rebuild. */
 export interface RebuildWanted {
   /** `all`: one after the other, redis only where there is one. */
   what: "all" | "lancedb" | "projections" | "redis";
 }
 
-/** The embedder to move to. The key of its server stands in the settings of the nodes, never here. */
+/** The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here. */
 export interface ReembedWanted {
   embedder: "builtin" | "minilm" | "multilingual" | "openai";
   /** For `openai`: a model of the server. */
   model?: string | null;
-  /** Numbers in a vector; known of OpenAI's own models. */
+  /** Length of a vector; optional for OpenAI's own models. */
   dimension?: number | null;
   /** For `openai`: another server than OPENAI_BASE_URL, of ENGRAM_EMBEDDER_HOSTS; it is sent no key. */
   base_url?: string | null;
 }
 
-/** How far memory is moved from one embedder to another, as this node sees it. */
+/** The progress of a re-embedding, as this node sees it. */
 export interface MoveView {
-  /** None: nothing was moved since it started. */
+  /** None: no re-embedding since the node started. */
   state: "done" | "none" | "running";
-  /** Who embeds what is new, and all that is moved. */
+  /** The model for new and re-embedded messages. */
   model: string;
   dimension: number;
-  /** Models whose vectors are still there, and searched by. */
+  /** Models whose vectors are still stored and searched. */
   others: Array<string>;
   /** Messages with vectors of the model. */
   done: number;
   /** Messages with vectors. */
   total: number;
-  /** Messages that the model refuses: they keep what they had. */
+  /** Messages that the model refuses: they keep their old vectors. */
   refused: number;
-  /** Why it pauses; it goes on by itself. */
+  /** Why it is paused; it resumes by itself. */
   error: string | null;
 }
 
-/** What became of the lines of an export. Events are counted, but for those of refused lines. */
+/** The result of an import. Events are counted, except those of refused lines. */
 export interface Imported {
-  /** All lines up to this one were taken in or refused. */
+  /** All lines up to this one were imported or refused. */
   last_line: number;
   /** Lines with events. */
   entries: number;
   /** Events that are new here. */
   recorded: number;
-  /** Events that counted here already. */
+  /** Events that were already here. */
   there: number;
   /** Events of what was deleted here since. */
   forgotten: number;
@@ -1221,7 +1221,7 @@ export interface Imported {
   refused: number;
   /** The first 100 of them. */
   refusals: Array<ImportRefusal>;
-  /** The last log entry that was made; null: none was. */
+  /** The last log entry written; null: none was. */
   index: number | null;
 }
 
@@ -1239,11 +1239,11 @@ export interface RecallList {
 }
 
 /**
- * A context or a search that this node answered. Asked again with `as_of` and `now`, it gives the same, less what
- * was forgotten.
+ * A context or a search that this node served. Repeated with `as_of` and `now`, it gives the same result, less
+ * what was forgotten.
  */
 export interface RecallView {
-  /** `X-Request-ID` of the answer. */
+  /** `X-Request-ID` of the response. */
   request_id: string;
   at: string;
   kind: "context" | "search";
@@ -1251,11 +1251,11 @@ export interface RecallView {
   session_id: string | null;
   /** Its first 8 000 characters; null: the user's last message. */
   query: string | null;
-  /** The query, or the user's last message, which stood for it. */
+  /** The query, or the user's last message if none was sent. */
   meant: string | null;
-  /** The others that it was sent with. */
+  /** The other parameters of the request. */
   parameters: Record<string, string | number | boolean | null>;
-  /** What it saw of the log: `as_of`. */
+  /** The log index that it read at: a value for `as_of`. */
   index: number;
   now: string;
   /** Of a context. */
@@ -1287,7 +1287,7 @@ export interface ClusterView {
   last_log_index: number;
   /** What reads here see. */
   last_applied_index: number;
-  /** A follower that lacks more than what is above gets a snapshot. */
+  /** A follower that lacks entries up to this one gets a snapshot. */
   base_index: number;
   /** A change of the membership is under way. */
   is_joint: boolean;
@@ -1309,9 +1309,9 @@ export interface ClusterMember {
   voter: boolean;
   /** Up to here its log is the leader's, on its disk. */
   last_log_index: number | null;
-  /** The leader heard of it lately. */
+  /** The leader heard from it recently. */
   active: boolean | null;
-  /** How the leader feeds it: probe, replicate or snapshot. */
+  /** How the leader replicates to it: probe, replicate or snapshot. */
   state: string | null;
   /** Why this node has no connection to it; null: it has one. */
   away?: string | null;
@@ -1321,7 +1321,7 @@ export interface ClusterMember {
   agrees?: boolean | null;
 }
 
-/** A node that this one cannot talk to, because one of them refuses. */
+/** A node that this one cannot connect to, because one of the two rejects the other. */
 export interface Refused {
   node_id: number;
   reason: string;
@@ -1342,16 +1342,16 @@ export interface ElectionView {
   at: string;
 }
 
-/** A node to bring in: any address, with nothing to configure on the others. */
+/** A node to add, at any address; the other nodes need no configuration for it. */
 export interface NewLearner {
   node_id: number;
-  /** Where the others reach its Raft: host:port. */
+  /** Its Raft address for the other nodes: host:port. */
   addr: string;
-  /** Where clients reach it; else what it says itself. */
+  /** Its address for clients; by default the one it advertises. */
   http_addr?: string | null;
 }
 
-/** The voters to have. */
+/** The new set of voters. */
 export interface Membership {
   /** Members already, as voters or learners. */
   members: Array<number>;
@@ -1361,13 +1361,13 @@ export interface Membership {
   remove?: Array<number>;
 }
 
-/** Who should lead. */
+/** The node to transfer leadership to. */
 export interface Transfer {
-  /** A voter; else the one that is furthest. */
+  /** A voter; by default the most up-to-date one. */
   node_id?: number | null;
 }
 
-/** Who leads now. */
+/** The new leader. */
 export interface Transferred {
   leader_id: number;
 }
@@ -1377,16 +1377,16 @@ export interface SnapshotTaken {
   base_index: number;
 }
 
-/** A key to make. */
+/** A key to create. */
 export interface NewKey {
-  /** Who uses it, for people. */
+  /** A human-readable label: who uses it. */
   name: string;
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
-  /** It sees and makes sessions of this user only. */
+  /** It sees and creates sessions of this user only. */
   user_id?: string | null;
-  /** It sees and makes sessions of this agent only. */
+  /** It sees and creates sessions of this agent only. */
   agent_id?: string | null;
-  /** It sees and makes only sessions whose ids begin like this. */
+  /** It sees and creates only sessions whose ids begin like this. */
   session_prefix?: string | null;
   /** RFC 3339, with an offset. */
   expires_at?: string | null;
@@ -1410,12 +1410,12 @@ export interface KeyMadeView {
   key: string;
 }
 
-/** The keys of a tenant, in order of their making. */
+/** The keys of a tenant, in order of creation. */
 export interface KeyList {
   keys: Array<KeyView>;
 }
 
-/** A key, without what makes it one. */
+/** A key, without its secret. */
 export interface KeyView {
   id: string;
   name: string;
@@ -1431,49 +1431,49 @@ export interface KeyView {
   last_used: string | null;
 }
 
-/** How an old key makes room for a new one. */
+/** How to rotate a key. */
 export interface Rotation {
-  /** How long both are good. */
+  /** How long both keys are valid. */
   overlap_s?: number;
 }
 
-/** Who asks, and what this request's key may do. */
+/** The caller, and what the request's key may do. */
 export interface Me {
-  /** Open: the node asks for no keys. */
+  /** Open: the node requires no keys. */
   mode: "keyed" | "off" | "open" | "optional";
   tenant: string;
   rights: Array<"backup" | "forget" | "metrics" | "operator" | "read" | "tenant" | "write">;
   key: KeyView | null;
-  /** Whose sessions alone are seen: by the key, or by a token of it. */
+  /** The user that the key or token is limited to. */
   user_id: string | null;
   agent_id: string | null;
   session_prefix: string | null;
   expires_at: string | null;
 }
 
-/** A page of tenants, in order of their making. */
+/** A page of tenants, in order of creation. */
 export interface TenantList {
   tenants: Array<TenantView>;
   next_cursor: string | null;
 }
 
-/** A tenant, what it has, and what it may have. */
+/** A tenant, with its usage and its quotas. */
 export interface TenantView {
   name: string;
-  /** Null: the default one was always there. */
+  /** Null for the default tenant. */
   made_at: string | null;
   sessions: number;
   messages: number;
   /** Of the text of its messages, in UTF-8. */
   bytes: number;
-  /** That are good. */
+  /** Valid keys. */
   keys: number;
   limits: Quotas;
-  /** It is closed, and what it still has is being deleted. */
+  /** It is closed, and its remaining data is being deleted. */
   deleted: boolean;
 }
 
-/** What a tenant may have at most; null: no limit. */
+/** The quotas of a tenant; null: no limit. */
 export interface Quotas {
   /** Of each node. */
   requests_per_s?: number | null;
@@ -1481,7 +1481,7 @@ export interface Quotas {
   /** Of the text of its messages, in UTF-8. */
   bytes?: number | null;
   sessions?: number | null;
-  /** That are good. */
+  /** Valid keys. */
   keys?: number | null;
 }
 

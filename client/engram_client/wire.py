@@ -25,7 +25,7 @@ else:  # a newer node may say what this client does not know yet
 
 
 class Login(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who logs in."""
+    """The credentials for a console login."""
 
     key: str
     """A key, or a token."""
@@ -38,7 +38,7 @@ class Health(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Ready(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The node can serve; `waiting`, which is told only to who asks with `waiting=true`: once others are there."""
+    """The node can serve requests. `waiting`, returned only with `waiting=true`: it can once other nodes are up."""
 
     status: str
     dependencies: "list[DependencyView]" = []
@@ -47,7 +47,7 @@ class Ready(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class DependencyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One thing that the node stands on."""
+    """The state of one dependency of the node."""
 
     name: str
     ready: bool
@@ -57,14 +57,14 @@ class DependencyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class EntityPage(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What is known of one name."""
+    """The relations of one entity."""
 
     entity_name: str
     related: "list[RelatedView]" = []
 
 
 class RelatedView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a name is related to."""
+    """An entity that another one is related to."""
 
     name: str
     entity_type: str
@@ -76,7 +76,7 @@ class RelatedView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class PathView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """How one name leads to another: nothing for a name and itself, null if there is no way."""
+    """The path from one entity to another: empty if they are the same, null if there is none."""
 
     from_: str = field(name="from")
     to: str
@@ -84,7 +84,7 @@ class PathView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that holds, or held."""
+    """A relation between two entities that is or was valid."""
 
     from_: str = field(name="from")
     relationship_type: str
@@ -101,7 +101,7 @@ class EdgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Source(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who says it: a client's statement, or a message."""
+    """The source of an edge: a client's statement, or a message."""
 
     statement_id: str | None = None
     """Forgets it in `DELETE .../knowledge/statements/{statement_id}`."""
@@ -116,7 +116,7 @@ class Source(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class KnowledgeExport(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """All that is known, in one piece."""
+    """A whole knowledge graph, without pages."""
 
     session_id: str
     """`global`: of all shared sessions."""
@@ -125,7 +125,7 @@ class KnowledgeExport(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that is named."""
+    """An entity that statements mention."""
 
     name: str
     entity_type: str
@@ -133,7 +133,7 @@ class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What the sessions say that are `Shared`."""
+    """The combined knowledge of all `Shared` sessions."""
 
     entities: "list[EntityView]" = []
     edges: "list[EdgeView]" = []
@@ -142,7 +142,7 @@ class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 class EntitySources(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who names something."""
+    """The sessions that mention an entity."""
 
     entity_name: str
     sources: list[str] = []
@@ -156,7 +156,7 @@ class ConflictList(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class ConflictView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Different things that are said of one subject, although there is one at a time."""
+    """Different objects for a subject and a relation that can have only one at a time."""
 
     from_: str = field(name="from")
     relationship_type: str
@@ -165,7 +165,7 @@ class ConflictView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NewSession(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A session to make."""
+    """A session to create."""
 
     session_id: str | None = None
     agent_id: str | None = None
@@ -235,7 +235,7 @@ class Work(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class GivenUp(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Work that was given up: why stands in the session's history, as `WorkAbandoned`."""
+    """Background work that was abandoned; the reason is in the session's history, as `WorkAbandoned`."""
 
     embedding: int
     """Messages without vectors."""
@@ -244,7 +244,7 @@ class GivenUp(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class LastSaid(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A message in a list of sessions."""
+    """The latest message of a session, as a preview."""
 
     role: Role
     name: str | None = None
@@ -261,7 +261,7 @@ class SessionList(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Outline(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A session from far away."""
+    """An overview of a session: sampled messages, and marks for other events."""
 
     messages: int
     points: "list[OutlinePoint]" = []
@@ -270,7 +270,7 @@ class Outline(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class OutlinePoint(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A message of a session, and where it stands."""
+    """A message of a session, and its position."""
 
     id: str
     role: Role
@@ -278,7 +278,7 @@ class OutlinePoint(Struct, frozen=True, kw_only=True, omit_defaults=True):
     position: int
     """How many messages were said before it, deleted ones included."""
     index: int
-    """Log index that it is known from: a value for `as_of`."""
+    """Log index at which it was added: a value for `as_of`."""
     timestamp: str
 
 
@@ -289,7 +289,7 @@ class OutlineMark(Struct, frozen=True, kw_only=True, omit_defaults=True):
     position: int
     """How many messages were said before it, deleted ones included."""
     index: int
-    """Log index that it is known from."""
+    """Log index of its event."""
 
 
 class VisibilityWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -318,9 +318,9 @@ class NewMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class SessionIfNew(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a session is made with, if this write makes it.
+    """The attributes of the session, if this write creates it.
 
-    One that is there keeps what it has; another `user_id` or `agent_id` than its own is a conflict.
+    An existing session keeps its attributes; another `user_id` or `agent_id` than its own is a conflict.
     """
 
     user_id: str | None = None
@@ -359,13 +359,13 @@ class NewMessages(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class MessagesDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What became of a batch, in its order."""
+    """The results of a batch, in its order."""
 
     messages: "list[Written]" = []
 
 
 class Written(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What became of one message of a batch."""
+    """The result for one message of a batch."""
 
     id: str
     index: int
@@ -417,7 +417,7 @@ class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     unpinned: "list[Gone]" = []
     summarized: "list[GotSummary]" = []
     visibility_before: Visibility | None = None
-    """Null: the session was not there."""
+    """Null: the session did not exist."""
     visibility_after: Visibility
     counts_before: "Counts | None" = None
     counts_after: "Counts"
@@ -425,7 +425,7 @@ class DifferenceView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Gone(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that was deleted; what it was is forgotten."""
+    """A deleted item; its content is erased."""
 
     id: str
     index: int
@@ -433,7 +433,7 @@ class Gone(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class GotVectors(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A message that got vectors, at first or in place of others."""
+    """A message that was embedded, for the first time or again."""
 
     id: str
     index: int
@@ -451,7 +451,7 @@ class FactView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class GotSummary(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Messages that left the conversation, and the summary that stands for them."""
+    """A summary, and the messages that it replaces in the conversation."""
 
     id: str
     index: int
@@ -464,14 +464,14 @@ class ContextChange(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     query: str
     before: str | None = None
-    """The context's text; null: the session was not there."""
+    """The context's text; null: the session did not exist."""
     after: str
     added: "list[Shown]" = []
     removed: "list[Shown]" = []
 
 
 class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A piece of a context, and where it comes from."""
+    """An item of a context, and where it comes from."""
 
     section: str
     id: str
@@ -481,7 +481,7 @@ class Shown(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Context(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The answer. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
+    """A context. The budget applies to `context`; `system` and `messages` have the same content in the format of a model's API."""
 
     context: str
     tokens: int
@@ -756,9 +756,9 @@ class ChangedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     value: dict[str, Any] | None = None
     """Null: that version is not kept any more."""
     index_before: int | None = None
-    """The version before; null: it was not there."""
+    """The version before; null: it did not exist."""
     value_before: dict[str, Any] | None = None
-    """Null: it was not there, or is not kept any more."""
+    """Null: it did not exist, or is not kept any more."""
 
 
 class DeletedDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -780,12 +780,12 @@ class EventHistory(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Something that happened. Which fields there are is a matter of its type."""
+    """An event. Its type determines which fields it has."""
 
     index: int
     """Log index of its entry."""
     position: int
-    """Its place among the events of the entry."""
+    """Its index among the events of the entry."""
     type: str
     at: str
     session_id: str
@@ -836,7 +836,7 @@ class EventView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The parts of the value that a search looks at."""
     expires_at: str | None = None
     expected_index: int | None = None
-    """The version that had to be there; 0: none."""
+    """The required version; 0: it had to be new."""
     last_index: int | None = None
     """The last entry that changed a session which expired."""
     user_digest: str | None = None
@@ -853,7 +853,7 @@ class ChunkView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NewDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A document as it is to be."""
+    """The new state of a document."""
 
     value: dict[str, Any] = {}
     """A JSON object of at most 256 KiB."""
@@ -862,7 +862,7 @@ class NewDocument(Struct, frozen=True, kw_only=True, omit_defaults=True):
     expires_in_s: float | None = None
     """Seconds after which it is forgotten."""
     user_id: str | None = None
-    """Whose the namespace is, if this write makes it."""
+    """The owner of the namespace, if this write creates it."""
     agent_id: str | None = None
 
 
@@ -916,7 +916,7 @@ class DocumentFilter(Struct, frozen=True, kw_only=True, omit_defaults=True):
     contains: dict[str, Any] | None = None
     """A text with this in it, or a list with this item."""
     icontains: dict[str, str] | None = None
-    """A text with this in it, in capitals or not."""
+    """A text with this in it, ignoring case."""
 
 
 class DocumentResults(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -952,13 +952,13 @@ class NamespaceList(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class DocumentOps(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What to do in one request: reads see what was there before its writes."""
+    """The operations of one request: reads see the state before its writes."""
 
     ops: "list[DocumentOp]" = []
 
 
 class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One of these."""
+    """One operation of a batch: exactly one field is set."""
 
     get: "DocumentName | None" = None
     put: "PutOp | None" = None
@@ -969,7 +969,7 @@ class DocumentOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class DocumentName(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Which document."""
+    """Identifies a document."""
 
     namespace: list[str] = []
     """1 to 16 labels without dots."""
@@ -990,13 +990,13 @@ class PutOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     expires_in_s: float | None = None
     """Seconds after which it is forgotten."""
     user_id: str | None = None
-    """Whose the namespace is, if this write makes it."""
+    """The owner of the namespace, if this write creates it."""
     agent_id: str | None = None
     namespace: list[str] = []
     """1 to 16 labels without dots."""
     key: str
     if_index: int | None = None
-    """The version that must be there; 0: none."""
+    """The required version; 0: it must not exist."""
 
 
 class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1010,7 +1010,7 @@ class DeleteOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
     agent_id: str | None = None
     """Refused with `session_conflict` if the namespace has another owner."""
     if_index: int | None = None
-    """The version that must be there; 0: none."""
+    """The required version; 0: it must not exist."""
 
 
 class TouchOp(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1126,37 +1126,37 @@ class NewStatement(Struct, frozen=True, kw_only=True, omit_defaults=True):
     valid_from: str | None = None
     """Left out: when its message was said, else now."""
     valid_to: str | None = None
-    """The first moment at which it is true no more."""
+    """The first moment at which it is no longer true."""
     id: str | None = None
     """A later statement with the same id corrects this one."""
     message_id: str | None = None
-    """The message that says it."""
+    """Its source message."""
     session_id: str | None = None
     """Of a statement about a user: the session of that message."""
 
 
 class StatementsDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What became of statements, in their order."""
+    """The results, in the order of the statements."""
 
     statements: "list[StatementDone]" = []
 
 
 class StatementDone(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What became of a statement."""
+    """The result of recording a statement."""
 
     id: str
     index: int
     status: str
     ended: list[str] = []
-    """Objects that were current, and are no more."""
+    """Objects that are no longer current."""
     beside: list[str] = []
     """Other objects of the same subject and relation that are current, too."""
     warning: str | None = None
-    """There are others beside it, and `replaces` was left out."""
+    """`beside` is not empty, and `replaces` was omitted."""
 
 
 class KnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What is known, as a graph."""
+    """The knowledge of a session, as a graph."""
 
     session_id: str
     entities: "list[EntityView]" = []
@@ -1208,7 +1208,7 @@ class Consolidate(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How to summarize."""
 
     again: bool = False
-    """Also replace the summaries that are there, as after a change of the summarizer."""
+    """Also replace the existing summaries, as after a change of the summarizer."""
 
 
 class Consolidation(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1235,9 +1235,9 @@ class JobView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     """The log entry that the comparison reached."""
     findings: "list[FindingView]" = []
-    """What differs; of `done` and none: all is as it should be."""
+    """The differences; empty with `done`: everything matches."""
     notes: list[str] = []
-    """What was not compared, and why; what a store says that is away."""
+    """What was not compared, and why; errors of unavailable stores."""
     error: str | None = None
     """Why it failed."""
 
@@ -1250,62 +1250,62 @@ class FindingView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The read model."""
     session_id: str | None = None
     key: str
-    """What within the session; empty: the session itself."""
+    """The key within the session; empty: the session itself."""
     index: int
-    """The log entry that made it what it should be; 0: none alone."""
+    """The log entry that set the expected value; 0: no single one."""
     what: str
 
 
 class RebuildWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What to drop and write again."""
+    """Which projection to drop and rebuild."""
 
     what: str
     """`all`: one after the other, redis only where there is one."""
 
 
 class ReembedWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The embedder to move to. The key of its server stands in the settings of the nodes, never here."""
+    """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
     embedder: str
     model: str | None = None
     """For `openai`: a model of the server."""
     dimension: int | None = None
-    """Numbers in a vector; known of OpenAI's own models."""
+    """Length of a vector; optional for OpenAI's own models."""
     base_url: str | None = None
     """For `openai`: another server than OPENAI_BASE_URL, of ENGRAM_EMBEDDER_HOSTS; it is sent no key."""
 
 
 class MoveView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """How far memory is moved from one embedder to another, as this node sees it."""
+    """The progress of a re-embedding, as this node sees it."""
 
     state: str
-    """None: nothing was moved since it started."""
+    """None: no re-embedding since the node started."""
     model: str
-    """Who embeds what is new, and all that is moved."""
+    """The model for new and re-embedded messages."""
     dimension: int
     others: list[str] = []
-    """Models whose vectors are still there, and searched by."""
+    """Models whose vectors are still stored and searched."""
     done: int
     """Messages with vectors of the model."""
     total: int
     """Messages with vectors."""
     refused: int
-    """Messages that the model refuses: they keep what they had."""
+    """Messages that the model refuses: they keep their old vectors."""
     error: str | None = None
-    """Why it pauses; it goes on by itself."""
+    """Why it is paused; it resumes by itself."""
 
 
 class Imported(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What became of the lines of an export. Events are counted, but for those of refused lines."""
+    """The result of an import. Events are counted, except those of refused lines."""
 
     last_line: int
-    """All lines up to this one were taken in or refused."""
+    """All lines up to this one were imported or refused."""
     entries: int
     """Lines with events."""
     recorded: int
     """Events that are new here."""
     there: int
-    """Events that counted here already."""
+    """Events that were already here."""
     forgotten: int
     """Events of what was deleted here since."""
     left_out: int
@@ -1317,7 +1317,7 @@ class Imported(Struct, frozen=True, kw_only=True, omit_defaults=True):
     refusals: "list[ImportRefusal]" = []
     """The first 100 of them."""
     index: int | None = None
-    """The last log entry that was made; null: none was."""
+    """The last log entry written; null: none was."""
 
 
 class ImportRefusal(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -1336,10 +1336,10 @@ class RecallList(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A context or a search that this node answered. Asked again with `as_of` and `now`, it gives the same, less what was forgotten."""
+    """A context or a search that this node served. Repeated with `as_of` and `now`, it gives the same result, less what was forgotten."""
 
     request_id: str
-    """`X-Request-ID` of the answer."""
+    """`X-Request-ID` of the response."""
     at: str
     kind: str
     session_id: str | None = None
@@ -1347,11 +1347,11 @@ class RecallView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     query: str | None = None
     """Its first 8 000 characters; null: the user's last message."""
     meant: str | None = None
-    """The query, or the user's last message, which stood for it."""
+    """The query, or the user's last message if none was sent."""
     parameters: dict[str, str | int | float | bool | None] = {}
-    """The others that it was sent with."""
+    """The other parameters of the request."""
     index: int
-    """What it saw of the log: `as_of`."""
+    """The log index that it read at: a value for `as_of`."""
     now: str
     tokens: int | None = None
     """Of a context."""
@@ -1385,7 +1385,7 @@ class ClusterView(Struct, frozen=True, kw_only=True, omit_defaults=True):
     last_applied_index: int
     """What reads here see."""
     base_index: int
-    """A follower that lacks more than what is above gets a snapshot."""
+    """A follower that lacks entries up to this one gets a snapshot."""
     is_joint: bool
     """A change of the membership is under way."""
     members: "list[ClusterMember]" = []
@@ -1408,9 +1408,9 @@ class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
     last_log_index: int | None = None
     """Up to here its log is the leader's, on its disk."""
     active: bool | None = None
-    """The leader heard of it lately."""
+    """The leader heard from it recently."""
     state: str | None = None
-    """How the leader feeds it: probe, replicate or snapshot."""
+    """How the leader replicates to it: probe, replicate or snapshot."""
     away: str | None = None
     """Why this node has no connection to it; null: it has one."""
     digest_index: int | None = None
@@ -1420,7 +1420,7 @@ class ClusterMember(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Refused(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A node that this one cannot talk to, because one of them refuses."""
+    """A node that this one cannot connect to, because one of the two rejects the other."""
 
     node_id: int
     reason: str
@@ -1444,17 +1444,17 @@ class ElectionView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NewLearner(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A node to bring in: any address, with nothing to configure on the others."""
+    """A node to add, at any address; the other nodes need no configuration for it."""
 
     node_id: int
     addr: str
-    """Where the others reach its Raft: host:port."""
+    """Its Raft address for the other nodes: host:port."""
     http_addr: str | None = None
-    """Where clients reach it; else what it says itself."""
+    """Its address for clients; by default the one it advertises."""
 
 
 class Membership(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The voters to have."""
+    """The new set of voters."""
 
     members: list[int] = []
     """Members already, as voters or learners."""
@@ -1465,14 +1465,14 @@ class Membership(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Transfer(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who should lead."""
+    """The node to transfer leadership to."""
 
     node_id: int | None = None
-    """A voter; else the one that is furthest."""
+    """A voter; by default the most up-to-date one."""
 
 
 class Transferred(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who leads now."""
+    """The new leader."""
 
     leader_id: int
 
@@ -1484,17 +1484,17 @@ class SnapshotTaken(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NewKey(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A key to make."""
+    """A key to create."""
 
     name: str
-    """Who uses it, for people."""
+    """A human-readable label: who uses it."""
     rights: list[str] = []
     user_id: str | None = None
-    """It sees and makes sessions of this user only."""
+    """It sees and creates sessions of this user only."""
     agent_id: str | None = None
-    """It sees and makes sessions of this agent only."""
+    """It sees and creates sessions of this agent only."""
     session_prefix: str | None = None
-    """It sees and makes only sessions whose ids begin like this."""
+    """It sees and creates only sessions whose ids begin like this."""
     expires_at: str | None = None
     """RFC 3339, with an offset."""
 
@@ -1519,13 +1519,13 @@ class KeyMadeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class KeyList(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The keys of a tenant, in order of their making."""
+    """The keys of a tenant, in order of creation."""
 
     keys: "list[KeyView]" = []
 
 
 class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A key, without what makes it one."""
+    """A key, without its secret."""
 
     id: str
     name: str
@@ -1542,53 +1542,53 @@ class KeyView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Rotation(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """How an old key makes room for a new one."""
+    """How to rotate a key."""
 
     overlap_s: int = 86400
-    """How long both are good."""
+    """How long both keys are valid."""
 
 
 class Me(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who asks, and what this request's key may do."""
+    """The caller, and what the request's key may do."""
 
     mode: str
-    """Open: the node asks for no keys."""
+    """Open: the node requires no keys."""
     tenant: str
     rights: list[str] = []
     key: "KeyView | None" = None
     user_id: str | None = None
-    """Whose sessions alone are seen: by the key, or by a token of it."""
+    """The user that the key or token is limited to."""
     agent_id: str | None = None
     session_prefix: str | None = None
     expires_at: str | None = None
 
 
 class TenantList(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A page of tenants, in order of their making."""
+    """A page of tenants, in order of creation."""
 
     tenants: "list[TenantView]" = []
     next_cursor: str | None = None
 
 
 class TenantView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A tenant, what it has, and what it may have."""
+    """A tenant, with its usage and its quotas."""
 
     name: str
     made_at: str | None = None
-    """Null: the default one was always there."""
+    """Null for the default tenant."""
     sessions: int
     messages: int
     bytes: int
     """Of the text of its messages, in UTF-8."""
     keys: int
-    """That are good."""
+    """Valid keys."""
     limits: "Quotas"
     deleted: bool
-    """It is closed, and what it still has is being deleted."""
+    """It is closed, and its remaining data is being deleted."""
 
 
 class Quotas(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a tenant may have at most; null: no limit."""
+    """The quotas of a tenant; null: no limit."""
 
     requests_per_s: int | None = None
     """Of each node."""
@@ -1597,7 +1597,7 @@ class Quotas(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Of the text of its messages, in UTF-8."""
     sessions: int | None = None
     keys: int | None = 1000
-    """That are good."""
+    """Valid keys."""
 
 
 class UserList(Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -27,7 +27,7 @@ _transferred = reader(Transferred)
 
 
 class Admin:
-    """Operators' commands. Those about one node go to the node that answers reads: to choose it, give the client only its URL."""
+    """Operator commands. Commands for a single node go to the node that serves reads; to choose it, give the client only its URL."""
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
@@ -41,7 +41,7 @@ class Admin:
         return self._start(routes.START_VERIFY)
 
     def get_verify(self) -> JobView:
-        """Return how far the verification is, or what the last one found."""
+        """Return the progress of the running verification, or the result of the last one."""
         return self._exchange.ask(Call(route=routes.GET_VERIFY, read=_job))
 
     def start_rebuild(self, what: str) -> JobView:
@@ -53,7 +53,7 @@ class Admin:
         return self._start(routes.START_REBUILD, {"what": what})
 
     def get_rebuild(self) -> JobView:
-        """Return how far the rebuild is, or the result of the last one."""
+        """Return the progress of the running rebuild, or the result of the last one."""
         return self._exchange.ask(Call(route=routes.GET_REBUILD, read=_job))
 
     def start_reembed(
@@ -69,7 +69,7 @@ class Admin:
         return self._exchange.ask(call)
 
     def get_reembed(self) -> MoveView:
-        """Return how far the re-embedding is."""
+        """Return the progress of the re-embedding."""
         return self._exchange.ask(Call(route=routes.GET_REEMBED, read=_move))
 
     def init_cluster(self) -> ClusterView:

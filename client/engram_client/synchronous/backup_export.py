@@ -34,7 +34,7 @@ def read_copy(exchange: Exchange, route: Route, query: Mapping[str, Value]) -> G
         for data in response.iter_bytes():
             yield data
     except httpx2.RequestError as error:
-        raise UnavailableError(f"the copy broke off, so it is not whole: {reason_of(error)}") from error
+        raise UnavailableError(f"the download was interrupted, and is incomplete: {reason_of(error)}") from error
     finally:
         response.close()
 

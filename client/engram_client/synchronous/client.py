@@ -100,7 +100,7 @@ class Engram:
             http=http,
         )
         self._options: dict[str, Any] | None = None
-        """For a client of the other kind that does the same; None: there can be none, as the HTTP client is the caller's."""
+        """Arguments for an equivalent synchronous or synchronous client; None if the caller supplied the HTTP client."""
         if http is None:
             self._options = {
                 "url": said, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
@@ -238,7 +238,7 @@ class Engram:
         return Documents(self._exchange, namespace, owner_of(user_id, agent_id))
 
     def user(self, user_id: str) -> User:
-        """Return a user without sending a request: facts for all sessions of that user, and what is kept."""
+        """Return a handle for a user without sending a request: facts and knowledge that apply to all sessions of that user."""
         return User(self._exchange, user_id)
 
     def users(self) -> Pages[str]:
@@ -289,7 +289,7 @@ class Engram:
 
 
 def _checked(name: str, value: str) -> str:
-    """Return what goes into a header. The error does not repeat it: it may be a secret."""
+    """Validate a header value and return it. The error does not quote it, because it may be a secret."""
     if not value or not value.isascii() or not value.isprintable() or " " in value:
         raise InvalidError(f"{name} has {len(value)} characters; it takes printable ASCII without spaces")
     return value

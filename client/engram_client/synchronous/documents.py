@@ -25,7 +25,7 @@ from engram_client.wire import (
 )
 
 LARGE_PAGE: Final = 50
-"""Documents that fit one answer of a node, however large they are."""
+"""Number of documents that always fit into one response, however large they are."""
 
 _difference = reader(DocumentsDifferenceView)
 _document = reader(DocumentView)
@@ -58,13 +58,13 @@ class Documents:
         expires_in_s: float | None = None,
         if_index: int | None = None,
     ) -> int:
-        """Give a document a value, in place of the one that it had; return its version, which is a log index.
+        """Create or replace a document; return its version, which is a log index.
 
-        A search finds it by every text in the value, or only by those at the paths in `index`, such as `a.b`, `a[0]` or
-        `a[*].b`; with False by none. `if_index` is the version that must be there, and 0 that there must be none.
+        Every text in the value is searchable, or only those at the paths in `index`, such as `a.b`, `a[0]` or `a[*].b`; with
+        False none is. `if_index` is the required current version; 0 requires that the document does not exist.
 
         Raises:
-            ConflictError: Another version is there than `if_index` (`document_changed`), or the namespace belongs to someone else.
+            ConflictError: The current version is not `if_index` (`document_changed`), or the namespace belongs to someone else.
         """
         wanted = {"value": value, "index": index, "expires_in_s": expires_in_s, **self._owner}
         call = Call(
@@ -94,10 +94,10 @@ class Documents:
             raise
 
     def delete(self, key: str, *, if_index: int | None = None) -> bool:
-        """Erase a document with all its versions, and return whether it was there.
+        """Erase a document with all its versions, and return whether it existed.
 
         Raises:
-            ConflictError: Another version is there than `if_index` (`document_changed`).
+            ConflictError: The current version is not `if_index` (`document_changed`).
         """
         headers = conditional(if_index)
         call = Call(
@@ -119,9 +119,9 @@ class Documents:
         offset: int = 0,
         as_of: AsOf = None,
     ) -> DocumentResults:
-        """Return the documents that fit a question best, best first; without a question those that changed last.
+        """Return the documents that best match a query, best first; without a query, the most recently changed ones.
 
-        `filter` says what the value must be: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`.
+        `filter` restricts the values: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`.
         """
         asked = {"prefix": self.namespace, "query": query or None, "filter": filter, "limit": top_k, "offset": offset}
         call = Call(
@@ -181,11 +181,11 @@ class Documents:
         )
 
     def batch(self, operations: Sequence[Operation]) -> list[OpResult]:
-        """Carry out several operations, and return their results in order: `[{"put": {"key": "home", "value": {...}}}, ...]`.
+        """Run several operations, and return their results in order: `[{"put": {"key": "home", "value": {...}}}, ...]`.
 
-        There are `get`, `put`, `delete`, `touch`, `search` and `namespaces`. One without a namespace is in this one. Reads see what
-        was there before the writes; of two writes to one document the last counts. What the node refuses has a `problem` in its
-        result, and changes nothing in its namespace. More than 500 operations (or 1.5 MB) are sent in parts.
+        The operations are `get`, `put`, `delete`, `touch`, `search` and `namespaces`; their namespace defaults to this one. Reads see
+        the state before the writes; of two writes to one document the last wins. A rejected operation has a `problem` in its result,
+        and changes nothing in its namespace. More than 500 operations (or 1.5 MB) are split into several requests.
         """
         results = [OpResult()] * len(operations)
         for part in parts(operations, self.namespace, self._owner):

@@ -62,7 +62,7 @@ class Events(Iterator[EventView]):
                         if sent.event is not None:
                             yield sent.event
             except httpx2.RequestError as error:
-                _log.info("the stream of events broke off: %s", reason_of(error))
+                _log.info("the event stream was interrupted: %s", reason_of(error))
             except msgspec.MsgspecError as error:
                 raise stranger(response, str(error)) from error
             finally:

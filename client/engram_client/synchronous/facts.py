@@ -1,5 +1,5 @@
 # Made from asynchronous/facts.py by tools/client_twin.py: change it there.
-"""Unpins a fact of a session or of a user, however the program names it."""
+"""Unpins a fact of a session or of a user, identified by its id, its text or its view."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -17,7 +17,7 @@ class _HasFacts(Protocol):
 
 
 def unpin(exchange: Exchange, call: Call[bool], fact: str | FactView, holder: _HasFacts) -> bool:
-    """Send `call` with the id of a fact that is given by its id, its text or its view; return whether it was there."""
+    """Resolve `fact` (an id, a text or a view) to an id, send `call` for it, and return whether the fact existed."""
     fact_id = fact.id if isinstance(fact, FactView) else identifier_of("fact_id", fact)
     if fact_id is fact and not is_new_id(fact_id):
         with suppress(DeniedError):  # a key that may not read can name a fact by its id only

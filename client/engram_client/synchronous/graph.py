@@ -1,5 +1,5 @@
 # Made from asynchronous/graph.py by tools/client_twin.py: change it there.
-"""What is known as a graph: of one session, and of all that are shared."""
+"""The knowledge graph of one session, and that of all shared sessions."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -43,7 +43,7 @@ SHARED: Final = Ways(routes.GET_SHARED_ENTITY, routes.GET_SHARED_PATH, routes.EX
 
 
 class Graph:
-    """Names and what is said of them, now or `at` a time: `session.graph`."""
+    """Entities and the statements about them, now or `at` a time: `session.graph`."""
 
     def __init__(self, exchange: Exchange, ways: Ways = SHARED, *inside: str, owner: Owner | None = None) -> None:
         self._exchange = exchange
@@ -52,7 +52,7 @@ class Graph:
         self._owner = owner or {}
 
     def related(self, name: str, *, at: datetime | None = None) -> list[RelatedView]:
-        """Return what is said of a name, and then what names it."""
+        """Return the statements with an entity as their subject, then those with it as their object."""
         call = Call(
             route=self._ways.entity, read=_entity, inside=[*self._inside, name], query=_then(at), owner=self._owner
         )
@@ -66,31 +66,31 @@ class Graph:
     def path(
         self, start: str, end: str, *, is_directed: bool = True, at: datetime | None = None
     ) -> list[EdgeView] | None:
-        """Return the fewest statements that lead from one name to another, at most 6; None if none do."""
+        """Return the shortest path between two entities, of at most 6 statements; None if there is none."""
         query = {"from": start, "to": end, "direction": None if is_directed else "any", **_then(at)}
         call = Call(route=self._ways.path, read=_path, inside=self._inside, query=query, owner=self._owner)
         return (self._exchange.ask(call)).path
 
     def export(self, *, at: datetime | None = None) -> KnowledgeExport:
-        """Return all names and statements."""
+        """Return all entities and statements."""
         call = Call(route=self._ways.export, read=_export, inside=self._inside, query=_then(at), owner=self._owner)
         return self._exchange.ask(call)
 
 
 class SharedGraph(Graph):
-    """What the sessions know together whose visibility is `Shared`: `engram.shared`."""
+    """The combined knowledge of the sessions whose visibility is `Shared`: `engram.shared`."""
 
     def view(self, *, at: datetime | None = None) -> SharedKnowledgeView:
-        """Return all of it."""
+        """Return the whole shared graph."""
         return self._exchange.ask(Call(route=routes.GET_SHARED_KNOWLEDGE, read=_shared, query=_then(at)))
 
     def sources(self, name: str) -> list[str]:
-        """Return the ids of the sessions that name something."""
+        """Return the ids of the sessions that mention an entity."""
         call = Call(route=routes.GET_ENTITY_SOURCES, read=_sources, inside=[name])
         return (self._exchange.ask(call)).sources
 
     def conflicts(self) -> list[ConflictView]:
-        """Return of what different users say different things."""
+        """Return the statements on which different users disagree."""
         return (self._exchange.ask(Call(route=routes.GET_CONFLICTS, read=_conflicts))).conflicts
 
 

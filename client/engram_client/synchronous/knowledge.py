@@ -1,5 +1,5 @@
 # Made from asynchronous/knowledge.py by tools/client_twin.py: change it there.
-"""Knowledge: what is true now, what was, and who says so."""
+"""Knowledge: statements that are true now or were true earlier, and their sources."""
 
 import warnings
 from collections.abc import Callable, Iterable, Mapping
@@ -30,7 +30,7 @@ PART_STATEMENTS: Final = 100
 """Statements that a node accepts in one request."""
 
 PAGE_EDGES: Final = 10_000
-"""As many as a node gives at once: it works out all that is known for each page."""
+"""The largest page that a node returns. Large pages are cheaper, because the node computes all edges for each page."""
 
 _done = reader(StatementsDone)
 
@@ -57,7 +57,7 @@ OF_USER: Final = Place(
 
 
 class Knowledge:
-    """What is known in a session, or of a user in all sessions: `session.knowledge`, `user.knowledge`."""
+    """The knowledge of a session, or of a user across all sessions: `session.knowledge`, `user.knowledge`."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class Knowledge:
         claim: Mapping[str, object] | None = None,
         owner: Owner | None = None,
     ) -> None:
-        """`claim`: the part of a request that gives the owner of a session, which a write may create; `owner`: its ids."""
+        """`owner_fields`: the request fields that set the owner of a session, which a write may create; `owner`: the owner's ids."""
         self._exchange = exchange
         self._place = place
         self._inside = inside
@@ -87,11 +87,11 @@ class Knowledge:
         session_id: str | None = None,
         id: str | None = None,  # noqa: A002 - as the API calls it
     ) -> StatementDone:
-        """State what is true of the user, or of `subject`: `state("lives_in", "Porto")`. The answer names what that ended.
+        """Record a statement about the user, or about `subject`: `state("lives_in", "Porto")`. The result lists the values that it ended.
 
-        `replaces`: there is one object at a time, so earlier ones are true no more. Left out, that depends on the relation, and
-        there is a warning if it leaves several objects true.
-        `message_id` is the message that says it; if it is about a user, with its `session_id`.
+        `replaces`: the relation has one object at a time, so earlier ones stop being true. If omitted, this depends on the relation,
+        and a warning is issued when several objects remain true.
+        `message_id` is the source message; for a statement about a user, pass its `session_id` too.
 
         Raises:
             ConflictError: The statement `id` comes from another message.
@@ -111,7 +111,7 @@ class Knowledge:
         return _warn(self._state([statement]))[0]
 
     def state_all(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
-        """State several things, in parts of 100 that count as a whole or not at all."""
+        """Record several statements, in batches of 100; each batch is atomic."""
         return _warn(self._state(statements))
 
     def _state(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
@@ -141,13 +141,13 @@ class Knowledge:
         return self._read(relation, subject, at, as_of, history=False)
 
     def history(self, relation: str | None = None, *, subject: str | None = None, as_of: AsOf = None) -> list[EdgeView]:
-        """Return also what is true no more, with the time in which it was, and who says so."""
+        """Return current and ended statements, with their validity periods and sources."""
         return self._read(relation, subject, None, as_of, history=True)
 
     def forget(self, statement_id: str | StatementDone | EdgeView) -> bool:
-        """Erase a statement that was never true, and return whether it was there; what it replaced is true again.
+        """Erase a statement that was never true, and return whether it existed; what it replaced becomes true again.
 
-        It takes the id, what `state` returned, or an edge: then all statements that say it are erased.
+        Accepts the id, the result of `state`, or an edge, in which case all source statements of the edge are erased.
         """
         statement = statement_id
         if isinstance(statement, EdgeView):
@@ -178,7 +178,7 @@ class Knowledge:
 
 
 def _warn(results: list[StatementDone]) -> list[StatementDone]:
-    """Pass the node's warnings on, as from the line that called `state`, and return the results."""
+    """Issue the node's warnings, attributed to the line that called `state`, and return the results."""
     for warning in dict.fromkeys(result.warning for result in results if result.warning):
         warnings.warn(warning, stacklevel=3)
     return results

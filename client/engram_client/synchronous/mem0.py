@@ -1,5 +1,5 @@
 # Made from asynchronous/mem0.py by tools/client_twin.py: change it there.
-"""Memories with the methods of mem0's classes."""
+"""The methods of mem0's `Memory`, implemented with documents."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
@@ -44,9 +44,9 @@ from engram_client.wire import DocumentHitView, DocumentView
 INDEXED = ["data"]
 
 LOOKUPS_MAX = 8
-"""Up to so many texts are looked up in the search index, one by one. For more it pays to read all memories of the user once."""
+"""Up to this many texts are looked up in the search index one by one. For more, it is cheaper to scan the user's memories once."""
 LOOKUP_HITS = 5
-"""Few enough that the results of all lookups fit into one answer, however large the memories are."""
+"""Small enough that the results of all lookups fit into one response, however large the memories are."""
 
 
 class Memories:
@@ -61,9 +61,9 @@ class Memories:
         of_platform: bool = False,
         has_graph: bool = False,
     ) -> None:
-        """`collection`: the namespace that all of them are in. `owns_client`: closing this closes the client.
+        """`collection`: the parent namespace of all memories. `owns_client`: closing this object closes the client.
 
-        `of_platform`: `app_id` is an owner. `has_graph`: results have `relations`, as with mem0's `graph_store`.
+        `is_platform`: `app_id` counts as an owner. `has_graph`: results have `relations`, as with mem0's `graph_store`.
         """
         self.client = client
         self._collection = collection
@@ -266,7 +266,7 @@ class Memories:
         return None if place is None else self._at(place).get(place.key)
 
     def _change(self, place: Place | None, memory_id: str, changes: Payload) -> bool:
-        """Write a changed memory; return whether nobody else has changed it meanwhile."""
+        """Update a memory; return False if someone else changed it concurrently."""
         document = self._document(place)
         if document is None or place is None:
             raise _unknown(memory_id)
@@ -301,7 +301,7 @@ class Memories:
         return hits[:limit]
 
     def _pages(self, where: MemoryFilter, first_size: int, query: str | None = None) -> Iterator[list[DocumentHitView]]:
-        """Yield the memories that match, some at a time."""
+        """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
         seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
         offset, size = 0, min(first_size, PAGE)

@@ -1,5 +1,5 @@
 # Made from asynchronous/mem0_platform.py by tools/client_twin.py: change it there.
-"""Memories with the methods of mem0's clients for its platform."""
+"""The methods of `MemoryClient`, mem0's client for its hosted platform."""
 
 import warnings
 from types import TracebackType
@@ -45,7 +45,7 @@ INSTEAD = {
     "delete_webhook": "`engram.events`",
     "feedback": "`update` or `delete`",
 }
-"""What only the platform has, and what does that job here."""
+"""Methods that only the platform has, and the alternative in engram."""
 
 
 class Options(Protocol):
@@ -56,7 +56,7 @@ class Options(Protocol):
 
 
 class Platform:
-    """The same memories as `Memories` has, for programs that were written for the platform."""
+    """Wraps `Mem0Store` for programs that were written for the platform."""
 
     def __init__(self, memories: Memories) -> None:
         self.memories = memories
@@ -69,7 +69,7 @@ class Platform:
 
     def __getattr__(self, name: str) -> Any:
         if name in INSTEAD:
-            raise NotImplementedError(f"{name} is of mem0's platform; here it is {INSTEAD[name]}")
+            raise NotImplementedError(f"{name} exists only on mem0's platform; use {INSTEAD[name]}")
         raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
 
     def add(self, messages: Any, options: Options | None = None, **given: Any) -> Item:
@@ -186,7 +186,7 @@ class Platform:
         return {"message": "Client reset successful. All users and memories deleted."}
 
     def _forget_if_empty(self, user_id: str) -> None:
-        """Delete a user, whose id the emptied namespace still has, unless that would erase what other programs wrote."""
+        """Delete a user, whose id remains in the emptied namespace, unless that would erase data of other programs."""
         user = self.memories.client.user(user_id)
         try:
             counts = (user.view()).counts
@@ -195,7 +195,7 @@ class Platform:
         except NotFoundError:
             return
         except DeniedError as error:
-            warnings.warn(f"the memories are erased, but the id of the user stays: {error}", stacklevel=3)
+            warnings.warn(f"the memories are erased, but the user's id could not be deleted: {error}", stacklevel=3)
 
 
 def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
@@ -203,7 +203,7 @@ def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
 
 
 def _narrowed(asked: Payload) -> dict[str, Any]:
-    """Return arguments with those among the filters that the platform takes beside them, too."""
+    """Move into `filters` the arguments that the platform also accepts at the top level."""
     parts: list[Payload] = [{name: asked[name]} for name in (APP, "metadata", "categories") if asked.get(name)]
     if asked.get("start_date"):
         parts.append({"created_at": {"gte": asked["start_date"]}})

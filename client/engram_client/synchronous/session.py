@@ -1,5 +1,5 @@
 # Made from asynchronous/session.py by tools/client_twin.py: change it there.
-"""One conversation: what was said in it, and what is remembered of it."""
+"""One conversation: its messages, pinned facts, searches and contexts."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
@@ -210,7 +210,7 @@ class Session:
         return None
 
     def clear(self) -> bool:
-        """Erase all messages, and return whether there were any. Pinned facts and the owner of the session stay."""
+        """Erase all messages, and return whether there were any. Pinned facts and the session's owner are retained."""
         return self._exchange.delete(self._call(routes.DELETE_MESSAGES, was_deleted))
 
     def pin(self, fact: str, *, id: str | None = None, replaces: str | None = None) -> str:  # noqa: A002 - as the API calls it
@@ -364,7 +364,7 @@ class Session:
         self._exchange.ask(self._call(routes.PUT_VISIBILITY, nothing, body=body))
 
     def delete(self) -> bool:
-        """Erase the session with all that is in it, from every file; return whether it was there."""
+        """Erase the session and all its data from every file; return whether it existed."""
         return self._exchange.delete(self._call(routes.DELETE_SESSION, was_deleted))
 
     def _call(self, route: Route, read: Callable[[httpx2.Response], T], *ids: str, **options: Any) -> Call[T]:
@@ -382,11 +382,11 @@ class Session:
 
 
 def _check_unwritten(error: NotFoundError) -> None:
-    """Raise the error again, unless it says that the session does not exist yet."""
+    """Re-raise the error, unless it is `session_not_found`."""
     if error.code != "session_not_found":
         raise error
 
 
 def _taken(response: httpx2.Response) -> MessageView | None:
-    """Return the message that was erased; None when another request did it."""
+    """Return the erased message; None if another request erased it first."""
     return _message(response) if response.content else None

@@ -1,5 +1,5 @@
 # Made from asynchronous/transport.py by tools/client_twin.py: change it there.
-"""Sends calls to the nodes until one of them has answered."""
+"""The HTTP transport: sends calls to the nodes, with retries and redirects."""
 
 import logging
 import random
@@ -87,7 +87,7 @@ class Exchange:
         return (self.settle(call)).result
 
     def delete(self, call: Call[bool]) -> bool:
-        """Return whether a delete found something, or an earlier attempt, whose answer was lost, may have."""
+        """Return whether a delete found its target; also True if an earlier attempt, whose response was lost, may have deleted it."""
         settled = self.settle(call)
         return settled.result or settled.may_be_older
 
@@ -149,7 +149,7 @@ class Exchange:
         return response
 
     def _note(self, trial: Trial, response: httpx2.Response | httpx2.RequestError) -> float:
-        """Record a failed attempt in the trial; return how long to wait before the next."""
+        """Record a failed attempt in the retry state; return how long to wait before the next."""
         if isinstance(response, httpx2.RequestError):
             return self._note_silence(trial, response)
         if response.status_code != MOVED:
@@ -166,11 +166,11 @@ class Exchange:
         return trial.redirect(leader, monotonic_s())
 
     def _note_silence(self, trial: Trial, error: httpx2.RequestError) -> float:
-        """Record in the trial that no answer came; return how long to wait before the next attempt."""
+        """Record in the retry state that no response arrived; return how long to wait before the next attempt."""
         node = trial.node
         if UNTRUSTED in str(error) and len(self._nodes) == 1:  # waiting does not change that
             is_of_authority = any(reason in str(error) for reason in ("issuer", "self-signed", "self signed"))
-            advice = "; `verify` and ENGRAM_CA_FILE say whom to trust" if is_of_authority else ""
+            advice = "; set the trusted authorities with `verify` or ENGRAM_CA_FILE" if is_of_authority else ""
             raise StrangerError(f"{node} shows a certificate that is not trusted{advice}: {error}")
         if is_refused(error) and self.local is None:
             return trial.miss(monotonic_s())
@@ -209,10 +209,10 @@ class Exchange:
                 self.seen_index = max(index, self.seen_index)
 
     def see_new(self, index: int, before: int) -> None:
-        """Record the index of an entry that was written after `before` was seen.
+        """Lower `seen_index` if a newly written entry has an index below `previous_index`, which was seen before the write.
 
-        A lower index means a new log: the data folder was emptied, or an older backup restored. Reads would wait for the old
-        index in vain.
+        That means a new log: the data folder was emptied, or an older backup was restored. Reads would otherwise wait in vain for
+        the old index.
         """
         if index < before:
             with self._lock:

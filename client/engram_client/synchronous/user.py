@@ -19,7 +19,7 @@ _user = reader(UserView)
 
 
 class User:
-    """A user, who need not be known yet: the first session, fact or document makes that so."""
+    """A user, who need not exist yet: the first session, fact or document creates the user."""
 
     def __init__(self, exchange: Exchange, user_id: str) -> None:
         self.user_id = identifier_of("user_id", user_id)
@@ -28,10 +28,10 @@ class User:
         """What is known of the user, in all sessions."""
 
     def view(self) -> UserView:
-        """Return how much is kept of the user.
+        """Return the counts of what is stored for the user.
 
         Raises:
-            NotFoundError: Nothing is.
+            NotFoundError: Nothing is stored.
         """
         return self._exchange.ask(Call(route=routes.GET_USER, read=_user, inside=[self.user_id]))
 
@@ -65,12 +65,13 @@ class User:
         return (self._exchange.ask(call)).facts
 
     def export(self, *, after: int = 0) -> Generator[bytes]:
-        """Yield all that is kept of the user, as lines of JSON, oldest first."""
+        """Yield all data of the user as JSON lines, oldest first."""
         return read_copy(self._exchange, routes.GET_EXPORT, {"after": after, "user_id": self.user_id})
 
     def forget(self) -> UserGone:
-        """Erase all sessions, facts and documents of the user from every file; return what there was.
+        """Erase all sessions, facts and documents of the user from every file; return what was erased.
 
-        A session that an agent goes on writing to begins anew. It is the user's again only if the agent names the user.
+        If an agent continues to write to an erased session, it is created anew. It belongs to the user again only if the agent passes
+        the user's id.
         """
         return self._exchange.ask(Call(route=routes.DELETE_USER, read=_gone, inside=[self.user_id]))
