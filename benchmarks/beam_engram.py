@@ -18,48 +18,50 @@ from typing import Any
 import msgspec
 
 from benchmarks.quality import main as quality_main
-from benchmarks.quality.beam import PROBING, USUAL_KEYS, Probed, Wanted, load_beam
-from benchmarks.quality.data import Asked
+from benchmarks.quality.beam import DEFAULT_FIELD_NAMES, PROBING_FILE, BeamSelection, QuestionFile, load_beam
+from benchmarks.quality.data import BenchmarkQuestion
 from benchmarks.quality.options import build_parser
-from benchmarks.quality.results import pretty, replace
-from benchmarks.quality.run import Ids
+from benchmarks.quality.results import to_pretty_json, write_atomically
+from benchmarks.quality.run import MessageIdScheme
 
 PROG = "beam_engram"
 
 
-class AnswerFiles:
+class AnswerFileWriter:
     """BEAM's questions with the answers beside them: OUT/CHAT/engram_answers.json, as its evaluator reads them."""
 
-    def __init__(self, folder: Path, name: str, probed: dict[str, Probed], *, copies: bool, resume: bool) -> None:
+    def __init__(
+        self, folder: Path, name: str, question_files: dict[str, QuestionFile], *, copies: bool, resume: bool
+    ) -> None:
         self._folder = folder
         self._name = name
-        self._probed = probed
-        self._copies = copies
+        self._question_files = question_files
+        self._copies_questions = copies
         self._resume = resume
-        self._answered: dict[str, Any] = {}
+        self._answers_by_chat: dict[str, Any] = {}
 
-    def write(self, asked: Asked, hypothesis: str) -> None:
+    def write(self, question: BenchmarkQuestion, hypothesis: str) -> None:
         """Put an answer into the file of its chat, if it belongs to one."""
-        if asked.place is None:
+        if question.location is None:
             return
-        chat, group, place = asked.place
-        if chat not in self._answered:
-            self._answered[chat] = self._begin(chat)
-        self._answered[chat][group][place]["llm_response"] = hypothesis
-        replace(self._folder / chat / self._name, pretty(self._answered[chat]))
+        chat, group, position = question.location
+        if chat not in self._answers_by_chat:
+            self._answers_by_chat[chat] = self._prepare_chat_file(chat)
+        self._answers_by_chat[chat][group][position]["llm_response"] = hypothesis
+        write_atomically(self._folder / chat / self._name, to_pretty_json(self._answers_by_chat[chat]))
 
-    def _begin(self, chat: str) -> Any:
+    def _prepare_chat_file(self, chat: str) -> Any:
         path = self._folder / chat / self._name
         path.parent.mkdir(parents=True, exist_ok=True)
-        probed = self._probed[chat]
-        if self._copies:
-            copy = self._folder / chat / PROBING
+        question_file = self._question_files[chat]
+        if self._copies_questions:
+            copy = self._folder / chat / PROBING_FILE
             copy.parent.mkdir(exist_ok=True)
-            if probed.path is None:
-                replace(copy, pretty(probed.questions))
+            if question_file.path is None:
+                write_atomically(copy, to_pretty_json(question_file.questions))
             else:
-                shutil.copyfile(probed.path, copy)
-        earlier = path.read_bytes() if self._resume and path.exists() else msgspec.json.encode(probed.questions)
+                shutil.copyfile(question_file.path, copy)
+        earlier = path.read_bytes() if self._resume and path.exists() else msgspec.json.encode(question_file.questions)
         return msgspec.json.decode(earlier)
 
 
@@ -69,32 +71,36 @@ def main(arguments: Sequence[str]) -> int:
     group = parser.add_argument_group("BEAM")
     group.add_argument("--dataset-format", choices=("auto", "json", "beam-chats"), default="auto")
     group.add_argument("--tier", default="", help="100K (or 128K), 500K, 1M")
-    for what in USUAL_KEYS:
-        group.add_argument(f"--{what.replace('_', '-')}-key", default="", help=f"field of an entry's {what}")
-    group.add_argument("--max-message-chars", type=_characters, default=4000, help="longer messages are split (4000)")
+    for field_name in DEFAULT_FIELD_NAMES:
+        group.add_argument(
+            f"--{field_name.replace('_', '-')}-key", default="", help=f"field of an entry's {field_name}"
+        )
+    group.add_argument(
+        "--max-message-chars", type=_parse_character_count, default=4000, help="longer messages are split (4000)"
+    )
     group.add_argument("--result-file-name", default="engram_answers.json", help="of each chat's answers, in QA")
     group.add_argument("--copy-probing-questions", action=argparse.BooleanOptionalAction, default=True)
     options = parser.parse_args(arguments)
-    return quality_main.run(options, PROG, lambda: _load(options))
+    return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load(options: argparse.Namespace) -> quality_main.Benchmark:
-    keys = {what: getattr(options, f"{what}_key") for what in USUAL_KEYS}
-    wanted = Wanted(options.dataset, options.dataset_format, options.tier, keys, options.limit)
-    haystacks, probed = load_beam(wanted)
-    files = AnswerFiles(
+def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
+    keys = {field_name: getattr(options, f"{field_name}_key") for field_name in DEFAULT_FIELD_NAMES}
+    selection = BeamSelection(options.dataset, options.dataset_format, options.tier, keys, options.limit)
+    haystacks, question_files = load_beam(selection)
+    files = AnswerFileWriter(
         options.output_dir,
         options.result_file_name,
-        probed,
+        question_files,
         copies=options.copy_probing_questions,
         resume=options.resume,
     )
     settings = {"max_message_chars": options.max_message_chars, "tier": options.tier}
-    ids = Ids("beam-", options.max_message_chars)
+    ids = MessageIdScheme("beam-", options.max_message_chars)
     return quality_main.Benchmark("BEAM", "beam_", ids, haystacks, settings, files.write)
 
 
-def _characters(text: str) -> int:
+def _parse_character_count(text: str) -> int:
     if not text.isdecimal() or int(text) < 1:
         raise argparse.ArgumentTypeError(f"{text!r} is no number of characters, 1 or more")
     return int(text)

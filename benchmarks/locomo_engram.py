@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.quality import main as quality_main
 from benchmarks.quality.data import LOCOMO_KINDS, load_locomo
 from benchmarks.quality.options import build_parser
-from benchmarks.quality.run import Ids
+from benchmarks.quality.run import MessageIdScheme
 
 PROG = "locomo_engram"
 
@@ -26,22 +26,22 @@ def main(arguments: Sequence[str]) -> int:
     group = parser.add_argument_group("LoCoMo")
     group.add_argument("--audit", type=Path, help="a list of errors in the evidence, with what is right")
     group.add_argument(
-        "--categories", type=_categories, default=frozenset({1, 2, 3, 4}), help="of questions, 1 to 5 (1,2,3,4)"
+        "--categories", type=_parse_categories, default=frozenset({1, 2, 3, 4}), help="of questions, 1 to 5 (1,2,3,4)"
     )
     options = parser.parse_args(arguments)
-    return quality_main.run(options, PROG, lambda: _load(options))
+    return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load(options: argparse.Namespace) -> quality_main.Benchmark:
+def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
     haystacks = load_locomo(options.dataset, options.audit, options.categories)[: options.limit or None]
     settings = {
         "categories": sorted(options.categories),
         "audit": None if options.audit is None else options.audit.name,
     }
-    return quality_main.Benchmark("LoCoMo", "locomo_", Ids("locomo-", None), haystacks, settings)
+    return quality_main.Benchmark("LoCoMo", "locomo_", MessageIdScheme("locomo-", None), haystacks, settings)
 
 
-def _categories(text: str) -> frozenset[int]:
+def _parse_categories(text: str) -> frozenset[int]:
     numbers = [int(one) for one in text.split(",") if one.isdecimal()]
     if len(numbers) != text.count(",") + 1 or not set(numbers) <= LOCOMO_KINDS.keys():
         raise argparse.ArgumentTypeError(f"{text!r} is no list of numbers from 1 to 5, as in 1,2,3,4")

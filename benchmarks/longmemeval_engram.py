@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from benchmarks.quality import main as quality_main
 from benchmarks.quality.data import load_longmemeval
 from benchmarks.quality.options import build_parser
-from benchmarks.quality.run import Ids
+from benchmarks.quality.run import MessageIdScheme
 
 PROG = "longmemeval_engram"
 
@@ -22,12 +22,12 @@ PROG = "longmemeval_engram"
 def main(arguments: Sequence[str]) -> int:
     """Run and return the exit code."""
     options = build_parser(PROG, (__doc__ or "").splitlines()[0]).parse_args(arguments)
-    return quality_main.run(options, PROG, lambda: _load(options))
+    return quality_main.run_benchmark(options, PROG, lambda: _load_benchmark(options))
 
 
-def _load(options: argparse.Namespace) -> quality_main.Benchmark:
+def _load_benchmark(options: argparse.Namespace) -> quality_main.Benchmark:
     haystacks = load_longmemeval(options.dataset)[: options.limit or None]
-    return quality_main.Benchmark("LongMemEval", "", Ids("", None), haystacks, {})
+    return quality_main.Benchmark("LongMemEval", "", MessageIdScheme("", None), haystacks, {})
 
 
 if __name__ == "__main__":

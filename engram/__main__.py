@@ -8,7 +8,7 @@ import traceback
 from types import FrameType
 
 from engram.util import stack_dump
-from engram.util.allocator import spare_collections
+from engram.util.allocator import tune_garbage_collector
 
 STOPPED = 0
 INTERRUPTED = 130
@@ -24,7 +24,7 @@ def main() -> None:
         signal.signal(signal.SIGINT, _leave)
         if sys.argv[1:2] == ["serve"]:  # it handles SIGTERM once its loop runs; it just ends other commands
             signal.signal(signal.SIGTERM, _leave)
-            stack_dump.show()
+            stack_dump.enable()
         from engram.cli import main as run  # noqa: PLC0415 - it may be told to stop meanwhile
 
         code = run(sys.argv[1:], _begin)
@@ -39,7 +39,7 @@ def main() -> None:
 def _begin() -> None:
     """Leave signals to the command, now that it is imported, which takes a second."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    spare_collections()
+    tune_garbage_collector()
 
 
 def _leave(number: int, _frame: FrameType | None) -> None:

@@ -132,7 +132,7 @@ class Ingest:
         embedder = self._embedder
         if self._aside is None or not (embedder is None or embedder.model == builtin.MODEL):
             return None
-        prepared = await self._aside.ask(PREPARE, Long(texts, is_embedded=embedder is not None))
+        prepared = await self._aside.call(PREPARE, Long(texts, is_embedded=embedder is not None))
         return None if prepared is None else self._measured(prepared, embedder)
 
     def _prepare(self, texts: Sequence[str]) -> Prepared:
@@ -141,7 +141,7 @@ class Ingest:
 
     def _measured(self, prepared: Prepared, embedder: LocalEmbedder | None) -> Prepared:
         if embedder is not None:
-            self._metrics.embedded(embedder.model, prepared.embedded_s)
+            self._metrics.observe_embedding(embedder.model, prepared.embedded_s)
         return prepared
 
 

@@ -4,8 +4,8 @@ import ssl
 from pathlib import Path
 from typing import NamedTuple
 
-from engram.tls.nodes import CERTIFICATE, KEY, ROOTS
-from engram.tls.x509 import Authority, Issued
+from engram.tls.nodes import CA_FILE, CERTIFICATE_FILE, KEY_FILE
+from engram.tls.x509 import CertificateAuthority, PemKeyPair
 from engram.util.clock import SystemClock
 
 HOST = "localhost"
@@ -18,29 +18,29 @@ class Pair(NamedTuple):
     certificate: Path
     key: Path
 
-    def write(self, issued: Issued) -> None:
+    def write(self, issued: PemKeyPair) -> None:
         """Put another certificate there."""
         self.certificate.write_bytes(issued.certificate)
         self.key.write_bytes(issued.key)
 
 
-def new_authority() -> Authority:
-    return Authority.new("tests", now_ms=SystemClock().now_ms(), days=30)
+def new_authority() -> CertificateAuthority:
+    return CertificateAuthority.generate("tests", now_ms=SystemClock().now_ms(), days=30)
 
 
-def issue(authority: Authority, name: str = HOST, *, has_expired: bool = False) -> Issued:
+def issue(authority: CertificateAuthority, name: str = HOST, *, has_expired: bool = False) -> PemKeyPair:
     """Return a certificate for 30 days, or one that ended yesterday."""
     since_ms = SystemClock().now_ms() - (31 * DAY_MS if has_expired else 0)
     return authority.issue(name, now_ms=since_ms, days=30)
 
 
-def trusting(authority: Authority) -> ssl.SSLContext:
+def trusting(authority: CertificateAuthority) -> ssl.SSLContext:
     """Return what a client needs that trusts this authority alone."""
     return ssl.create_default_context(cadata=authority.pem.certificate.decode())
 
 
-def write_node(folder: Path, issued: Issued, roots: bytes) -> None:
+def write_node(folder: Path, issued: PemKeyPair, roots: bytes) -> None:
     """Give a node its files, as `engram cluster certs` names them."""
     folder.mkdir(parents=True, exist_ok=True)
-    for name, data in ((ROOTS, roots), (KEY, issued.key), (CERTIFICATE, issued.certificate)):
+    for name, data in ((CA_FILE, roots), (KEY_FILE, issued.key), (CERTIFICATE_FILE, issued.certificate)):
         (folder / name).write_bytes(data)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request
 from tests.cluster.asking import ask, ask_json, header
 from tests.cluster.cluster_process import Cluster, Plan
 from tests.cluster.waiting import wait_until
@@ -25,7 +25,7 @@ async def openai() -> AsyncIterator[FakeOpenAI]:
         yield server
 
 
-async def write(cluster: Cluster, leader_id: int, message_id: str, content: str) -> Answer:
+async def write(cluster: Cluster, leader_id: int, message_id: str, content: str) -> HttpResponse:
     body = {"id": message_id, "role": "user", "content": content}
     answer = await ask(cluster.ports[leader_id], "POST", "/sessions/s1/messages", body, timeout_s=10)
     assert answer is not None
@@ -128,11 +128,11 @@ async def test_a_leader_that_stops_hands_over(tmp_path: Path) -> None:
 async def test_a_node_that_stops_says_so_to_its_clients_before_it_hangs_up(tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, PLAIN) as cluster:
         leader = await cluster.find_leader()
-        async with Connection.to(cluster.ports[leader]) as connection:
-            answer = await connection.ask(build_request("GET", "/health"))
+        async with HttpConnection.connect(cluster.ports[leader]) as connection:
+            answer = await connection.send(build_request("GET", "/health"))
             cluster.nodes[leader].signal(signal.SIGTERM)
             while connection.is_open:
-                answer = await connection.ask(build_request("GET", "/health"))
+                answer = await connection.send(build_request("GET", "/health"))
 
         assert header(answer, b"connection") == b"close"
         assert await cluster.nodes[leader].wait_ended() == 0

@@ -12,7 +12,7 @@ from prometheus_client import Info, ProcessCollector
 from engram import errors
 from engram.api.http.responses import PROBLEMS
 from engram.api.routes import ROUTES
-from engram.cli.arguments import parser
+from engram.cli.arguments import build_parser
 from engram.events import Event
 from engram.observability.metrics import Metrics
 from engram.settings.catalog import OLD_NAMES, SETTINGS
@@ -165,6 +165,6 @@ class TestPages:
         assert set(re.findall(r"`make ([a-z-]+)", page.read_text())) <= targets
 
     def test_the_commands_are_those_of_the_command_line(self) -> None:
-        told = parser("0").format_help()
+        told = build_parser("0").format_help()
 
         assert {name.split()[1] for name in named("cli.md")} == set(re.findall(r"^ {4}([a-z-]+) ", told, re.MULTILINE))

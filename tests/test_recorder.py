@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from engram.errors import HandingOverError, NoLeaderError, NotLeaderError, OverloadedError, TimedOutError
 from engram.events import Event, FactPinned, decode
-from engram.log.proposals import Position
+from engram.log.proposals import LogPosition
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Recorder
 
@@ -37,21 +37,21 @@ class OneNodeLog:
     def __init__(self) -> None:
         self.entries: list[bytes] = []
 
-    def propose(self, data: bytes) -> Position:
+    def propose(self, data: bytes) -> LogPosition:
         self.entries.append(data)
-        return Position(6 + len(self.entries), 3)
+        return LogPosition(6 + len(self.entries), 3)
 
-    async def wait_handed_over(self, timeout_s: float) -> None:
+    async def wait_leadership_transfer(self, timeout_s: float) -> None:
         raise AssertionError("nobody hands over")
 
 
 class FullLog:
     """Refuses, as a log does whose uncommitted bytes are at the limit."""
 
-    def propose(self, data: bytes) -> Position:
+    def propose(self, data: bytes) -> LogPosition:
         raise OverloadedError(f"no room for {len(data)} bytes")
 
-    async def wait_handed_over(self, timeout_s: float) -> None:
+    async def wait_leadership_transfer(self, timeout_s: float) -> None:
         raise AssertionError("nobody hands over")
 
 
@@ -62,14 +62,14 @@ class HandsOver:
         self._succeeds = succeeds
         self._has_waited = False
 
-    def propose(self, data: bytes) -> Position:
+    def propose(self, data: bytes) -> LogPosition:
         if not self._has_waited:
             raise HandingOverError("node 2 is about to lead")
         if self._succeeds:
             raise NotLeaderError(2)
-        return Position(7, 3)
+        return LogPosition(7, 3)
 
-    async def wait_handed_over(self, timeout_s: float) -> None:
+    async def wait_leadership_transfer(self, timeout_s: float) -> None:
         self._has_waited = True
 
 
@@ -80,7 +80,7 @@ class Applies:
         self._answer = answer
         self.expected: list[tuple[int, int]] = []
 
-    def expect(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
+    def expect_verdicts(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
         self.expected.append((log_index, term))
         future: asyncio.Future[Sequence[Verdict]] = asyncio.get_running_loop().create_future()
         if isinstance(self._answer, Exception):
@@ -93,7 +93,7 @@ class Applies:
 class NeverApplies:
     """A projector that is stuck."""
 
-    def expect(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
+    def expect_verdicts(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
         return asyncio.get_running_loop().create_future()
 
 
@@ -203,7 +203,7 @@ async def test_events_of_another_log_say_nothing_of_the_clock_here() -> None:
 class FillsUp(OneNodeLog):
     """Takes one entry, refuses the next, and would take more then."""
 
-    def propose(self, data: bytes) -> Position:
+    def propose(self, data: bytes) -> LogPosition:
         if len(self.entries) == 1:
             self.entries.append(b"")
             raise OverloadedError("full")

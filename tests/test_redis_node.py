@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.waiting import wait_until
-from tests.node.test_server import ask
+from tests.node.test_server import request_in_thread
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
@@ -36,7 +36,7 @@ def node(tmp_path: Path, redis: RedisServer) -> Iterator[ServerProcess]:
 
 async def dependency(node: ServerProcess) -> dict[str, Any]:
     """Return what /ready says of Redis."""
-    ready = json.loads(await ask(f"{node.url}/ready"))
+    ready = json.loads(await request_in_thread(f"{node.url}/ready"))
     (found,) = [each for each in ready["dependencies"] if each["name"] == "redis"]
     return dict(found)
 
@@ -50,17 +50,19 @@ async def wait_for(node: ServerProcess, detail: str, *, ready: bool) -> None:
 
 
 async def say(node: ServerProcess, content: str) -> None:
-    assert await ask(f"{node.url}/sessions/s1/messages", "POST", {"role": "user", "content": content}) == ""
+    assert (
+        await request_in_thread(f"{node.url}/sessions/s1/messages", "POST", {"role": "user", "content": content}) == ""
+    )
 
 
 async def context(node: ServerProcess) -> str:
-    return str(json.loads(await ask(f"{node.url}/sessions/s1/context"))["context"])
+    return str(json.loads(await request_in_thread(f"{node.url}/sessions/s1/context"))["context"])
 
 
 async def test_requests_go_on_whatever_becomes_of_redis(node: ServerProcess, redis: RedisServer) -> None:
     await wait_for(node, "current", ready=True)
     await say(node, "one")
-    await ask(f"{node.url}/sessions/s1/core-memory", "PUT", {"fact": "a fact"})
+    await request_in_thread(f"{node.url}/sessions/s1/core-memory", "PUT", {"fact": "a fact"})
     misfortunes = [redis.flush, redis.pause, redis.resume, redis.kill, redis.start, redis.stop, redis.start]
     for number, befall in enumerate(misfortunes):
         befall()
@@ -69,11 +71,11 @@ async def test_requests_go_on_whatever_becomes_of_redis(node: ServerProcess, red
         told = await context(node)
         assert f"number {number}" in told
         assert "a fact" in told
-        assert "a fact" in await ask(f"{node.url}/sessions/s1/core-memory")
+        assert "a fact" in await request_in_thread(f"{node.url}/sessions/s1/core-memory")
     await wait_for(node, "current", ready=True)
     stored = redis.contents(2)["engram:1:default:s1:messages"]
     assert len(stored) == 1 + len(misfortunes)
-    metrics = await ask(f"{node.url}/metrics")
+    metrics = await request_in_thread(f"{node.url}/metrics")
     assert "engram_memory_short_term_store_errors_total{" in metrics
     assert 'engram_projection_lag_entries{projection="redis"} 0' in metrics
 
@@ -83,7 +85,7 @@ async def test_a_node_without_its_redis_is_ready_and_says_so(node: ServerProcess
     await say(node, "one")
     await wait_for(node, "Connection", ready=False)
 
-    assert json.loads(await ask(f"{node.url}/ready"))["status"] == "ready"
+    assert json.loads(await request_in_thread(f"{node.url}/ready"))["status"] == "ready"
     assert (await dependency(node))["required"] is False
     assert "one" in await context(node)
     assert node.stop() == 0
@@ -93,14 +95,14 @@ async def test_what_is_deleted_leaves_redis_before_it_is_answered_and_its_files_
     node: ServerProcess, redis: RedisServer
 ) -> None:
     await say(node, "MARKED")
-    await ask(f"{node.url}/sessions/s2/core-memory", "PUT", {"fact": "MARKED too", "id": "f1"})
+    await request_in_thread(f"{node.url}/sessions/s2/core-memory", "PUT", {"fact": "MARKED too", "id": "f1"})
 
     async def is_there() -> bool:
         return str(redis.contents(2)).count("MARKED") == 2
 
     await wait_until(is_there, "both are in Redis", within_s=WITHIN_S)
-    await ask(f"{node.url}/sessions/s1", "DELETE")
-    await ask(f"{node.url}/sessions/s2/core-memory/f1", "DELETE")
+    await request_in_thread(f"{node.url}/sessions/s1", "DELETE")
+    await request_in_thread(f"{node.url}/sessions/s2/core-memory/f1", "DELETE")
 
     assert "MARKED" not in str(redis.contents(2))
 
@@ -114,7 +116,7 @@ async def test_passwords_are_in_no_answer_and_no_log(tmp_path: Path, redis: Redi
     environ = {"REDIS_URL": f"redis://someone:wrong-{PASSWORD}@127.0.0.1:{redis.port}/2"}
     with ServerProcess(tmp_path / "node", find_free_port(), environ) as node:
         await wait_for(node, "AuthenticationError", ready=False)
-        told = await ask(f"{node.url}/ready")
+        told = await request_in_thread(f"{node.url}/ready")
 
         assert node.stop() == 0
     assert "Geheim" not in told + node.log

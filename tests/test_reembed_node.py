@@ -11,7 +11,7 @@ import pytest
 from aiohttp import web
 
 from engram.inference.builtin import DIMENSION, MODEL
-from engram.inference.remote.limits import TEXTS_FIRST
+from engram.inference.remote.limits import INITIAL_BATCH_SIZE
 from engram.projections.lance.store import LanceError, LanceStore
 from tests.cluster.asking import ask, ask_json
 from tests.cluster.cluster_process import Cluster, Plan
@@ -22,7 +22,7 @@ from tests.server_process import ServerProcess
 
 pytestmark = pytest.mark.thorough
 
-BATCH = TEXTS_FIRST
+BATCH = INITIAL_BATCH_SIZE
 """Messages of the first request to an embedder, after which a move has begun."""
 
 WIDTH = 384
@@ -132,7 +132,7 @@ async def long_term(folder: Path, model: str, dimension: int, count: int) -> Non
 
     async def holds() -> bool:
         with suppress(LanceError):  # it may be made anew at this moment
-            return await lance.look() is None and await lance.count() == count
+            return await lance.open_existing() is None and await lance.count() == count
         return False
 
     await wait_until(holds, f"LanceDB holds {count} vectors of {model}", within_s=WITHIN_S)

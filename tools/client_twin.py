@@ -15,11 +15,11 @@ from pathlib import Path
 PROJECT = Path(__file__).parents[1]
 PACKAGE = PROJECT / "client" / "engram_client"
 SOURCE = PACKAGE / "asynchronous"
-TWIN = PACKAGE / "synchronous"
+TARGET = PACKAGE / "synchronous"
 
-MADE = "# Made from {name} by tools/client_twin.py: change it there.\n"
+GENERATED_HEADER = "# Made from {name} by tools/client_twin.py: change it there.\n"
 
-_REPLACED = (
+_REPLACEMENTS = (
     (r"\basync (?=def|with|for)", ""),
     (r"\bawait ", ""),
     (r"\bAsync(?=[A-Z])", ""),
@@ -30,21 +30,24 @@ _REPLACED = (
 )
 """Patterns for the keywords and prefixes of asynchronous code, and their replacements."""
 
-ABOUT = '"""The client for programs without an event loop."""\n'
+PACKAGE_DOCSTRING = '"""The client for programs without an event loop."""\n'
 """The docstring of the generated package."""
 
 
-def twins() -> Mapping[Path, str]:
+def generate_sync_modules() -> Mapping[Path, str]:
     """Return the text of each module of the synchronous client."""
     texts = {
-        TWIN / path.name: MADE.format(name=f"{SOURCE.name}/{path.name}") + _without_waiting(path.read_text())
+        TARGET / path.name: GENERATED_HEADER.format(name=f"{SOURCE.name}/{path.name}") + _strip_async(path.read_text())
         for path in sorted(SOURCE.glob("*.py"))
         if path.name != "__init__.py"
     }
-    return {TWIN / "__init__.py": ABOUT, **{path: tidy(text, path) for path, text in texts.items()}}
+    return {
+        TARGET / "__init__.py": PACKAGE_DOCSTRING,
+        **{path: format_source(text, path) for path, text in texts.items()},
+    }
 
 
-def tidy(text: str, path: Path) -> str:
+def format_source(text: str, path: Path) -> str:
     """Format generated Python as the project does: lines that became shorter may have to be joined."""
     for command in (("check", "--select", "I", "--fix", "--quiet"), ("format",)):
         text = subprocess.run(
@@ -58,16 +61,16 @@ def tidy(text: str, path: Path) -> str:
     return text
 
 
-def _without_waiting(text: str) -> str:
-    for pattern, replacement in _REPLACED:
+def _strip_async(text: str) -> str:
+    for pattern, replacement in _REPLACEMENTS:
         text = re.sub(pattern, replacement, text)
     return text
 
 
 def main() -> None:
     """Write the synchronous client."""
-    TWIN.mkdir(exist_ok=True)
-    for path, text in twins().items():
+    TARGET.mkdir(exist_ok=True)
+    for path, text in generate_sync_modules().items():
         path.write_text(text)
 
 

@@ -14,9 +14,9 @@ from textwrap import wrap
 from typing import Any
 
 from engram import __version__
-from engram.api.openapi.document import describe
+from engram.api.openapi.document import build_openapi_document
 from engram.api.routes import ROUTES
-from tools.client_wire import OBVIOUS
+from tools.client_wire import OMITTED_DESCRIPTIONS
 from tools.client_wire import RENAMED as RENAMED_IN_PYTHON
 
 Schema = Mapping[str, Any]
@@ -37,34 +37,34 @@ export type Route = readonly [method: string, path: string, isWrite: boolean];
 
 """
 
-_PLAIN = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean", "null": "null"}
+_PRIMITIVE_TYPES = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean", "null": "null"}
 
 
-def documents() -> Mapping[Path, str]:
+def generate_modules() -> Mapping[Path, str]:
     """Return the text of each module."""
-    document = json.loads(describe(ROUTES, version=__version__))
+    document = json.loads(build_openapi_document(ROUTES, version=__version__))
     schemas = document["components"]["schemas"]
-    interfaces = "\n".join("".join(_interface(name, schema)) for name, schema in schemas.items())
+    interfaces = "\n".join("".join(_render_interface(name, schema)) for name, schema in schemas.items())
     return {
         FOLDER / "wire.ts": f"{_HEAD}\n{interfaces}",
-        FOLDER / "routes.ts": _ROUTES_HEAD + "".join(_routes(document)),
+        FOLDER / "routes.ts": _ROUTES_HEAD + "".join(_render_routes(document)),
     }
 
 
-def _interface(name: str, schema: Schema) -> Iterator[str]:
-    yield _comment(schema.get("description", ""), "")
+def _render_interface(name: str, schema: Schema) -> Iterator[str]:
+    yield _render_comment(schema.get("description", ""), "")
     yield f"export interface {RENAMED.get(name, name)} {{\n"
     for field, each in schema["properties"].items():
         parts = (each, *each.get("anyOf", ()))
-        yield _comment(next((part["description"] for part in parts if "description" in part), ""), "  ")
-        yield f"  {field}{'' if field in schema.get('required', ()) else '?'}: {_kind(each)};\n"
+        yield _render_comment(next((part["description"] for part in parts if "description" in part), ""), "  ")
+        yield f"  {field}{'' if field in schema.get('required', ()) else '?'}: {_render_type(each)};\n"
     yield "}\n"
 
 
-def _comment(about: str, indent: str) -> str:
-    if about in OBVIOUS:
+def _render_comment(description: str, indent: str) -> str:
+    if description in OMITTED_DESCRIPTIONS:
         return ""
-    text = " ".join(about.split()).replace("*/", "* /")
+    text = " ".join(description.split()).replace("*/", "* /")
     text = f"{text[0].upper()}{text[1:]}{'' if text.endswith('.') else '.'}"
     lines = wrap(text, COMMENT_CHARACTERS_MAX)
     if len(lines) == 1:
@@ -72,7 +72,7 @@ def _comment(about: str, indent: str) -> str:
     return "\n".join([f"{indent}/**", *(f"{indent} * {line}" for line in lines), f"{indent} */\n"])
 
 
-def _kind(schema: Schema) -> str:
+def _render_type(schema: Schema) -> str:
     """Return the type of a value."""
     match schema:
         case {"$ref": str(reference)}:
@@ -81,30 +81,30 @@ def _kind(schema: Schema) -> str:
         case {"enum": list(words)}:
             return " | ".join(map(json.dumps, words))
         case {"anyOf": list(parts)} | {"oneOf": list(parts)}:
-            return " | ".join(dict.fromkeys(map(_kind, parts)))
+            return " | ".join(dict.fromkeys(map(_render_type, parts)))
         case {"type": "array"}:
-            return f"Array<{_kind(schema.get('items', {}))}>"
+            return f"Array<{_render_type(schema.get('items', {}))}>"
         case {"type": "object"}:
-            return f"Record<string, {_kind(schema.get('additionalProperties') or {})}>"
+            return f"Record<string, {_render_type(schema.get('additionalProperties') or {})}>"
         case _:
             types = schema.get("type", [])
             words = [types] if isinstance(types, str) else types
-            return " | ".join(dict.fromkeys(_PLAIN[word] for word in words)) or "unknown"
+            return " | ".join(dict.fromkeys(_PRIMITIVE_TYPES[word] for word in words)) or "unknown"
 
 
-def _routes(document: Schema) -> Iterator[str]:
+def _render_routes(document: Schema) -> Iterator[str]:
     """Yield a constant for each route, so that bundlers leave out those that are not used."""
     for path, operations in document["paths"].items():
-        place = re.sub(r"{[^}]*}", "{}", path)
+        path_template = re.sub(r"{[^}]*}", "{}", path)
         for method, operation in operations.items():
             is_write = str("307" in operation["responses"]).lower()
             name = operation["operationId"].upper()
-            yield f'export const {name}: Route = ["{method.upper()}", "{place}", {is_write}];\n'
+            yield f'export const {name}: Route = ["{method.upper()}", "{path_template}", {is_write}];\n'
 
 
 def main() -> None:
     """Write the modules."""
-    for path, text in documents().items():
+    for path, text in generate_modules().items():
         path.write_text(text)
 
 

@@ -14,17 +14,17 @@ PATH = Path(__file__).parent.parent / "deploy" / "grafana" / "engram.json"
 COLUMNS = 24
 HEIGHT = 7
 
-SOURCE = {"type": "prometheus", "uid": "${DS_PROMETHEUS}"}
+DATASOURCE = {"type": "prometheus", "uid": "${DS_PROMETHEUS}"}
 """The Prometheus data source that is selected on the dashboard."""
 
-OF_NODES = '{job="$job", instance=~"$instance"}'
+NODE_SELECTOR = '{job="$job", instance=~"$instance"}'
 
 
 class Panel(NamedTuple):
     """One panel."""
 
     title: str
-    told: str
+    description: str
     """What it shows, and what to do."""
     queries: Sequence[tuple[str, str]]
     """Each a query, in which `$nodes` stands for the labels of the selected nodes, and the legend of its lines."""
@@ -36,7 +36,7 @@ class Panel(NamedTuple):
     """Colours, each with the value from which it applies; the first also applies below its value."""
 
 
-def quantile(share: float, metric: str, by: str = "") -> str:
+def quantile_query(share: float, metric: str, by: str = "") -> str:
     """Return the query for a quantile of a histogram, over all selected nodes together."""
     labels = "le" if not by else f"le, {by}"
     return f"histogram_quantile({share}, sum by ({labels}) (rate({metric}_bucket$nodes[$__rate_interval])))"
@@ -102,13 +102,13 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Time of a request",
                 "Half, 95 and 99 of a hundred requests are answered within this.",
-                [(quantile(share, "engram_http_request_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.95, 0.99)],
+                [(quantile_query(share, "engram_http_request_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.95, 0.99)],
                 unit="s",
             ),
             Panel(
                 "Slowest routes",
                 "95 of a hundred requests are answered within this, by route.",
-                [(quantile(0.95, "engram_http_request_duration_seconds", "method, route"), "{{method}} {{route}}")],
+                [(quantile_query(0.95, "engram_http_request_duration_seconds", "method, route"), "{{method}} {{route}}")],
                 unit="s",
             ),
             Panel(
@@ -120,7 +120,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Time of a context",
                 "To put one together, the search in it included.",
-                [(quantile(share, "engram_context_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.95, 0.99)],
+                [(quantile_query(share, "engram_context_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.95, 0.99)],
                 unit="s",
             ),
             Panel(
@@ -145,7 +145,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Time of the embedder",
                 "95 of a hundred calls take no longer, by model.",
-                [(quantile(0.95, "engram_memory_embedding_duration_seconds", "model"), "{{model}}")],
+                [(quantile_query(0.95, "engram_memory_embedding_duration_seconds", "model"), "{{model}}")],
                 unit="s",
             ),
             Panel(
@@ -182,13 +182,13 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Time to commit",
                 "From the proposal of an entry to its commit. It is a flush here and, in a cluster, one on another node.",
-                [(quantile(share, "engram_commit_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.99)],
+                [(quantile_query(share, "engram_commit_duration_seconds"), f"p{share * 100:g}") for share in (0.5, 0.99)],
                 unit="s",
             ),
             Panel(
                 "Time of a flush",
                 "No write is faster than the disk. Above 50 ms take a faster one, or one that nobody else uses.",
-                [(quantile(share, "engram_log_fsync_duration_seconds", "instance"), f"p{share * 100:g} {{{{instance}}}}")
+                [(quantile_query(share, "engram_log_fsync_duration_seconds", "instance"), f"p{share * 100:g} {{{{instance}}}}")
                  for share in (0.5, 0.99)],
                 unit="s",
             ),
@@ -223,7 +223,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Time of LanceDB",
                 "95 of a hundred calls take no longer.",
-                [(quantile(0.95, "engram_memory_long_term_store_duration_seconds", "operation"), "{{operation}}")],
+                [(quantile_query(0.95, "engram_memory_long_term_store_duration_seconds", "operation"), "{{operation}}")],
                 unit="s",
             ),
             Panel(
@@ -244,7 +244,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
             Panel(
                 "Delay of the event loop",
                 "How late 1 of 100 timers woke. Above 250 ms the node is too busy, or something blocks it.",
-                [(quantile(0.99, "engram_event_loop_lag_seconds", "instance"), "{{instance}}")],
+                [(quantile_query(0.99, "engram_event_loop_lag_seconds", "instance"), "{{instance}}")],
                 unit="s",
             ),
             Panel("Open files", "Connections included.", [("process_open_fds$nodes", "{{instance}}")]),
@@ -262,7 +262,7 @@ ROWS: Sequence[tuple[str, Sequence[Panel]]] = (
 )  # fmt: skip
 
 
-def dashboard() -> dict[str, Any]:
+def build_dashboard() -> dict[str, Any]:
     """Return the dashboard in Grafana's JSON format."""
     return {
         "uid": "engram",
@@ -272,13 +272,13 @@ def dashboard() -> dict[str, Any]:
         "editable": True,
         "refresh": "30s",
         "time": {"from": "now-3h", "to": "now"},
-        "templating": {"list": list(_variables())},
-        "annotations": {"list": [_elections()]},
-        "panels": list(_placed()),
+        "templating": {"list": list(_template_variables())},
+        "annotations": {"list": [_election_annotation()]},
+        "panels": list(_lay_out_panels()),
     }
 
 
-def _placed() -> Iterator[dict[str, Any]]:
+def _lay_out_panels() -> Iterator[dict[str, Any]]:
     y, number = 0, 0
     for title, panels in ROWS:
         number += 1
@@ -295,12 +295,12 @@ def _placed() -> Iterator[dict[str, Any]]:
             if x + panel.width > COLUMNS:
                 x, y = 0, y + HEIGHT
             number += 1
-            yield _drawn(panel, number, {"x": x, "y": y, "w": panel.width, "h": HEIGHT})
+            yield _build_panel(panel, number, {"x": x, "y": y, "w": panel.width, "h": HEIGHT})
             x += panel.width
         y += HEIGHT
 
 
-def _drawn(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any]:
+def _build_panel(panel: Panel, number: int, grid_position: dict[str, int]) -> dict[str, Any]:
     steps = [{"color": color, "value": value if at else None} for at, (color, value) in enumerate(panel.thresholds)]
     custom = {"fillOpacity": 20 if panel.stacked else 0, "stacking": {"mode": "normal" if panel.stacked else "none"}}
     defaults: dict[str, Any] = {"unit": panel.unit, "min": 0}
@@ -312,36 +312,36 @@ def _drawn(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any]:
         "id": number,
         "type": panel.kind,
         "title": panel.title,
-        "description": panel.told,
-        "datasource": SOURCE,
-        "gridPos": place,
+        "description": panel.description,
+        "datasource": DATASOURCE,
+        "gridPos": grid_position,
         "fieldConfig": {"defaults": defaults, "overrides": []},
         "targets": [
-            {"refId": chr(ord("A") + at), "expr": query.replace("$nodes", OF_NODES), "legendFormat": legend}
+            {"refId": chr(ord("A") + at), "expr": query.replace("$nodes", NODE_SELECTOR), "legendFormat": legend}
             for at, (query, legend) in enumerate(panel.queries)
         ],
     }
 
 
-def _variables() -> Iterator[dict[str, Any]]:
+def _template_variables() -> Iterator[dict[str, Any]]:
     # An input (`__inputs`) would be filled in only where somebody imports the file by hand, not where Grafana finds it in a folder.
     yield {
         "name": "DS_PROMETHEUS", "label": "Prometheus", "type": "datasource", "query": "prometheus", "refresh": 1, "current": {},
     }  # fmt: skip
-    for name, query, several in (
+    for name, query, is_multi in (
         ("job", "label_values(engram_build_info, job)", False),
         ("instance", 'label_values(engram_build_info{job="$job"}, instance)', True),
     ):
         yield {
-            "name": name, "type": "query", "datasource": SOURCE, "query": {"query": query, "refId": name},
-            "refresh": 2, "sort": 1, "multi": several, "includeAll": several, "current": {},
+            "name": name, "type": "query", "datasource": DATASOURCE, "query": {"query": query, "refId": name},
+            "refresh": 2, "sort": 1, "multi": is_multi, "includeAll": is_multi, "current": {},
         }  # fmt: skip
 
 
-def _elections() -> dict[str, Any]:
+def _election_annotation() -> dict[str, Any]:
     return {
         "name": "Elections",
-        "datasource": SOURCE,
+        "datasource": DATASOURCE,
         "enable": True,
         "iconColor": "orange",
         "expr": 'max(changes(engram_raft_term{job="$job"}[1m])) > 0',
@@ -349,10 +349,10 @@ def _elections() -> dict[str, Any]:
     }
 
 
-def rendered() -> str:
+def render_dashboard() -> str:
     """Return the file's text."""
-    return json.dumps(dashboard(), indent=1, ensure_ascii=False) + "\n"
+    return json.dumps(build_dashboard(), indent=1, ensure_ascii=False) + "\n"
 
 
 if __name__ == "__main__":
-    PATH.write_text(rendered(), encoding="utf-8")
+    PATH.write_text(render_dashboard(), encoding="utf-8")

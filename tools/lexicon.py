@@ -24,7 +24,7 @@ TEACHER: Final = "sentence-transformers/LaBSE"
 CASED: Final = "google-bert/bert-base-cased"
 """Its vocabulary tells English words from names, which it has with a capital."""
 
-WORDS: Final[Mapping[str, int]] = {
+WORDS_PER_LANGUAGE: Final[Mapping[str, int]] = {
     **dict.fromkeys(["de", "es", "fr", "it", "ja", "pt", "ru", "zh"], 30_000),
     **dict.fromkeys(["ar", "ko", "nl", "pl", "tr", "uk"], 20_000),
     **dict.fromkeys("bg bn ca cs da el fa fi fil he hi hu id is lt lv mk ms nb ro sh sk sl sv ta ur vi".split(), 8_000),  # noqa: SIM905
@@ -48,10 +48,10 @@ BATCH: Final = 256
 Rows = NDArray[Any]
 
 
-def frequencies(language: str) -> Iterator[tuple[str, float]]:
+def word_frequencies(language: str) -> Iterator[tuple[str, float]]:
     """Yield the words of a language as the lexicon writes them, the commonest first, each with its share of all words."""
     for word, share in import_module("wordfreq").get_frequency_dict(language).items():
-        if lexicon.runs(word) == [plain := lexicon.plain(word)]:
+        if lexicon.find_letter_runs(word) == [plain := lexicon.normalize_spelling(word)]:
             yield plain, share
 
 
@@ -61,31 +61,31 @@ class Vocabulary(NamedTuple):
     words: Sequence[str]
     english: Mapping[str, float]
     """The share of each among English words."""
-    abroad: Mapping[str, float]
+    foreign: Mapping[str, float]
     """The same in the other language in which it is commonest, ..."""
     languages: Mapping[str, str]
     """... and that language."""
 
-    def written(self, word: str) -> str:
+    def teacher_spelling(self, word: str) -> str:
         """Return a word as the teacher knows it best: German nouns only with their capital, and other words also begin sentences."""
-        is_german = self.languages.get(word) == "de" and self.abroad[word] > self.english.get(word, 0.0)
+        is_german = self.languages.get(word) == "de" and self.foreign[word] > self.english.get(word, 0.0)
         return word.capitalize() if is_german else word
 
 
-def vocabulary() -> Vocabulary:
+def build_vocabulary() -> Vocabulary:
     """Return the commonest words, without those that only add a short ending to a commoner one: they are found as that."""
-    english = dict(reversed(list(frequencies("en"))))
+    english = dict(reversed(list(word_frequencies("en"))))
     abroad: dict[str, float] = {}
     languages: dict[str, str] = {}
-    taken = set(list(english)[-ENGLISH_WORDS:])
-    for language, count in WORDS.items():
-        for place, (word, share) in enumerate(frequencies(language)):
+    selected = set(list(english)[-ENGLISH_WORDS:])
+    for language, count in WORDS_PER_LANGUAGE.items():
+        for position, (word, share) in enumerate(word_frequencies(language)):
             if share > abroad.get(word, 0.0):
                 abroad[word], languages[word] = share, language
-            if place < count:
-                taken.add(word)
+            if position < count:
+                selected.add(word)
     words: set[str] = set()
-    for word in sorted(taken, key=len):
+    for word in sorted(selected, key=len):
         stems = (word[:end] for end in range(len(word) - 1, max(STEM_LETTERS, len(word) - 2) - 1, -1))
         stem = next(filter(words.__contains__, stems), "")
         is_form = stem in languages and languages[stem] == languages.get(word) and abroad[stem] >= abroad[word]
@@ -94,63 +94,67 @@ def vocabulary() -> Vocabulary:
     return Vocabulary(sorted(words), english, abroad, languages)
 
 
-def meanings(known: Vocabulary) -> Sequence[str]:
+def select_english_meanings(vocab: Vocabulary) -> Sequence[str]:
     """Return the English words by which others are explained: no names, and none that rather belongs to another language."""
     words = Path(hf_hub_download(CASED, "vocab.txt")).read_text("utf-8").split()
     return sorted(
-        word for word in words if word.isascii() and 3 * known.english.get(word, 0.0) > known.abroad.get(word, 1e-7)
+        word for word in words if word.isascii() and 3 * vocab.english.get(word, 0.0) > vocab.foreign.get(word, 1e-7)
     )
 
 
-def read(words: Sequence[str]) -> Iterator[tuple[Sequence[int], Rows]]:
+def embed_words(words: Sequence[str]) -> Iterator[tuple[Sequence[int], Rows]]:
     """Yield batches of word positions with the teacher's vectors for them. Words with the same token count are embedded together."""
     torch, transformers = import_module("torch"), import_module("transformers")
     model = transformers.AutoModel.from_pretrained(TEACHER, dtype=torch.bfloat16, add_pooling_layer=False)
     tokens = transformers.AutoTokenizer.from_pretrained(TEACHER)(list(words))["input_ids"]
     by_length: dict[int, list[int]] = {}
-    for place, ids in enumerate(tokens):
-        by_length.setdefault(len(ids), []).append(place)
+    for position, ids in enumerate(tokens):
+        by_length.setdefault(len(ids), []).append(position)
     batches = [alike[start : start + BATCH] for alike in by_length.values() for start in range(0, len(alike), BATCH)]
-    for places in track(batches, f"reading {len(words)} words"):
+    for positions in track(batches, f"reading {len(words)} words"):
         with torch.inference_mode():
-            outputs = model(torch.tensor([tokens[place] for place in places])).last_hidden_state
-        yield places, outputs[:, 0].float().numpy()
+            outputs = model(torch.tensor([tokens[position] for position in positions])).last_hidden_state
+        yield positions, outputs[:, 0].float().numpy()
 
 
-def nearest(words: Sequence[str], among: Sequence[str], count: int) -> Rows:
+def find_nearest_words(words: Sequence[str], candidates: Sequence[str], count: int) -> Rows:
     """Return for each word the positions of the `count` nearest words in `candidates`, nearest first."""
-    places, vectors = zip(*read(among), strict=True)
-    known = np.concatenate(vectors)[np.argsort(np.concatenate(places))]
-    middle = known.mean(axis=0)  # all words are near to one another, for being single words
-    known -= middle
-    known /= np.linalg.norm(known, axis=1, keepdims=True)
-    found = np.empty((len(words), count), np.uint16)
-    for some, rows in read(words):
-        near = (rows - middle) @ known.T
+    positions, vectors = zip(*embed_words(candidates), strict=True)
+    candidate_vectors = np.concatenate(vectors)[np.argsort(np.concatenate(positions))]
+    middle = candidate_vectors.mean(axis=0)  # all words are near to one another, for being single words
+    candidate_vectors -= middle
+    candidate_vectors /= np.linalg.norm(candidate_vectors, axis=1, keepdims=True)
+    neighbours = np.empty((len(words), count), np.uint16)
+    for batch_positions, rows in embed_words(words):
+        near = (rows - middle) @ candidate_vectors.T
         best = np.argpartition(-near, count, axis=1)[:, :count]
-        found[some] = np.take_along_axis(best, np.argsort(-np.take_along_axis(near, best, axis=1)), axis=1)
-    return found
+        neighbours[batch_positions] = np.take_along_axis(
+            best, np.argsort(-np.take_along_axis(near, best, axis=1)), axis=1
+        )
+    return neighbours
 
 
-def entries(known: Vocabulary, near: Rows) -> Rows:
+def build_lexicon_rows(vocab: Vocabulary, near: Rows) -> Rows:
     """Return the rows of the lexicon, in the order of the words."""
-    here, there = (
-        np.array([shares.get(word, 0.0) for word in known.words]) for shares in (known.english, known.abroad)
+    english_shares, foreign_shares = (
+        np.array([shares.get(word, 0.0) for word in vocab.words]) for shares in (vocab.english, vocab.foreign)
     )
-    rows = np.zeros(len(known.words), lexicon.ENTRY)
-    rows["leaning"] = (there > FOREIGN_TIMES * here).astype(np.int8) - (here > ENGLISH_TIMES * there)
-    rows["weight"] = np.rint(255 * COMMON / (COMMON + np.maximum(here, there)))
+    rows = np.zeros(len(vocab.words), lexicon.ENTRY_DTYPE)
+    rows["leaning"] = (foreign_shares > FOREIGN_TIMES * english_shares).astype(np.int8) - (
+        english_shares > ENGLISH_TIMES * foreign_shares
+    )
+    rows["weight"] = np.rint(255 * COMMON / (COMMON + np.maximum(english_shares, foreign_shares)))
     rows["meanings"] = near
     return rows
 
 
 def main() -> int:
     """Write the file."""
-    known = vocabulary()
-    among = meanings(known)
-    near = nearest(list(map(known.written, known.words)), among, lexicon.MEANINGS)
-    lexicon.write(known.words, entries(known, near), among)
-    sys.stdout.write(f"{len(known.words)} words in {lexicon.FILE}\n")
+    vocab = build_vocabulary()
+    candidates = select_english_meanings(vocab)
+    near = find_nearest_words(list(map(vocab.teacher_spelling, vocab.words)), candidates, lexicon.MEANINGS_PER_WORD)
+    lexicon.write_lexicon(vocab.words, build_lexicon_rows(vocab, near), candidates)
+    sys.stdout.write(f"{len(vocab.words)} words in {lexicon.FILE}\n")
     return 0
 
 

@@ -24,10 +24,10 @@ from engram.errors import ConfigError
 from engram.inference import builtin
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import Matrix
-from engram.inference.pretrained.sentence_model import MINILM, MINILM_DIMENSION, MINILM_NAME, sentence_model
+from engram.inference.pretrained.sentence_model import MINILM, MINILM_DIMENSION, MINILM_NAME, get_sentence_model
 
 
-class Embeds(Protocol):
+class SyncEmbedder(Protocol):
     """Turns texts into vectors, synchronously."""
 
     @property
@@ -38,11 +38,11 @@ class Embeds(Protocol):
         """Return one row per text."""
 
 
-MODELS: Mapping[str, Callable[[], Embeds]] = {
+MODELS: Mapping[str, Callable[[], SyncEmbedder]] = {
     "builtin": BuiltinEmbedder,
     builtin.MODEL: BuiltinEmbedder,
-    "minilm": lambda: sentence_model(MINILM),
-    MINILM_NAME: lambda: sentence_model(MINILM),
+    "minilm": lambda: get_sentence_model(MINILM),
+    MINILM_NAME: lambda: get_sentence_model(MINILM),
 }
 
 BODY_BYTES_MAX = 16 * 1024 * 1024
@@ -54,16 +54,16 @@ PORT_MAX = 65_535
 Json = Any
 
 
-class Server:
+class EmbeddingServer:
     """Answers with the first `dimension` numbers of an embedder's vectors."""
 
-    def __init__(self, embedder: Embeds, *, name: str, dimension: int, normalizes: bool) -> None:
+    def __init__(self, embedder: SyncEmbedder, *, name: str, dimension: int, normalizes: bool) -> None:
         self._embedder = embedder
         self._name = name
         self._dimension = dimension
         self._normalizes = normalizes
 
-    def application(self) -> web.Application:
+    def build_application(self) -> web.Application:
         """Return the application, which is not served yet."""
         application = web.Application(client_max_size=BODY_BYTES_MAX)
         application.router.add_get("/health", self.health)
@@ -82,14 +82,18 @@ class Server:
 
     async def embeddings(self, request: web.Request) -> web.Response:
         """Return a vector for each text."""
-        body = await self._body(request)
-        texts = self._texts(body)
-        dimension = self._wanted(body)
+        body = await self._parse_body(request)
+        texts = self._parse_texts(body)
+        dimension = self._parse_dimension(body)
         vectors = await asyncio.to_thread(self._embed, texts, dimension)
         is_packed = body.get("encoding_format") == "base64"
         rows = [
-            {"object": "embedding", "index": place, "embedding": _packed(vector) if is_packed else vector.tolist()}
-            for place, vector in enumerate(vectors)
+            {
+                "object": "embedding",
+                "index": position,
+                "embedding": _encode_base64(vector) if is_packed else vector.tolist(),
+            }
+            for position, vector in enumerate(vectors)
         ]
         words = sum(len(text.split()) for text in texts)
         usage = {"prompt_tokens": words, "total_tokens": words}
@@ -104,37 +108,37 @@ class Server:
             vectors = vectors / norms
         return vectors.astype(np.float32)
 
-    async def _body(self, request: web.Request) -> Mapping[str, Json]:
+    async def _parse_body(self, request: web.Request) -> Mapping[str, Json]:
         try:
             body = await request.json()
         except ValueError:
-            _refuse("the body is no JSON")
+            _raise_bad_request("the body is no JSON")
         if not isinstance(body, dict):
-            _refuse("the body is no object")
+            _raise_bad_request("the body is no object")
         return body
 
-    def _texts(self, body: Mapping[str, Json]) -> list[str]:
-        given = body.get("input")
-        texts = [given] if isinstance(given, str) else given
+    def _parse_texts(self, body: Mapping[str, Json]) -> list[str]:
+        raw_input = body.get("input")
+        texts = [raw_input] if isinstance(raw_input, str) else raw_input
         if not isinstance(texts, list) or not texts:
-            _refuse("input must be a text or a list of texts, at least one")
+            _raise_bad_request("input must be a text or a list of texts, at least one")
         if len(texts) > TEXTS_MAX:
-            _refuse(f"input has {len(texts)} texts; the most is {TEXTS_MAX}")
-        for place, text in enumerate(texts):
+            _raise_bad_request(f"input has {len(texts)} texts; the most is {TEXTS_MAX}")
+        for position, text in enumerate(texts):
             if not isinstance(text, str) or not text.strip():
-                _refuse(f"input[{place}] is blank or no text")
+                _raise_bad_request(f"input[{position}] is blank or no text")
         return texts
 
-    def _wanted(self, body: Mapping[str, Json]) -> int:
-        wanted = body.get("dimensions") or self._dimension
-        if not isinstance(wanted, int) or isinstance(wanted, bool) or not 1 <= wanted <= self._dimension:
-            _refuse(f"dimensions is {wanted!r}; it must be an integer from 1 to {self._dimension}")
-        return wanted
+    def _parse_dimension(self, body: Mapping[str, Json]) -> int:
+        dimension = body.get("dimensions") or self._dimension
+        if not isinstance(dimension, int) or isinstance(dimension, bool) or not 1 <= dimension <= self._dimension:
+            _raise_bad_request(f"dimensions is {dimension!r}; it must be an integer from 1 to {self._dimension}")
+        return dimension
 
 
 def main(arguments: Sequence[str]) -> int:
     """Serve until the process is terminated."""
-    options = _parser().parse_args(arguments)
+    options = _build_parser().parse_args(arguments)
     logging.basicConfig(level=options.log_level.upper())
     try:
         embedder = MODELS[options.model]()
@@ -148,17 +152,17 @@ def main(arguments: Sequence[str]) -> int:
             f"{embedder.dimension} numbers\n"
         )
         return 2
-    server = Server(embedder, name=options.model, dimension=dimension, normalizes=options.normalize_embeddings)
-    web.run_app(server.application(), host=options.host, port=options.port, print=None, access_log=None)
+    server = EmbeddingServer(embedder, name=options.model, dimension=dimension, normalizes=options.normalize_embeddings)
+    web.run_app(server.build_application(), host=options.host, port=options.port, print=None, access_log=None)
     return 0
 
 
-def _parser() -> argparse.ArgumentParser:
+def _build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="local_embed_server", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--model", choices=MODELS, default="builtin")
     parser.add_argument(
         "--embedding-dimension",
-        type=_integer(max(builtin.DIMENSION, MINILM_DIMENSION)),
+        type=_make_integer_parser(max(builtin.DIMENSION, MINILM_DIMENSION)),
         help="only the first N numbers; default: all, 256 of builtin, 384 of minilm",
     )
     parser.add_argument(
@@ -168,12 +172,12 @@ def _parser() -> argparse.ArgumentParser:
         help="scale vectors to length 1, which cut ones do not have",
     )
     parser.add_argument("--host", default="127.0.0.1")
-    parser.add_argument("--port", type=_integer(PORT_MAX), default=8085)
+    parser.add_argument("--port", type=_make_integer_parser(PORT_MAX), default=8085)
     parser.add_argument("--log-level", choices=("debug", "info", "warning", "error", "critical"), default="info")
     return parser
 
 
-def _integer(highest: int) -> Any:
+def _make_integer_parser(highest: int) -> Any:
     def integer(text: str) -> int:
         if not text.isdecimal() or not 1 <= int(text) <= highest:
             raise argparse.ArgumentTypeError(f"{text!r} is no integer from 1 to {highest}")
@@ -182,11 +186,11 @@ def _integer(highest: int) -> Any:
     return integer
 
 
-def _packed(vector: np.ndarray) -> str:
+def _encode_base64(vector: np.ndarray) -> str:
     return base64.b64encode(vector.astype("<f4").tobytes()).decode()
 
 
-def _refuse(message: str) -> NoReturn:
+def _raise_bad_request(message: str) -> NoReturn:
     problem = {"error": {"message": message, "type": "invalid_request_error"}}
     raise web.HTTPBadRequest(text=web.json_response(problem).text, content_type="application/json")
 

@@ -16,16 +16,16 @@ HEADER = """\
 """
 
 
-def rendered() -> str:
+def render_manifests() -> str:
     """Return the text of the manifests."""
     with helm_python.Chart.load(str(CHART)) as chart:
-        made = chart.render(name="engram", namespace="engram")
-    texts = [text.strip() for name, text in sorted(made.items()) if name.endswith(".yaml") and text.strip()]
-    texts = ["\n".join(_namespaced(text)) for text in texts]
+        templates = chart.render(name="engram", namespace="engram")
+    texts = [text.strip() for name, text in sorted(templates.items()) if name.endswith(".yaml") and text.strip()]
+    texts = ["\n".join(_add_namespace(text)) for text in texts]
     return HEADER + "".join(f"---\n{text}\n" for text in texts)
 
 
-def _namespaced(text: str) -> list[str]:
+def _add_namespace(text: str) -> list[str]:
     """Add the namespace to each object: Helm passes it outside the manifests, but `kubectl apply` reads it from them."""
     lines = []
     for line in text.replace(
@@ -38,4 +38,4 @@ def _namespaced(text: str) -> list[str]:
 
 
 if __name__ == "__main__":
-    PATH.write_text(rendered(), encoding="utf-8")
+    PATH.write_text(render_manifests(), encoding="utf-8")

@@ -23,22 +23,22 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from benchmarks.cluster import etcd
-from benchmarks.cluster.engram_cluster import Engram
+from benchmarks.cluster.engram_cluster import EngramSystem
 from benchmarks.cluster.workload import (
     CASES,
-    Case,
     LeaderMovedError,
-    Nodes,
-    Pair,
-    System,
-    Texts,
+    RunningCluster,
+    SystemUnderTest,
+    WorkloadMessages,
+    WriteCase,
+    WriteReadClient,
     measure_idle,
     resident_mb,
-    write_for,
+    time_writes,
 )
-from benchmarks.measurement.comparison import Compared, Round, compare, show
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize, time_appends
+from benchmarks.measurement.comparison import MetricComparison, Round, build_comparison_table, compare_rounds
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing, time_appends
 from benchmarks.speed import plot
 from engram import __version__
 
@@ -54,7 +54,7 @@ LEADER_CHANGES_MAX = 20
 """Leader changes in a round before the benchmark gives up: a machine that is too busy to keep a leader is too busy to measure on."""
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """The sizes of a run."""
 
     rounds: int
@@ -69,8 +69,8 @@ class Sizes(NamedTuple):
     idle_s: float
 
 
-FULL = Sizes(rounds=3, seconds=4.0, warm_s=0.5, reads=200, settle_s=15.0, idle_s=10.0)
-QUICK = Sizes(rounds=1, seconds=0.1, warm_s=0.02, reads=3, settle_s=0.0, idle_s=0.1)
+FULL = RunSizes(rounds=3, seconds=4.0, warm_s=0.5, reads=200, settle_s=15.0, idle_s=10.0)
+QUICK = RunSizes(rounds=1, seconds=0.1, warm_s=0.02, reads=3, settle_s=0.0, idle_s=0.1)
 
 
 class Report(msgspec.Struct, kw_only=True):
@@ -80,8 +80,8 @@ class Report(msgspec.Struct, kw_only=True):
     etcd_version: str
     """Empty: etcd was not installed."""
     machine: dict[str, str]
-    disk: Result
-    comparison: Sequence[Compared]
+    disk: BenchmarkResult
+    comparison: Sequence[MetricComparison]
     rounds: Sequence[Round]
 
 
@@ -96,14 +96,14 @@ def main(arguments: Sequence[str]) -> int:
     sizes = QUICK if options.quick else FULL
     sizes = sizes._replace(rounds=options.rounds or sizes.rounds, seconds=options.seconds or sizes.seconds)
     console = Console()
-    machine, systems = describe_machine(), _systems(console)
+    machine, systems = describe_machine(), _available_systems(console)
     with tempfile.TemporaryDirectory(dir=options.folder) as folder:
-        disk = summarize("disk", "append 4 KiB, fdatasync", time_appends(Path(folder), APPENDS))
-        rounds = uvloop.run(_measure(Path(folder), systems, sizes))
-    comparison = compare(rounds)
-    console.print(show(comparison))
+        disk = summarize_timing("disk", "append 4 KiB, fdatasync", time_appends(Path(folder), APPENDS))
+        rounds = uvloop.run(_measure_rounds(Path(folder), systems, sizes))
+    comparison = compare_rounds(rounds)
+    console.print(build_comparison_table(comparison))
     console.print(f"the disk alone, 4 KiB: {disk.p50_ms} ms", highlight=False)
-    if changes := sum(done.leader_changes for done in rounds):
+    if changes := sum(round_result.leader_changes for round_result in rounds):
         console.print(f"measurements begun again because another node led: {changes}", style="bold yellow")
     if not options.quick:
         report = Report(
@@ -116,24 +116,24 @@ def main(arguments: Sequence[str]) -> int:
         )
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "cluster.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
-        drawn = plot.draw_comparison(comparison, RESULTS / "cluster.png")
-        console.print(f"written: {RESULTS.name}/cluster.json{drawn}")
+        plot_note = plot.plot_comparison(comparison, RESULTS / "cluster.png")
+        console.print(f"written: {RESULTS.name}/cluster.json{plot_note}")
     return 0
 
 
-def _systems(console: Console) -> list[System]:
+def _available_systems(console: Console) -> list[SystemUnderTest]:
     if etcd.is_installed():
-        return [Engram(), etcd.Etcd()]
+        return [EngramSystem(), etcd.EtcdSystem()]
     console.print(
         "SKIP: etcd is not installed, so there is nothing to compare with "
         "(Debian: apt-get install --no-install-recommends etcd-server)",
         style="bold red",
     )
-    return [Engram()]
+    return [EngramSystem()]
 
 
-async def _measure(folder: Path, systems: Sequence[System], sizes: Sizes) -> list[Round]:
-    texts = Texts(SEED, sizes.seconds + sizes.warm_s)
+async def _measure_rounds(folder: Path, systems: Sequence[SystemUnderTest], sizes: RunSizes) -> list[Round]:
+    texts = WorkloadMessages(SEED, sizes.seconds + sizes.warm_s)
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     rounds = []
     with Progress(*columns, console=Console(stderr=True), transient=True, refresh_per_second=2) as progress:
@@ -143,7 +143,7 @@ async def _measure(folder: Path, systems: Sequence[System], sizes: Sizes) -> lis
                 progress.update(task, description=f"round {number} of {sizes.rounds}: {system.name}")
                 async with system.running(folder / f"{system.name}-{number}") as nodes:
                     progress.advance(task)
-                    steps = _Steps(system, nodes, sizes)
+                    steps = _RoundRunner(system, nodes, sizes)
                     results = []
                     async for result in steps.measure(texts):
                         results += result
@@ -154,27 +154,29 @@ async def _measure(folder: Path, systems: Sequence[System], sizes: Sizes) -> lis
     return rounds
 
 
-class _Steps:
+class _RoundRunner:
     """One round of one system, step by step."""
 
-    def __init__(self, system: System, nodes: Nodes, sizes: Sizes) -> None:
+    def __init__(self, system: SystemUnderTest, nodes: RunningCluster, sizes: RunSizes) -> None:
         self.leader_changes = 0
         self._system = system
         self._nodes = nodes
         self._sizes = sizes
 
-    async def measure(self, texts: Texts) -> AsyncIterator[list[Result]]:
+    async def measure(self, texts: WorkloadMessages) -> AsyncIterator[list[BenchmarkResult]]:
         """Yield the lines of each step."""
         for case in CASES:
-            requests = texts.requests(case, self._system)
-            yield await self._led(partial(self._write, case, requests))
-        yield await self._led(self._read)
+            requests = texts.build_requests(case, self._system)
+            yield await self._retry_on_leader_change(partial(self._measure_writes, case, requests))
+        yield await self._retry_on_leader_change(self._measure_reads)
         await asyncio.sleep(self._sizes.settle_s)
-        yield await self._led(self._idle)
+        yield await self._retry_on_leader_change(self._measure_idle)
 
-    async def _led(self, step: Callable[[int, Sequence[int]], Awaitable[list[Result]]]) -> list[Result]:
+    async def _retry_on_leader_change(
+        self, step: Callable[[int, Sequence[int]], Awaitable[list[BenchmarkResult]]]
+    ) -> list[BenchmarkResult]:
         """Run a step; repeat it if the leader changed meanwhile."""
-        results: list[Result] = []
+        results: list[BenchmarkResult] = []
         while not results:
             leader = await self._nodes.find_leader()
             try:
@@ -185,52 +187,58 @@ class _Steps:
                     raise
         return results
 
-    async def _write(
-        self, case: Case, requests: Sequence[Sequence[bytes]], leader: int, _: Sequence[int]
-    ) -> list[Result]:
-        await write_for(leader, requests, self._sizes.warm_s)
-        timing = await write_for(leader, requests, self._sizes.seconds)
-        return [summarize("write", case.name, timing, items=case.messages)]
+    async def _measure_writes(
+        self, case: WriteCase, requests: Sequence[Sequence[bytes]], leader: int, _: Sequence[int]
+    ) -> list[BenchmarkResult]:
+        await time_writes(leader, requests, self._sizes.warm_s)
+        timing = await time_writes(leader, requests, self._sizes.seconds)
+        return [summarize_timing("write", case.name, timing, items=case.messages)]
 
-    async def _read(self, leader: int, followers: Sequence[int]) -> list[Result]:
+    async def _measure_reads(self, leader: int, followers: Sequence[int]) -> list[BenchmarkResult]:
         count = self._sizes.reads
-        turns = Conversations(SEED).turns(6 * count + 2)
-        async with Pair.connected(leader, followers[0], self._system, turns) as pair:
-            missed = await pair.count_missed(count)
+        turns = ConversationGenerator(SEED).turns(6 * count + 2)
+        async with WriteReadClient.connected(leader, followers[0], self._system, turns) as pair:
+            missed = await pair.count_stale_reads(count)
             results = [
-                Result(
+                BenchmarkResult(
                     question="read on a follower",
                     case="local, misses the write before",
                     value=100 * missed / count,
                     unit="%",
                 ),
-                _latency("read on a follower", "local", await pair.time_local(count)),
-                _latency("read on a follower", "of the last write, by its index", await pair.time_after_writes(count)),
-                _latency("read on a follower", "linearizable", await pair.time_linearizable(count)),
+                _summarize_latency("read on a follower", "local", await pair.time_local(count)),
+                _summarize_latency(
+                    "read on a follower", "of the last write, by its index", await pair.time_after_writes(count)
+                ),
+                _summarize_latency("read on a follower", "linearizable", await pair.time_linearizable(count)),
             ]
-        async with Pair.connected(leader, leader, self._system, turns) as pair:
-            results.append(_latency("read on the leader", "local", await pair.time_local(count)))
-            results.append(_latency("read on the leader", "linearizable", await pair.time_linearizable(count)))
+        async with WriteReadClient.connected(leader, leader, self._system, turns) as pair:
+            results.append(_summarize_latency("read on the leader", "local", await pair.time_local(count)))
+            results.append(
+                _summarize_latency("read on the leader", "linearizable", await pair.time_linearizable(count))
+            )
         return results
 
-    async def _idle(self, leader: int, followers: Sequence[int]) -> list[Result]:
+    async def _measure_idle(self, leader: int, followers: Sequence[int]) -> list[BenchmarkResult]:
         names = ["leader", *(f"follower {number}" for number in range(1, len(followers) + 1))]
         pids = [self._nodes.pids[port] for port in (leader, *followers)]
         idle = await measure_idle(pids, self._sizes.idle_s)
         return [
             *(
-                Result(question="idle", case=name, value=round(percent, 2), unit="% of a core")
+                BenchmarkResult(question="idle", case=name, value=round(percent, 2), unit="% of a core")
                 for name, percent in zip(names, idle, strict=True)
             ),
             *(
-                Result(question="memory", case=name, value=round(resident_mb(pid), 1), unit="MB resident")
+                BenchmarkResult(question="memory", case=name, value=round(resident_mb(pid), 1), unit="MB resident")
                 for name, pid in zip(names, pids, strict=True)
             ),
         ]
 
 
-def _latency(question: str, case: str, timing: Timing) -> Result:
-    return msgspec.structs.replace(summarize(question, case, timing), per_s=None)  # meaningless: they are sequential
+def _summarize_latency(question: str, case: str, timing: Timing) -> BenchmarkResult:
+    return msgspec.structs.replace(
+        summarize_timing(question, case, timing), per_s=None
+    )  # meaningless: they are sequential
 
 
 if __name__ == "__main__":

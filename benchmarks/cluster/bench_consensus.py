@@ -21,7 +21,7 @@ import msgspec
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram.log.consensus.raft import RaftConfig, Role
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.types import LOCAL_APPEND_THREAD, ConfState, HardState, Message, is_local_thread
@@ -41,59 +41,61 @@ class MemoryCluster:
 
     def __init__(self) -> None:
         self.storages = {node_id: MemoryStorage(conf_state=ConfState(voters=VOTERS)) for node_id in VOTERS}
-        self.nodes = {node_id: RawNode(_config(node_id, storage)) for node_id, storage in self.storages.items()}
-        self.stepped = 0
+        self.nodes = {
+            node_id: RawNode(_build_raft_config(node_id, storage)) for node_id, storage in self.storages.items()
+        }
+        self.processed_messages = 0
         """Messages that the cores processed: from other nodes, and acknowledgements from their own storage and application."""
         self.applied = 0
         """Entries that the leader has applied."""
         self._waiting: deque[Message] = deque()
         self.nodes[1].campaign()
-        self.settle()
+        self.run_until_idle()
         if self.nodes[1].raft.role is not Role.LEADER:
             sys.exit("node 1 was not elected")
 
-    def settle(self) -> None:
+    def run_until_idle(self) -> None:
         """Write, deliver and apply until nothing is left to do."""
         while True:
             for node_id, node in self.nodes.items():
                 while node.has_ready():
-                    self._process(node_id, node.ready().messages)
+                    self._route_messages(node_id, node.ready().messages)
             if not self._waiting:
                 return
-            self._deliver()
+            self._deliver_messages()
 
     def propose(self, count: int, *, together: bool) -> None:
         """Propose `count` entries to the leader, in one call or one by one, and process all that follows on all nodes."""
         calls, more = (1, (PAYLOAD,) * (count - 1)) if together else (count, ())
         for _ in range(calls):
             self.nodes[1].propose(PAYLOAD, *more)
-        self.settle()
-        self.stepped += calls
-        self._cut_logs()
+        self.run_until_idle()
+        self.processed_messages += calls
+        self._compact_logs()
 
-    def _deliver(self) -> None:
+    def _deliver_messages(self) -> None:
         waiting, self._waiting = self._waiting, deque()
-        self.stepped += len(waiting)
+        self.processed_messages += len(waiting)
         for message in waiting:
             self.nodes[message.to].step(message)
 
-    def _process(self, node_id: int, messages: Sequence[Message]) -> None:
+    def _route_messages(self, node_id: int, messages: Sequence[Message]) -> None:
         for message in messages:
             if not is_local_thread(message.to):
                 self._waiting.append(message)
                 continue
             if message.to == LOCAL_APPEND_THREAD:
-                self._write(self.storages[node_id], message)
+                self._append_to_storage(self.storages[node_id], message)
             elif node_id == 1:
                 self.applied += len(message.entries)
             self._waiting.extend(message.responses)
 
-    def _write(self, storage: MemoryStorage, message: Message) -> None:
+    def _append_to_storage(self, storage: MemoryStorage, message: Message) -> None:
         if message.term:
             storage.set_hard_state(HardState(message.term, message.vote, message.commit))
         storage.append(message.entries)
 
-    def _cut_logs(self) -> None:
+    def _compact_logs(self) -> None:
         for node_id, storage in self.storages.items():
             applied = self.nodes[node_id].raft.log.applied
             if applied - storage.first_index() > ENTRIES_KEPT:
@@ -109,15 +111,15 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     seconds = QUICK_SECONDS if options.quick else options.seconds
     cases = ((1, False), (16, False), (16, True), (128, False), (128, True))
-    results = [result for burst, together in cases for result in _measure(burst, seconds, together=together)]
-    Console().print(_table(results))
+    results = [result for burst, together in cases for result in _measure_proposals(burst, seconds, together=together)]
+    Console().print(_build_table(results))
     if not options.quick:
         report = {"machine": describe_machine(), "results": results}
         (RESULTS / "consensus.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
     return 0
 
 
-def _config(node_id: int, storage: MemoryStorage) -> RaftConfig:
+def _build_raft_config(node_id: int, storage: MemoryStorage) -> RaftConfig:
     return RaftConfig(
         id=node_id,
         storage=storage,
@@ -128,28 +130,28 @@ def _config(node_id: int, storage: MemoryStorage) -> RaftConfig:
     )
 
 
-def _measure(burst: int, seconds: float, *, together: bool) -> list[Result]:
+def _measure_proposals(burst: int, seconds: float, *, together: bool) -> list[BenchmarkResult]:
     """Propose `burst` at a time until the time is up; each time all of them are committed and applied."""
     cluster = MemoryCluster()
     cluster.propose(burst, together=together)
-    stepped, applied, latencies_s = cluster.stepped, cluster.applied, list[float]()
+    stepped, applied, latencies_s = cluster.processed_messages, cluster.applied, list[float]()
     started_s = perf_counter()
-    while (asked_s := perf_counter()) < started_s + seconds:
+    while (proposed_s := perf_counter()) < started_s + seconds:
         cluster.propose(burst, together=together)
-        latencies_s.append(perf_counter() - asked_s)
+        latencies_s.append(perf_counter() - proposed_s)
     timing = Timing(latencies_s, perf_counter() - started_s)
     case = f"256 B, {burst} at a time{', in one call' if together else ''}"
-    proposals = summarize("proposals", case, timing, items=burst)
+    proposals = summarize_timing("proposals", case, timing, items=burst)
     if cluster.applied - applied != burst * len(latencies_s):
         sys.exit(f"{burst * len(latencies_s)} were proposed, {cluster.applied - applied} applied")
-    messages = cluster.stepped - stepped
+    messages = cluster.processed_messages - stepped
     return [
         proposals,
-        Result(question="messages", case=case, requests=messages, per_s=round(messages / timing.run_s, 1)),
+        BenchmarkResult(question="messages", case=case, requests=messages, per_s=round(messages / timing.run_s, 1)),
     ]
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table("question", "case", "per second", "p50 ms", "p95 ms", "p99 ms")
     for result in results:
         numbers = (result.per_s, result.p50_ms, result.p95_ms, result.p99_ms)

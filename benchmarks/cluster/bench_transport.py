@@ -4,7 +4,7 @@
     python -m benchmarks.cluster.bench_transport --quick    each part once, small; writes nothing
 
 Two processes on one machine, a node each, over the loopback interface, with uvloop. Without consensus and disk: what is
-measured is the way from `send` in one to `received` in the other, and for a round trip the way back.
+measured is the way from `send` in one to `on_messages` in the other, and for a round trip the way back.
 """
 
 import argparse
@@ -22,11 +22,11 @@ import uvloop
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Hello, Introduction, Welcome
-from engram.log.wire.handshake import Identity, Refusal
+from engram.log.wire.handshake import NodeIdentity, RefusalReason
 from engram.log.wire.peer import BATCH_BYTES_MAX
 from engram.log.wire.transport import Transport
 from tests.server_process import find_free_port
@@ -40,78 +40,78 @@ QUEUED_MESSAGES_MAX, QUEUED_BYTES_MAX = 512, 4 * 1024 * 1024
 """Limits of the queue at which the sender pauses: half of what an outbox holds."""
 
 
-class _Alone(TransportAdapter):
+class _StubAdapter(TransportAdapter):
     """The exchange of one node of two, without the data of a handshake, and without snapshots."""
 
-    async def greeted(self, hello: Hello) -> bool:  # noqa: ARG002  there is only one
+    async def accept_hello(self, hello: Hello) -> bool:  # noqa: ARG002  there is only one
         return True
 
-    async def copied(self, hello: Hello) -> str:  # noqa: ARG002  there is only one
+    async def detect_duplicate_node(self, hello: Hello) -> str:  # noqa: ARG002  there is only one
         return ""
 
-    def welcomed(self, node_id: int, welcome: Welcome) -> None:
+    def on_welcome(self, node_id: int, welcome: Welcome) -> None:
         """Ignore it."""
 
-    def store_of(self, node_id: int) -> str:  # noqa: ARG002  none is known
+    def expected_store_id(self, node_id: int) -> str:  # noqa: ARG002  none is known
         return ""
 
-    def known_up_to(self, node_id: int) -> int:  # noqa: ARG002  as above
+    def store_id_log_index(self, node_id: int) -> int:  # noqa: ARG002  as above
         return 0
 
-    def member_index(self) -> int:
+    def applied_index_if_member(self) -> int:
         return 0
 
     def last_index(self) -> int:
         return 0
 
-    def introduction(self, identity: Identity) -> Introduction:
-        return identity.introduction()
+    def build_introduction(self, identity: NodeIdentity) -> Introduction:
+        return identity.build_introduction()
 
-    def welcome(self, identity: Identity, hello: Hello) -> Welcome:  # noqa: ARG002
-        return identity.welcome()
+    def build_welcome(self, identity: NodeIdentity, hello: Hello) -> Welcome:  # noqa: ARG002
+        return identity.build_welcome()
 
-    def hello_refused(self, hello: Hello, refusal: Refusal) -> None:
+    def on_hello_refused(self, hello: Hello, refusal: RefusalReason) -> None:
         """Ignore it: the sender gets the refusal."""
 
-    async def snapshot_offered(self, message: Message) -> int:
+    async def on_snapshot_offered(self, message: Message) -> int:
         raise NotImplementedError(message)
 
-    async def snapshot_rows(self, entries: Sequence[Entry]) -> None:
+    async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         raise NotImplementedError(entries)
 
-    async def snapshot_arrived(self, message: Message) -> None:
+    async def install_snapshot(self, message: Message) -> None:
         raise NotImplementedError(message)
 
-    async def snapshot_read(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         raise NotImplementedError(after, up_to)
 
-    def snapshot_sent(self, node_id: int, *, ok: bool) -> None:
+    def on_snapshot_sent(self, node_id: int, *, ok: bool) -> None:
         raise NotImplementedError(node_id, ok)
 
 
-class Caller(_Alone):
+class MeasuringNode(_StubAdapter):
     """The node that measures; it can wait for answers."""
 
     def __init__(self) -> None:
-        self.answered = asyncio.Event()
+        self.response_received = asyncio.Event()
 
-    async def received(self, messages: Sequence[Message]) -> None:  # noqa: ARG002  that there are some is enough
-        self.answered.set()
+    async def on_messages(self, messages: Sequence[Message]) -> None:  # noqa: ARG002  that there are some is enough
+        self.response_received.set()
 
-    def broken(self, node_id: int) -> None:
+    def on_stream_broken(self, node_id: int) -> None:
         sys.exit(f"the stream to node {node_id} broke")
 
-    def unreachable(self, node_id: int) -> None:
+    def on_messages_dropped(self, node_id: int) -> None:
         sys.exit(f"messages to node {node_id} were dropped")
 
 
-class Echo(_Alone):
+class EchoNode(_StubAdapter):
     """The other node: answers each VOTE, and only those."""
 
     def __init__(self) -> None:
         self.transport = make_transport(2, self)
 
-    async def received(self, messages: Sequence[Message]) -> None:
+    async def on_messages(self, messages: Sequence[Message]) -> None:
         self.transport.send(
             [
                 Message(type=MessageType.VOTE_RESPONSE, to=1, sender=2, context=message.context)
@@ -120,13 +120,13 @@ class Echo(_Alone):
             ]
         )
 
-    def broken(self, node_id: int) -> None:
+    def on_stream_broken(self, node_id: int) -> None:
         """Leave it to the parent, who ends this process."""
 
-    def unreachable(self, node_id: int) -> None:
+    def on_messages_dropped(self, node_id: int) -> None:
         """Leave it to the parent, who ends this process."""
 
-    async def greeted(self, hello: Hello) -> bool:
+    async def accept_hello(self, hello: Hello) -> bool:
         self.transport.add_peer(hello.sender, hello.address)
         return True
 
@@ -138,28 +138,28 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--echo", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     if options.echo:
-        uvloop.run(_echo())
+        uvloop.run(_run_echo_node())
         return 0
     with _echo_process() as port:
         results = uvloop.run(_measure(port, 0.02 if options.quick else 1))
-    Console().print(_table(results))
+    Console().print(_build_table(results))
     if not options.quick:
         report = {"machine": describe_machine(), "results": results}
         (RESULTS / "transport.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
     return 0
 
 
-def make_transport(node_id: int, exchange: Caller | Echo, port: int = 0) -> Transport:
+def make_transport(node_id: int, exchange: MeasuringNode | EchoNode, port: int = 0) -> Transport:
     """Return a node of the measured cluster."""
     address = f"{HOST}:{port}"
-    identity = Identity(
+    identity = NodeIdentity(
         cluster_id="benchmark", node_id=node_id, boot_epoch=1, address=address, store_id=str(node_id), http_address=""
     )
-    return Transport(identity, listen=address, exchange=exchange, rng=random.Random(node_id))
+    return Transport(identity, listen=address, handler=exchange, rng=random.Random(node_id))
 
 
-async def _echo() -> None:
-    transport = Echo().transport
+async def _run_echo_node() -> None:
+    transport = EchoNode().transport
     async with asyncio.TaskGroup() as group:
         group.create_task(transport.run())
         await transport.wait_ready()
@@ -177,23 +177,23 @@ def _echo_process() -> Iterator[int]:
             process.kill()
 
 
-async def _measure(port: int, scale: float) -> list[Result]:
-    caller = Caller()
+async def _measure(port: int, scale: float) -> list[BenchmarkResult]:
+    caller = MeasuringNode()
     transport = make_transport(1, caller, find_free_port())
     async with asyncio.TaskGroup() as group:
         group.create_task(transport.run())
         await transport.wait_ready()
         transport.add_peer(2, f"{HOST}:{port}")
-        await _round_trips(transport, caller, 50)
-        trips = await _round_trips(transport, caller, int(5_000 * scale))
-        results = [summarize("round trip", "256 B", trips)]
+        await _time_round_trips(transport, caller, 50)
+        trips = await _time_round_trips(transport, caller, int(5_000 * scale))
+        results = [summarize_timing("round trip", "256 B", trips)]
         for size, count in ((256, 200_000), (16 * 1024, 20_000), (1024 * 1024, 500)):
-            results.append(await _pipelined(transport, caller, size, max(int(count * scale), BURST)))
+            results.append(await _measure_throughput(transport, caller, size, max(int(count * scale), BURST)))
         await transport.stop()
     return results
 
 
-async def _round_trips(transport: Transport, caller: Caller, count: int) -> Timing:
+async def _time_round_trips(transport: Transport, caller: MeasuringNode, count: int) -> Timing:
     latencies_s = []
     started_s = perf_counter()
     for index in range(count):
@@ -203,13 +203,13 @@ async def _round_trips(transport: Transport, caller: Caller, count: int) -> Timi
     return Timing(latencies_s, perf_counter() - started_s)
 
 
-async def _round_trip(transport: Transport, caller: Caller, index: int) -> None:
-    caller.answered.clear()
+async def _round_trip(transport: Transport, caller: MeasuringNode, index: int) -> None:
+    caller.response_received.clear()
     transport.send([Message(type=MessageType.VOTE, to=2, sender=1, index=index, context=bytes(256))])
-    await caller.answered.wait()
+    await caller.response_received.wait()
 
 
-async def _pipelined(transport: Transport, caller: Caller, size: int, count: int) -> Result:
+async def _measure_throughput(transport: Transport, caller: MeasuringNode, size: int, count: int) -> BenchmarkResult:
     """Send as fast as they leave, and wait until the last has arrived."""
     entry = Entry(1, 1, data=bytes(size))
     burst = [Message(type=MessageType.APPEND, to=2, sender=1, term=1, index=1, entries=(entry,))]
@@ -217,7 +217,7 @@ async def _pipelined(transport: Transport, caller: Caller, size: int, count: int
     before = transport.status()[2]
     started_s = perf_counter()
     for _ in range(count // len(burst)):
-        while _waits_much(transport):  # noqa: ASYNC110  there is no event for it
+        while _is_queue_full(transport):  # noqa: ASYNC110  there is no event for it
             await asyncio.sleep(0)
         transport.send(burst)
         await asyncio.sleep(0)
@@ -226,7 +226,7 @@ async def _pipelined(transport: Transport, caller: Caller, size: int, count: int
     after = transport.status()[2]
     sent = after.sent_messages - before.sent_messages
     frames = after.sent_frames - before.sent_frames
-    return Result(
+    return BenchmarkResult(
         question="one after another",
         case=f"{size} B, {sent / frames:.1f} a frame",
         requests=sent,
@@ -236,18 +236,18 @@ async def _pipelined(transport: Transport, caller: Caller, size: int, count: int
     )
 
 
-def _waits_much(transport: Transport) -> bool:
+def _is_queue_full(transport: Transport) -> bool:
     status = transport.status()[2]
     return status.queued_messages > QUEUED_MESSAGES_MAX or status.queued_bytes > QUEUED_BYTES_MAX
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table("question", "case", "per second", "p50 ms", "p95 ms", "p99 ms", "value")
     for result in results:
         numbers = (result.per_s, result.p50_ms, result.p95_ms, result.p99_ms)
-        shown = ["" if number is None else f"{number:,.3f}" for number in numbers]
+        cells = ["" if number is None else f"{number:,.3f}" for number in numbers]
         value = "" if result.value is None else f"{result.value:g} {result.unit}"
-        table.add_row(result.question, result.case, *shown, value)
+        table.add_row(result.question, result.case, *cells, value)
     return table
 
 

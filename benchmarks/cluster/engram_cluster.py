@@ -4,8 +4,8 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from benchmarks.cluster.workload import Nodes, Turn, message_id
-from benchmarks.measurement.http_connection import Answer, build_request, session_path
+from benchmarks.cluster.workload import RunningCluster, Turn, message_id
+from benchmarks.measurement.http_connection import HttpResponse, build_request, session_path
 from engram.settings import catalog as settings
 from tests.cluster.asking import ask, header
 from tests.cluster.cluster_process import Cluster, Plan
@@ -17,13 +17,13 @@ NOT_FOUND = 404
 PLAN = Plan(heartbeat_ms=settings.HEARTBEAT_MS.default, election_ms=settings.ELECTION_MS.default)
 
 
-class Engram:
+class EngramSystem:
     """The requests to engram."""
 
     name = "engram"
 
     @asynccontextmanager
-    async def running(self, folder: Path) -> AsyncIterator[Nodes]:
+    async def running(self, folder: Path) -> AsyncIterator[RunningCluster]:
         """Run three nodes; entered once each has opened all of its stores.
 
         Raises:
@@ -33,45 +33,47 @@ class Engram:
         async with Cluster.running(folder, PLAN) as cluster:
             ports = {node.node_id: node.port for node in cluster.nodes.values()}
             for port in ports.values():
-                await _wait_settled(port)
+                await _wait_until_stores_open(port)
 
             async def find_leader() -> int:
                 return ports[await cluster.find_leader()]
 
-            yield Nodes({node.port: node.pid for node in cluster.nodes.values()}, find_leader)
+            yield RunningCluster({node.port: node.pid for node in cluster.nodes.values()}, find_leader)
 
-    def write(self, session_id: str, number: int, turn: Turn) -> bytes:  # noqa: ARG002
+    def build_write_request(self, session_id: str, number: int, turn: Turn) -> bytes:  # noqa: ARG002
         """Return the request that stores one message."""
         return build_request("POST", session_path(session_id, "/messages"), turn)
 
-    def write_batch(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:  # noqa: ARG002
+    def build_batch_request(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:  # noqa: ARG002
         """Return the request that stores all of `turns` or none."""
         return build_request("POST", session_path(session_id, "/messages"), {"messages": turns})
 
-    def read(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
+    def build_read_request(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
         """Return the request that reads one message, from the node's local state unless `linearizable`."""
-        return _read(session_id, number, "consistency=linearizable" if linearizable else "consistency=local")
+        return _build_get_message(
+            session_id, number, "consistency=linearizable" if linearizable else "consistency=local"
+        )
 
-    def read_after(self, session_id: str, number: int, acknowledged: Answer) -> bytes:
+    def build_read_own_write_request(self, session_id: str, number: int, acknowledged: HttpResponse) -> bytes:
         """Return the request with which the writer reads its message back; `acknowledged` is the answer to the write."""
         index = header(acknowledged, b"engram-index")
         assert index is not None, "every answer has it"
-        return _read(session_id, number, f"min_index={index.decode()}")
+        return _build_get_message(session_id, number, f"min_index={index.decode()}")
 
-    def is_missing(self, answer: Answer) -> bool:
-        """Return whether `answer`, to a read, says that there is no such message."""
-        return answer.status == NOT_FOUND
+    def is_missing(self, response: HttpResponse) -> bool:
+        """Return whether `response`, to a read, says that there is no such message."""
+        return response.status == NOT_FOUND
 
 
-async def _wait_settled(port: int) -> None:
+async def _wait_until_stores_open(port: int) -> None:
     """Wait until the long-term store, which a node opens after it is ready, is open too."""
 
     async def is_open() -> bool:
-        answer = await ask(port, "GET", "/ready")
-        return answer is not None and b'"ready":false' not in answer.body
+        response = await ask(port, "GET", "/ready")
+        return response is not None and b'"ready":false' not in response.body
 
     await wait_until(is_open, f"all that the node at {port} stands on is ready", within_s=START_S_MAX, every_s=0.1)
 
 
-def _read(session_id: str, number: int, query: str) -> bytes:
+def _build_get_message(session_id: str, number: int, query: str) -> bytes:
     return build_request("GET", session_path(session_id, f"/messages/{message_id(number)}?{query}"))

@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from benchmarks.cluster.workload import Nodes, Turn
-from benchmarks.measurement.http_connection import Answer, build_request
+from benchmarks.cluster.workload import RunningCluster, Turn
+from benchmarks.measurement.http_connection import HttpResponse, build_request
 from tests.cluster.asking import ask
 from tests.cluster.waiting import wait_until
 from tests.server_process import find_free_port
@@ -40,11 +40,11 @@ def is_installed() -> bool:
 
 def version() -> str:
     """Return the installed etcd's version."""
-    told = subprocess.run(["etcd", "--version"], check=True, capture_output=True, text=True)
-    return told.stdout.splitlines()[0].rpartition(" ")[2]
+    completed = subprocess.run(["etcd", "--version"], check=True, capture_output=True, text=True)
+    return completed.stdout.splitlines()[0].rpartition(" ")[2]
 
 
-class _Process:
+class _EtcdProcess:
     """One node."""
 
     def __init__(self, folder: Path, options: Mapping[str, str]) -> None:
@@ -61,24 +61,24 @@ class _Process:
     def pid(self) -> int:
         return self._process.pid
 
-    def check(self) -> None:
+    def check_alive(self) -> None:
         """Raise if it has ended."""
         if self._process.poll() is not None:
-            said = self._log_path.read_text(errors="replace")[-4000:]
-            raise EtcdDiedError(f"exit code {self._process.returncode}:\n{said}")
+            log_tail = self._log_path.read_text(errors="replace")[-4000:]
+            raise EtcdDiedError(f"exit code {self._process.returncode}:\n{log_tail}")
 
     def kill(self) -> None:
         self._process.kill()
         self._process.wait()
 
 
-class Etcd:
+class EtcdSystem:
     """The requests to etcd: a session's messages are keys below the session's id."""
 
     name = "etcd"
 
     @asynccontextmanager
-    async def running(self, folder: Path) -> AsyncIterator[Nodes]:
+    async def running(self, folder: Path) -> AsyncIterator[RunningCluster]:
         """Run three nodes with etcd's own settings, but for the size of transactions.
 
         Raises:
@@ -90,37 +90,37 @@ class Etcd:
         with ExitStack() as started:
             processes = []
             for number in range(NODES):
-                processes.append(_Process(folder, _options(folder, number, ports, peer_ports)))
+                processes.append(_EtcdProcess(folder, _node_options(folder, number, ports, peer_ports)))
                 started.callback(processes[-1].kill)
             pids = {port: process.pid for port, process in zip(ports, processes, strict=True)}
-            nodes = Nodes(pids, lambda: _find_leader(ports, processes))
+            nodes = RunningCluster(pids, lambda: _find_leader(ports, processes))
             await nodes.find_leader()
             yield nodes
 
-    def write(self, session_id: str, number: int, turn: Turn) -> bytes:
+    def build_write_request(self, session_id: str, number: int, turn: Turn) -> bytes:
         """Return the request that stores one message."""
-        return build_request("POST", "/v3/kv/put", _put(session_id, number, turn))
+        return build_request("POST", "/v3/kv/put", _build_put(session_id, number, turn))
 
-    def write_batch(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:
+    def build_batch_request(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:
         """Return the request that stores all of `turns` or none."""
-        puts = [{"requestPut": _put(session_id, first + at, turn)} for at, turn in enumerate(turns)]
+        puts = [{"requestPut": _build_put(session_id, first + at, turn)} for at, turn in enumerate(turns)]
         return build_request("POST", "/v3/kv/txn", {"success": puts})
 
-    def read(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
+    def build_read_request(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
         """Return the request that reads one message, from the node's local state unless `linearizable`."""
-        wanted = {"key": _key(session_id, number), "serializable": not linearizable}
-        return build_request("POST", "/v3/kv/range", wanted)
+        body = {"key": _encode_key(session_id, number), "serializable": not linearizable}
+        return build_request("POST", "/v3/kv/range", body)
 
-    def read_after(self, session_id: str, number: int, acknowledged: Answer) -> bytes:  # noqa: ARG002
+    def build_read_own_write_request(self, session_id: str, number: int, acknowledged: HttpResponse) -> bytes:  # noqa: ARG002
         """Return the request with which the writer reads its message back: only a linearizable read is sure to see it."""
-        return self.read(session_id, number, linearizable=True)
+        return self.build_read_request(session_id, number, linearizable=True)
 
-    def is_missing(self, answer: Answer) -> bool:
-        """Return whether `answer`, to a read, says that there is no such message."""
-        return b'"kvs":' not in answer.body
+    def is_missing(self, response: HttpResponse) -> bool:
+        """Return whether `response`, to a read, says that there is no such message."""
+        return b'"kvs":' not in response.body
 
 
-def _options(folder: Path, number: int, ports: Sequence[int], peer_ports: Sequence[int]) -> dict[str, str]:
+def _node_options(folder: Path, number: int, ports: Sequence[int], peer_ports: Sequence[int]) -> dict[str, str]:
     client, peer = f"http://127.0.0.1:{ports[number]}", f"http://127.0.0.1:{peer_ports[number]}"
     return {
         "name": f"node-{number}",
@@ -136,17 +136,17 @@ def _options(folder: Path, number: int, ports: Sequence[int], peer_ports: Sequen
     }
 
 
-async def _find_leader(ports: Sequence[int], processes: Sequence[_Process]) -> int:
+async def _find_leader(ports: Sequence[int], processes: Sequence[_EtcdProcess]) -> int:
     """Return the port of the leader once all follow it."""
     leader_port = 0
 
     async def is_followed() -> bool:
         nonlocal leader_port
         for process in processes:
-            process.check()
-        told = {port: await _status(port) for port in ports}
-        members = {status["header"]["member_id"]: port for port, status in told.items() if status is not None}
-        leaders = {"" if status is None else status.get("leader", "") for status in told.values()}
+            process.check_alive()
+        statuses = {port: await _fetch_status(port) for port in ports}
+        members = {status["header"]["member_id"]: port for port, status in statuses.items() if status is not None}
+        leaders = {"" if status is None else status.get("leader", "") for status in statuses.values()}
         leader_port = members.get(next(iter(leaders)), 0) if len(leaders) == 1 else 0
         return leader_port != 0
 
@@ -154,22 +154,22 @@ async def _find_leader(ports: Sequence[int], processes: Sequence[_Process]) -> i
     return leader_port
 
 
-async def _status(port: int) -> dict[str, Any] | None:
+async def _fetch_status(port: int) -> dict[str, Any] | None:
     """Return the status of a node; None when it does not answer."""
-    answer = await ask(port, "POST", "/v3/maintenance/status", {})
-    if answer is None or answer.status != OK:
+    response = await ask(port, "POST", "/v3/maintenance/status", {})
+    if response is None or response.status != OK:
         return None
-    content: dict[str, Any] = msgspec.json.decode(answer.body)
+    content: dict[str, Any] = msgspec.json.decode(response.body)
     return content
 
 
-def _put(session_id: str, number: int, turn: Turn) -> dict[str, str]:
-    return {"key": _key(session_id, number), "value": _text(msgspec.json.encode(turn))}
+def _build_put(session_id: str, number: int, turn: Turn) -> dict[str, str]:
+    return {"key": _encode_key(session_id, number), "value": _to_base64(msgspec.json.encode(turn))}
 
 
-def _key(session_id: str, number: int) -> str:
-    return _text(f"{session_id}/{number:08}".encode())
+def _encode_key(session_id: str, number: int) -> str:
+    return _to_base64(f"{session_id}/{number:08}".encode())
 
 
-def _text(data: bytes) -> str:
+def _to_base64(data: bytes) -> str:
     return base64.b64encode(data).decode()

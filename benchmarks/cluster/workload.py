@@ -9,8 +9,8 @@ from itertools import cycle
 from pathlib import Path
 from typing import NamedTuple, Protocol, Self
 
-from benchmarks.measurement.http_connection import Answer, Connection
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import Timing
 
 BATCH_MESSAGES = 100
@@ -25,7 +25,7 @@ CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 Turn = Mapping[str, str]
 
 
-class WrongAnswerError(Exception):
+class UnexpectedResponseError(Exception):
     """A node answered something else than the workload counts on."""
 
 
@@ -33,7 +33,7 @@ class LeaderMovedError(Exception):
     """The leader changed during a measurement, which is void."""
 
 
-class Nodes(NamedTuple):
+class RunningCluster(NamedTuple):
     """A running cluster."""
 
     pids: Mapping[int, int]
@@ -42,31 +42,31 @@ class Nodes(NamedTuple):
     """Returns the port of the leader, once all follow one."""
 
 
-class System(Protocol):
+class SystemUnderTest(Protocol):
     """A cluster to measure, and how it is asked over HTTP and JSON."""
 
     name: str
 
-    def running(self, folder: Path) -> AbstractAsyncContextManager[Nodes]:
+    def running(self, folder: Path) -> AbstractAsyncContextManager[RunningCluster]:
         """Run three nodes with their data in `folder`, which is new; entered once they serve."""
 
-    def write(self, session_id: str, number: int, turn: Turn) -> bytes:
+    def build_write_request(self, session_id: str, number: int, turn: Turn) -> bytes:
         """Return the request that stores one message."""
 
-    def write_batch(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:
+    def build_batch_request(self, session_id: str, first: int, turns: Sequence[Turn]) -> bytes:
         """Return the request that stores all of `turns` or none."""
 
-    def read(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
+    def build_read_request(self, session_id: str, number: int, *, linearizable: bool) -> bytes:
         """Return the request that reads one message, from the node's local state unless `linearizable`."""
 
-    def read_after(self, session_id: str, number: int, acknowledged: Answer) -> bytes:
+    def build_read_own_write_request(self, session_id: str, number: int, acknowledged: HttpResponse) -> bytes:
         """Return the request with which the writer reads its message back; `acknowledged` is the answer to the write."""
 
-    def is_missing(self, answer: Answer) -> bool:
-        """Return whether `answer`, to a read, says that there is no such message."""
+    def is_missing(self, response: HttpResponse) -> bool:
+        """Return whether `response`, to a read, says that there is no such message."""
 
 
-class Case(NamedTuple):
+class WriteCase(NamedTuple):
     """One write case, with `connections` that write at the same time."""
 
     name: str
@@ -78,56 +78,58 @@ class Case(NamedTuple):
 
 
 CASES = (
-    Case("1 connection", 1, 1, 1_500),
-    Case("8 connections", 8, 1, 4_000),
-    Case("64 connections", 64, 1, 6_000),
-    Case("batches of 100, 1 connection", 1, BATCH_MESSAGES, 8_000),
-    Case("batches of 100, 8 connections", 8, BATCH_MESSAGES, 12_000),
+    WriteCase("1 connection", 1, 1, 1_500),
+    WriteCase("8 connections", 8, 1, 4_000),
+    WriteCase("64 connections", 64, 1, 6_000),
+    WriteCase("batches of 100, 1 connection", 1, BATCH_MESSAGES, 8_000),
+    WriteCase("batches of 100, 8 connections", 8, BATCH_MESSAGES, 12_000),
 )
 
 
-class Texts:
+class WorkloadMessages:
     """The messages of every case: the same ones for every system and every round."""
 
     def __init__(self, seed: int, seconds: float) -> None:
-        said = Conversations(seed)
+        generator = ConversationGenerator(seed)
         self._turns = {
             case: [
-                list(said.turns(max(case.messages, round(case.rate_max * seconds / case.connections))))
+                list(generator.turns(max(case.messages, round(case.rate_max * seconds / case.connections))))
                 for _ in range(case.connections)
             ]
             for case in CASES
         }
 
-    def requests(self, case: Case, system: System) -> list[list[bytes]]:
+    def build_requests(self, case: WriteCase, system: SystemUnderTest) -> list[list[bytes]]:
         """Return the requests of each connection; each has a session of its own."""
         return [
-            _requests(system, f"{case.connections}x{case.messages}-{place}", turns, case.messages)
-            for place, turns in enumerate(self._turns[case])
+            _build_write_requests(system, f"{case.connections}x{case.messages}-{position}", turns, case.messages)
+            for position, turns in enumerate(self._turns[case])
         ]
 
 
-def _requests(system: System, session_id: str, turns: Sequence[Turn], together: int) -> list[bytes]:
-    if together == 1:
-        return [system.write(session_id, number, turn) for number, turn in enumerate(turns)]
+def _build_write_requests(
+    system: SystemUnderTest, session_id: str, turns: Sequence[Turn], batch_size: int
+) -> list[bytes]:
+    if batch_size == 1:
+        return [system.build_write_request(session_id, number, turn) for number, turn in enumerate(turns)]
     return [
-        system.write_batch(session_id, first, turns[first : first + together])
-        for first in range(0, len(turns) - together + 1, together)
+        system.build_batch_request(session_id, first, turns[first : first + batch_size])
+        for first in range(0, len(turns) - batch_size + 1, batch_size)
     ]
 
 
-async def write_for(port: int, requests: Sequence[Sequence[bytes]], seconds: float) -> Timing:
+async def time_writes(port: int, requests: Sequence[Sequence[bytes]], seconds: float) -> Timing:
     """Send each list of requests over a connection of its own, again and again, for so long.
 
     Raises:
         LeaderMovedError, WrongAnswerError: In an exception group; one was not stored.
     """
-    connections = [await Connection.open(port) for _ in requests]
+    connections = [await HttpConnection.open(port) for _ in requests]
     latencies_s: list[float] = []
     started_s = time.perf_counter()
     async with asyncio.TaskGroup() as group:
-        for connection, own in zip(connections, requests, strict=True):
-            group.create_task(_write_until(started_s + seconds, connection, own, latencies_s))
+        for connection, connection_requests in zip(connections, requests, strict=True):
+            group.create_task(_write_until(started_s + seconds, connection, connection_requests, latencies_s))
     run_s = time.perf_counter() - started_s
     for connection in connections:
         connection.close()
@@ -135,24 +137,24 @@ async def write_for(port: int, requests: Sequence[Sequence[bytes]], seconds: flo
 
 
 async def _write_until(
-    end_s: float, connection: Connection, requests: Sequence[bytes], latencies_s: list[float]
+    end_s: float, connection: HttpConnection, requests: Sequence[bytes], latencies_s: list[float]
 ) -> None:
     sent_s = time.perf_counter()
     for request in cycle(requests):
-        _check_stored(await connection.ask(request))
-        answered_s = time.perf_counter()
-        latencies_s.append(answered_s - sent_s)
-        if answered_s >= end_s:
+        _check_stored(await connection.send(request))
+        received_s = time.perf_counter()
+        latencies_s.append(received_s - sent_s)
+        if received_s >= end_s:
             return
-        sent_s = answered_s
+        sent_s = received_s
 
 
-def _check_stored(answer: Answer) -> Answer:
-    if answer.status in MOVED_STATUSES:
-        raise LeaderMovedError(answer.body[:500].decode(errors="replace"))
-    if answer.status not in STORED_STATUSES:
-        raise WrongAnswerError(f"{answer.status}: {answer.body[:500].decode(errors='replace')}")
-    return answer
+def _check_stored(response: HttpResponse) -> HttpResponse:
+    if response.status in MOVED_STATUSES:
+        raise LeaderMovedError(response.body[:500].decode(errors="replace"))
+    if response.status not in STORED_STATUSES:
+        raise UnexpectedResponseError(f"{response.status}: {response.body[:500].decode(errors='replace')}")
+    return response
 
 
 def message_id(number: int) -> str:
@@ -160,11 +162,16 @@ def message_id(number: int) -> str:
     return f"m-{number}"
 
 
-class Pair:
+class WriteReadClient:
     """A connection to the leader for writes, and one to any node for reads right after them."""
 
     def __init__(
-        self, leader: Connection, reader: Connection, system: System, session_id: str, turns: Iterator[Turn]
+        self,
+        leader: HttpConnection,
+        reader: HttpConnection,
+        system: SystemUnderTest,
+        session_id: str,
+        turns: Iterator[Turn],
     ) -> None:
         self._leader = leader
         self._reader = reader
@@ -175,68 +182,70 @@ class Pair:
     @classmethod
     @asynccontextmanager
     async def connected(
-        cls, leader_port: int, reader_port: int, system: System, turns: Iterator[Turn]
+        cls, leader_port: int, reader_port: int, system: SystemUnderTest, turns: Iterator[Turn]
     ) -> AsyncIterator[Self]:
         """Connect, and write the first of `turns`; each measured read is preceded by a write of the next one."""
-        async with Connection.to(leader_port) as leader, Connection.to(reader_port) as reader:
+        async with HttpConnection.connect(leader_port) as leader, HttpConnection.connect(reader_port) as reader:
             pair = cls(leader, reader, system, f"reads-{reader_port}", turns)
-            number, _ = await pair._write()
-            await pair._time(system.read(pair._session_id, number, linearizable=True))
+            number, _ = await pair._write_next()
+            await pair._time_read(system.build_read_request(pair._session_id, number, linearizable=True))
             yield pair
 
-    async def count_missed(self, count: int) -> int:
+    async def count_stale_reads(self, count: int) -> int:
         """Read from the node's local state right after each write; return how many writes were missing."""
         missed = 0
         for _ in range(count):
-            number, _ = await self._write()
-            answer = await self._reader.ask(self._system.read(self._session_id, number, linearizable=False))
-            missed += self._system.is_missing(answer)
+            number, _ = await self._write_next()
+            response = await self._reader.send(
+                self._system.build_read_request(self._session_id, number, linearizable=False)
+            )
+            missed += self._system.is_missing(response)
         return missed
 
     async def time_local(self, count: int) -> Timing:
         """After each write, read the first message from the node's local state."""
-        request = self._system.read(self._session_id, 0, linearizable=False)
-        return await self._time_all(count, lambda _number, _stored: request)
+        request = self._system.build_read_request(self._session_id, 0, linearizable=False)
+        return await self._time_reads_after_writes(count, lambda _number, _stored: request)
 
     async def time_linearizable(self, count: int) -> Timing:
         """Read each write with a linearizable read, as another client has to."""
-        return await self._time_all(
-            count, lambda number, _stored: self._system.read(self._session_id, number, linearizable=True)
+        return await self._time_reads_after_writes(
+            count, lambda number, _stored: self._system.build_read_request(self._session_id, number, linearizable=True)
         )
 
     async def time_after_writes(self, count: int) -> Timing:
         """Read each write as its writer does, which knows the log index."""
-        return await self._time_all(
-            count, lambda number, stored: self._system.read_after(self._session_id, number, stored)
+        return await self._time_reads_after_writes(
+            count, lambda number, stored: self._system.build_read_own_write_request(self._session_id, number, stored)
         )
 
-    async def _time_all(self, count: int, request: Callable[[int, Answer], bytes]) -> Timing:
-        latencies_s = [await self._time(request(*await self._write())) for _ in range(count)]
+    async def _time_reads_after_writes(self, count: int, request: Callable[[int, HttpResponse], bytes]) -> Timing:
+        latencies_s = [await self._time_read(request(*await self._write_next())) for _ in range(count)]
         return Timing(latencies_s, sum(latencies_s))
 
-    async def _write(self) -> tuple[int, Answer]:
+    async def _write_next(self) -> tuple[int, HttpResponse]:
         number, turn = next(self._turns)
-        request = self._system.write(self._session_id, number, {"id": message_id(number), **turn})
-        return number, _check_stored(await self._leader.ask(request))
+        request = self._system.build_write_request(self._session_id, number, {"id": message_id(number), **turn})
+        return number, _check_stored(await self._leader.send(request))
 
-    async def _time(self, request: bytes) -> float:
+    async def _time_read(self, request: bytes) -> float:
         started_s = time.perf_counter()
-        answer = await self._reader.ask(request)
+        response = await self._reader.send(request)
         latency_s = time.perf_counter() - started_s
-        if answer.status in MOVED_STATUSES:
-            raise LeaderMovedError(answer.body[:500].decode(errors="replace"))
-        if answer.status != READ_STATUS or self._system.is_missing(answer):
-            raise WrongAnswerError(f"a read missed a write: {answer.status}: {answer.body[:500]!r}")
+        if response.status in MOVED_STATUSES:
+            raise LeaderMovedError(response.body[:500].decode(errors="replace"))
+        if response.status != READ_STATUS or self._system.is_missing(response):
+            raise UnexpectedResponseError(f"a read missed a write: {response.status}: {response.body[:500]!r}")
         return latency_s
 
 
 async def measure_idle(pids: Sequence[int], seconds: float) -> list[float]:
     """Return how much of a core each process uses while it gets no requests, in percent."""
-    before_s = [_cpu_s(pid) for pid in pids]
+    before_s = [_read_cpu_time_s(pid) for pid in pids]
     started_s = time.perf_counter()
     await asyncio.sleep(seconds)
     waited_s = time.perf_counter() - started_s
-    return [100 * (_cpu_s(pid) - start_s) / waited_s for pid, start_s in zip(pids, before_s, strict=True)]
+    return [100 * (_read_cpu_time_s(pid) - start_s) / waited_s for pid, start_s in zip(pids, before_s, strict=True)]
 
 
 def resident_mb(pid: int) -> float:
@@ -245,7 +254,7 @@ def resident_mb(pid: int) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
-def _cpu_s(pid: int) -> float:
+def _read_cpu_time_s(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     user_ticks, system_ticks = int(fields[11]), int(fields[12])
     return (user_ticks + system_ticks) / CLOCK_TICKS

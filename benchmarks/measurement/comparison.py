@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result
+from benchmarks.measurement.timing import BenchmarkResult
 
 OURS, THEIRS = "engram", "etcd"
 
@@ -19,10 +19,10 @@ class Round(msgspec.Struct, kw_only=True):
     number: int
     leader_changes: int = 0
     """How often the leader changed during a measurement, which was then repeated."""
-    results: Sequence[Result]
+    results: Sequence[BenchmarkResult]
 
 
-class Compared(msgspec.Struct, kw_only=True, omit_defaults=True):
+class MetricComparison(msgspec.Struct, kw_only=True, omit_defaults=True):
     """One number of both systems; the ratio is ours divided by theirs."""
 
     question: str
@@ -42,7 +42,7 @@ class _Quantity(NamedTuple):
     """A number that a line of a round may have."""
 
     unit: str
-    of: Callable[[Result], float | None]
+    extract: Callable[[BenchmarkResult], float | None]
 
 
 _QUANTITIES = (
@@ -56,53 +56,53 @@ _QUANTITIES = (
 _COLUMNS = ("per s", "p50 ms", "p99 ms")
 
 
-def compare(rounds: Sequence[Round]) -> list[Compared]:
+def compare_rounds(rounds: Sequence[Round]) -> list[MetricComparison]:
     """Return each number that a round of ours has, in the order of its lines."""
-    first = next(done for done in rounds if done.system == OURS)
+    first = next(round_result for round_result in rounds if round_result.system == OURS)
     return [
-        _compared(rounds, line, quantity)
+        _compare_metric(rounds, line, quantity)
         for line in first.results
         for quantity in _QUANTITIES
-        if quantity.of(line) is not None
+        if quantity.extract(line) is not None
     ]
 
 
-def _compared(rounds: Sequence[Round], line: Result, quantity: _Quantity) -> Compared:
-    ours, theirs = (_values(rounds, system, line, quantity) for system in (OURS, THEIRS))
+def _compare_metric(rounds: Sequence[Round], line: BenchmarkResult, quantity: _Quantity) -> MetricComparison:
+    ours, theirs = (_collect_values(rounds, system, line, quantity) for system in (OURS, THEIRS))
     ratios = [own / other for own, other in zip(ours, theirs, strict=False) if other]
-    return Compared(
+    return MetricComparison(
         question=line.question,
         case=line.case,
         unit=quantity.unit or line.unit,
-        ours=_rounded(median(ours)),
-        ours_lowest=_rounded(min(ours)),
-        ours_highest=_rounded(max(ours)),
-        theirs=_rounded(median(theirs)) if theirs else None,
-        ratio=_rounded(median(ratios)) if ratios else None,
+        ours=_round_significant(median(ours)),
+        ours_lowest=_round_significant(min(ours)),
+        ours_highest=_round_significant(max(ours)),
+        theirs=_round_significant(median(theirs)) if theirs else None,
+        ratio=_round_significant(median(ratios)) if ratios else None,
     )
 
 
-def _values(rounds: Sequence[Round], system: str, line: Result, quantity: _Quantity) -> list[float]:
-    found = [
-        quantity.of(result)
-        for done in rounds
-        if done.system == system
-        for result in done.results
+def _collect_values(rounds: Sequence[Round], system: str, line: BenchmarkResult, quantity: _Quantity) -> list[float]:
+    values = [
+        quantity.extract(result)
+        for round_result in rounds
+        if round_result.system == system
+        for result in round_result.results
         if (result.question, result.case) == (line.question, line.case)
     ]
-    return [value for value in found if value is not None]
+    return [value for value in values if value is not None]
 
 
-def _rounded(value: float) -> float:
+def _round_significant(value: float) -> float:
     return float(f"{value:.4g}")
 
 
-def show(comparison: Sequence[Compared]) -> Table:
+def build_comparison_table(comparison: Sequence[MetricComparison]) -> Table:
     """Return the table of a comparison, with a row for each line of the rounds; each cell has ours, theirs and the ratio."""
     cells: dict[tuple[str, str], dict[str, str]] = {}
     for line in comparison:
         is_named = line.unit in _COLUMNS
-        text = _cell(line) if is_named else f"{_cell(line)} {line.unit}"
+        text = _format_cell(line) if is_named else f"{_format_cell(line)} {line.unit}"
         cells.setdefault((line.question, line.case), {})[line.unit if is_named else "value"] = text
     table = Table("", *_COLUMNS, "value", title=f"{OURS} | {THEIRS} = ratio; medians of the rounds")
     for (question, case), row in cells.items():
@@ -110,12 +110,12 @@ def show(comparison: Sequence[Compared]) -> Table:
     return table
 
 
-def _cell(line: Compared) -> str:
+def _format_cell(line: MetricComparison) -> str:
     if line.theirs is None:
-        return _number(line.ours)
+        return _format_number(line.ours)
     ratio = "" if line.ratio is None else f" = {line.ratio:.2f}"
-    return f"{_number(line.ours)} | {_number(line.theirs)}{ratio}"
+    return f"{_format_number(line.ours)} | {_format_number(line.theirs)}{ratio}"
 
 
-def _number(value: float) -> str:
+def _format_number(value: float) -> str:
     return f"{value:,.0f}" if value >= 1000 else f"{value:.3g}"  # noqa: PLR2004

@@ -15,7 +15,7 @@ IDLE_SHARE = 0.04
 IDLE_S_MAX = 60.0
 
 
-def processor_s(pid: int) -> float:
+def cpu_time_s(pid: int) -> float:
     """Return the processor time that a process and its threads have used, from its CPU-time clock."""
     clock = ctypes.c_int()
     if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
@@ -23,7 +23,7 @@ def processor_s(pid: int) -> float:
     return time.clock_gettime(clock.value)
 
 
-def waits(pid: int) -> int:
+def count_context_switches(pid: int) -> int:
     """Return how often the threads of a process have waited for something: the network, the disk, or one another."""
     word = "voluntary_ctxt_switches:"
     statuses = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/status")]
@@ -33,17 +33,17 @@ def waits(pid: int) -> int:
 def wait_idle(server: ServerProcess, *, seconds_max: float = IDLE_S_MAX) -> None:
     """Wait until a server has finished the background work of a start or a write, which would else be counted for the next request."""
     for _ in range(int(seconds_max / IDLE_S)):
-        before_s = _group_s(server.pid)
+        before_s = _group_cpu_time_s(server.pid)
         time.sleep(IDLE_S)
-        if _group_s(server.pid) - before_s < IDLE_SHARE * IDLE_S:
+        if _group_cpu_time_s(server.pid) - before_s < IDLE_SHARE * IDLE_S:
             return
 
 
-def _group_s(leader: int) -> float:
+def _group_cpu_time_s(leader: int) -> float:
     """Return the processor time of a server and the processes that it started, without those that have ended."""
     total_s = 0.0
     for entry in Path("/proc").iterdir():
         with suppress(OSError):  # it has just ended
             if entry.name.isdecimal() and os.getpgid(int(entry.name)) == leader:
-                total_s += processor_s(int(entry.name))
+                total_s += cpu_time_s(int(entry.name))
     return total_s

@@ -13,13 +13,13 @@ from urllib.parse import quote
 import msgspec
 
 HEAD_END = b"\r\n\r\n"
-LENGTH = b"\r\ncontent-length:"
-CHUNKED = b"\r\ntransfer-encoding: chunked\r\n"
-LAST = b"\r\nconnection: close\r\n"
+CONTENT_LENGTH_HEADER = b"\r\ncontent-length:"
+CHUNKED_HEADER = b"\r\ntransfer-encoding: chunked\r\n"
+CONNECTION_CLOSE_HEADER = b"\r\nconnection: close\r\n"
 NO_HEADERS: Mapping[str, str] = {}
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     """A response: `body` as it came."""
 
     status: int
@@ -42,17 +42,17 @@ def session_path(session_id: str, rest: str = "") -> str:
     return f"/sessions/{quote(session_id, safe='')}{rest}"
 
 
-class Connection(asyncio.Protocol):
+class HttpConnection(asyncio.Protocol):
     """A connection to one server."""
 
     def __init__(self) -> None:
         self._transport: asyncio.Transport | None = None
-        self._answer: asyncio.Future[Answer] | None = None
+        self._pending_response: asyncio.Future[HttpResponse] | None = None
         self._received = bytearray()
 
     @classmethod
     @asynccontextmanager
-    async def to(cls, port: int) -> AsyncIterator[Self]:
+    async def connect(cls, port: int) -> AsyncIterator[Self]:
         """Connect to 127.0.0.1, and close the connection at the end.
 
         Raises:
@@ -79,7 +79,7 @@ class Connection(asyncio.Protocol):
         """Whether another request can be sent; not after an answer with `Connection: close`."""
         return self._transport is not None and not self._transport.is_closing()
 
-    async def ask(self, request: bytes) -> Answer:
+    async def send(self, request: bytes) -> HttpResponse:
         """Send `request` and return its answer.
 
         Raises:
@@ -87,9 +87,9 @@ class Connection(asyncio.Protocol):
         """
         if self._transport is None or not self.is_open:
             raise ConnectionResetError("the connection is closed")
-        self._answer = asyncio.get_running_loop().create_future()
+        self._pending_response = asyncio.get_running_loop().create_future()
         self._transport.write(request)
-        return await self._answer
+        return await self._pending_response
 
     def close(self) -> None:
         """Close the connection."""
@@ -101,39 +101,39 @@ class Connection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._received += data
-        answer = _parse(self._received)
-        if answer is not None and self._answer is not None and not self._answer.done():
+        response = _parse_response(self._received)
+        if response is not None and self._pending_response is not None and not self._pending_response.done():
             self._received.clear()
-            self._answer.set_result(answer)
-            if LAST in answer.head.lower():
+            self._pending_response.set_result(response)
+            if CONNECTION_CLOSE_HEADER in response.head.lower():
                 self.close()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
         reason = f": {exc}" if exc else ""
-        if self._answer is not None and not self._answer.done():
-            self._answer.set_exception(ConnectionResetError(f"the server hung up{reason}"))
+        if self._pending_response is not None and not self._pending_response.done():
+            self._pending_response.set_exception(ConnectionResetError(f"the server hung up{reason}"))
 
 
-def _parse(received: bytearray) -> Answer | None:
+def _parse_response(received: bytearray) -> HttpResponse | None:
     """Return the answer; None until it is complete."""
     end = received.find(HEAD_END)
     if end < 0:
         return None
     head = bytes(received[: end + 2])
-    body = _body(received, head.lower(), end + len(HEAD_END))
-    return None if body is None else Answer(int(head[9:12]), head, body)
+    body = _parse_body(received, head.lower(), end + len(HEAD_END))
+    return None if body is None else HttpResponse(int(head[9:12]), head, body)
 
 
-def _body(received: bytearray, head: bytes, start: int) -> bytes | None:
-    at = head.find(LENGTH)
-    if at < 0 and CHUNKED in head:
-        return _chunks(received, start)
-    length = int(head[at + len(LENGTH) : head.index(b"\r\n", at + 2)]) if at >= 0 else 0
+def _parse_body(received: bytearray, head: bytes, start: int) -> bytes | None:
+    at = head.find(CONTENT_LENGTH_HEADER)
+    if at < 0 and CHUNKED_HEADER in head:
+        return _decode_chunks(received, start)
+    length = int(head[at + len(CONTENT_LENGTH_HEADER) : head.index(b"\r\n", at + 2)]) if at >= 0 else 0
     return None if len(received) < start + length else bytes(received[start : start + length])
 
 
-def _chunks(received: bytearray, start: int) -> bytes | None:
+def _decode_chunks(received: bytearray, start: int) -> bytes | None:
     """Decode a body with chunked transfer encoding; None until it is complete."""
     body = bytearray()
     while (end := received.find(b"\r\n", start)) >= 0:

@@ -24,7 +24,7 @@ DAY_MESSAGES = 40
 FIRST_DAY = datetime(2026, 1, 5, 9, tzinfo=UTC)
 
 
-class Conversations:
+class ConversationGenerator:
     """Texts and queries; the same seed gives the same ones."""
 
     def __init__(self, seed: int) -> None:

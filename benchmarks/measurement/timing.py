@@ -25,7 +25,7 @@ class Timing(NamedTuple):
         return 1000 * ranked[max(0, math.ceil(share * len(ranked)) - 1)]
 
 
-class Result(msgspec.Struct, kw_only=True, omit_defaults=True):
+class BenchmarkResult(msgspec.Struct, kw_only=True, omit_defaults=True):
     """One line of the table."""
 
     question: str
@@ -40,9 +40,9 @@ class Result(msgspec.Struct, kw_only=True, omit_defaults=True):
     unit: str = ""
 
 
-def summarize(question: str, case: str, timing: Timing, *, items: int = 1) -> Result:
+def summarize_timing(question: str, case: str, timing: Timing, *, items: int = 1) -> BenchmarkResult:
     """Return the line for `timing`, whose every request carried `items` things."""
-    return Result(
+    return BenchmarkResult(
         question=question,
         case=case,
         requests=len(timing.latencies_s),

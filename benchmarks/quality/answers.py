@@ -5,7 +5,7 @@ import json
 import os
 import time
 
-from benchmarks.quality.client import Http, RefusedError
+from benchmarks.quality.client import HttpClient, ServerError
 from benchmarks.quality.options import PUBLIC_LLM_URL
 
 TRIES_MAX = 5
@@ -23,7 +23,7 @@ Question: {question}
 Answer:"""
 
 
-class Answerer:
+class LlmAnswerer:
     """A language model behind any server that speaks OpenAI's chat protocol."""
 
     def __init__(self, options: argparse.Namespace) -> None:
@@ -34,11 +34,11 @@ class Answerer:
         """
         key = os.environ.get(options.llm_api_key_env, "")
         if not key and options.llm_base_url == PUBLIC_LLM_URL:
-            raise RefusedError(
+            raise ServerError(
                 f"{options.llm_api_key_env} is not set: set it, name another variable with --llm-api-key-env, or a "
                 "server that needs no key with --llm-base-url"
             )
-        self._http = Http(options.llm_base_url, options.timeout_secs)
+        self._http = HttpClient(options.llm_base_url, options.timeout_secs)
         self._headers = {"Authorization": f"Bearer {key}"} if key else {}
         self._model = options.llm_model
 
@@ -53,21 +53,21 @@ class Answerer:
             RefusedError: There is none, even after retries.
         """
         prompt = PROMPT.format(context=context, question=question)
-        asked = {"model": self._model, "temperature": 0, "messages": [{"role": "user", "content": prompt}]}
+        request = {"model": self._model, "temperature": 0, "messages": [{"role": "user", "content": prompt}]}
         wait_s = WAIT_S
         for tries_left in reversed(range(TRIES_MAX)):
-            status, body = self._http.send("POST", "/chat/completions", asked, self._headers)
+            status, body = self._http.send("POST", "/chat/completions", request, self._headers)
             if status == OK:
-                return _text(body)
+                return _parse_completion(body)
             if not tries_left or (status != BUSY and status < FAILED):
-                raise RefusedError(f"the language model answered {status}: {body[:300].decode(errors='replace')}")
+                raise ServerError(f"the language model answered {status}: {body[:300].decode(errors='replace')}")
             time.sleep(wait_s)
             wait_s *= 2
         raise AssertionError("the last try returns or raises")
 
 
-def _text(body: bytes) -> str:
+def _parse_completion(body: bytes) -> str:
     try:
         return str(json.loads(body)["choices"][0]["message"]["content"] or "").strip()
     except (ValueError, KeyError, IndexError, TypeError):
-        raise RefusedError(f"the language model sent no answer: {body[:300].decode(errors='replace')}") from None
+        raise ServerError(f"the language model sent no answer: {body[:300].decode(errors='replace')}") from None

@@ -31,7 +31,7 @@ RSS_GAUGE = "process_resident_memory_bytes"
 OK, NO_CONTENT, REDIRECT, UNAVAILABLE = 200, 204, 307, 503
 
 
-class RefusedError(Exception):
+class ServerError(Exception):
     """The server refused a request, or did not answer; the message has the reason."""
 
 
@@ -43,10 +43,10 @@ class Message(NamedTuple):
     content: str
     timestamp: str | None
 
-    def body(self) -> dict[str, str]:
+    def to_json(self) -> dict[str, str]:
         """Return the message as an object for JSON."""
-        said = {"id": self.message_id, "role": self.role, "content": self.content}
-        return said if self.timestamp is None else {**said, "timestamp": self.timestamp}
+        fields = {"id": self.message_id, "role": self.role, "content": self.content}
+        return fields if self.timestamp is None else {**fields, "timestamp": self.timestamp}
 
 
 class Hit(NamedTuple):
@@ -68,7 +68,7 @@ class Context(NamedTuple):
     """Tokens of the memories alone."""
 
 
-class Http:
+class HttpClient:
     """Requests to one server, over one connection that is kept."""
 
     def __init__(self, url: str, timeout_s: float) -> None:
@@ -85,21 +85,21 @@ class Http:
             RefusedError: There is no answer.
         """
         data = None if body is None else json.dumps(body).encode()
-        sent = {**({} if data is None else {"Content-Type": "application/json"}), **(headers or {})}
+        all_headers = {**({} if data is None else {"Content-Type": "application/json"}), **(headers or {})}
         is_new = self._connection is None
         try:
-            return self._send(method, path, data, sent)
+            return self._send(method, path, data, all_headers)
         except (OSError, http.client.HTTPException) as error:
             self.close()
             if is_new:
-                raise RefusedError(f"{self._url} cannot be reached: {_reason(error)}") from None
+                raise ServerError(f"{self._url} cannot be reached: {_describe_error(error)}") from None
         try:
-            return self._send(method, path, data, sent)  # the server had closed the idle connection
+            return self._send(method, path, data, all_headers)  # the server had closed the idle connection
         except (OSError, http.client.HTTPException) as error:
             self.close()
-            raise RefusedError(f"{self._url} does not answer: {_reason(error)}") from None
+            raise ServerError(f"{self._url} does not answer: {_describe_error(error)}") from None
 
-    def move(self, url: str) -> None:
+    def switch_url(self, url: str) -> None:
         """Send everything to another server from now on."""
         self.close()
         self._url = url
@@ -116,18 +116,18 @@ class Http:
             kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
             self._connection = kind(parts.hostname or "", parts.port, timeout=self._timeout_s)
         self._connection.request(method, parts.path + path, data, dict(headers))
-        answer = self._connection.getresponse()
-        body = answer.read()
-        if answer.status == REDIRECT:
-            return answer.status, (answer.headers["Location"] or "").encode()
-        return answer.status, body
+        response = self._connection.getresponse()
+        body = response.read()
+        if response.status == REDIRECT:
+            return response.status, (response.headers["Location"] or "").encode()
+        return response.status, body
 
 
-class Memory:
+class MemoryClient:
     """A memory server."""
 
     def __init__(self, url: str, timeout_s: float) -> None:
-        self._http = Http(url, timeout_s)
+        self._http = HttpClient(url, timeout_s)
         self.url = url
 
     def close(self) -> None:
@@ -137,58 +137,60 @@ class Memory:
     def open_session(self, session_id: str, user_id: str | None = None) -> str:
         """Return an empty session's id: this one, or another if the server makes its own."""
         self.delete_session(session_id)  # of a run that was killed
-        asked = {"session_id": session_id, **({} if user_id is None else {"user_id": user_id})}
-        return str(json.loads(self._ask("POST", "/sessions", asked))["session_id"])
+        params = {"session_id": session_id, **({} if user_id is None else {"user_id": user_id})}
+        return str(json.loads(self._request("POST", "/sessions", params))["session_id"])
 
     def delete_session(self, session_id: str) -> None:
         """Delete a session, if it exists."""
-        self._ask("DELETE", _path(session_id))
+        self._request("DELETE", _session_path(session_id))
 
     def write(self, session_id: str, messages: Sequence[Message]) -> None:
         """Write messages in batches; each is a request of its own."""
-        for batch in _batches(messages):
-            self._ask("POST", _path(session_id, "/messages"), {"messages": [message.body() for message in batch]})
+        for batch in _split_into_batches(messages):
+            self._request(
+                "POST", _session_path(session_id, "/messages"), {"messages": [message.to_json() for message in batch]}
+            )
 
     def write_one(self, session_id: str, message: Message) -> None:
         """Write one message in a request of its own."""
-        self._ask("POST", _path(session_id, "/messages"), message.body())
+        self._request("POST", _session_path(session_id, "/messages"), message.to_json())
 
     def search(self, session_id: str, query: str, top_k: int, now: str | None) -> list[Hit]:
         """Return what is found, best first."""
-        asked = {"query": query, "top_k": top_k, **({} if now is None else {"now": now})}
-        found = json.loads(self._ask("POST", _path(session_id, "/search"), asked))["results"]
-        return [Hit(hit.get("id"), hit["text"], float(hit["score"])) for hit in found]
+        params = {"query": query, "top_k": top_k, **({} if now is None else {"now": now})}
+        hits = json.loads(self._request("POST", _session_path(session_id, "/search"), params))["results"]
+        return [Hit(hit.get("id"), hit["text"], float(hit["score"])) for hit in hits]
 
     def context(self, session_id: str, query: str, max_tokens: int, now: str | None) -> Context:
         """Return the context for a question."""
-        asked = {"query": query, "max_tokens": max_tokens, **({} if now is None else {"now": now})}
-        given = json.loads(self._ask("GET", _path(session_id, f"/context?{urlencode(asked)}")))
-        memories = [part["tokens"] for part in given.get("sections", ()) if part["name"] == "memories"]
-        return Context(str(given["context"]), _message_ids(given), int(given.get("tokens", 0)), sum(memories))
+        params = {"query": query, "max_tokens": max_tokens, **({} if now is None else {"now": now})}
+        response = json.loads(self._request("GET", _session_path(session_id, f"/context?{urlencode(params)}")))
+        memories = [part["tokens"] for part in response.get("sections", ()) if part["name"] == "memories"]
+        return Context(str(response["context"]), _message_ids(response), int(response.get("tokens", 0)), sum(memories))
 
-    def gauge(self, name: str) -> float:
+    def read_gauge(self, name: str) -> float:
         """Return the value of a gauge in `/metrics`.
 
         Raises:
             RefusedError: It has no such gauge.
         """
-        for line in self._ask("GET", "/metrics").decode().splitlines():
+        for line in self._request("GET", "/metrics").decode().splitlines():
             parts = line.split()
             if line.startswith(name) and len(parts) == 2:  # noqa: PLR2004 - a name and a value
                 return float(parts[1])
-        raise RefusedError(f"{self.url}/metrics has no gauge {name}: name one with --queue-metric-name")
+        raise ServerError(f"{self.url}/metrics has no gauge {name}: name one with --queue-metric-name")
 
     def rss_mb(self) -> float | None:
         """Return the memory that the server has resident, in 10**6 bytes; None if `/metrics` does not say."""
         try:
-            return round(self.gauge(RSS_GAUGE) / 1e6, 1)
-        except RefusedError:
+            return round(self.read_gauge(RSS_GAUGE) / 1e6, 1)
+        except ServerError:
             return None
 
-    def embedder(self) -> str:
+    def embedder_name(self) -> str:
         """Return the name of the model that the server embeds with; empty if `/metrics` does not say."""
-        found = EMBEDDER_COUNT.findall(self._ask("GET", "/metrics").decode())
-        return ", ".join(dict.fromkeys(found))
+        models = EMBEDDER_COUNT.findall(self._request("GET", "/metrics").decode())
+        return ", ".join(dict.fromkeys(models))
 
     def wait_until_healthy(self, timeout_s: float) -> None:
         """Wait until the server is healthy.
@@ -202,10 +204,10 @@ class Memory:
                 if self._http.send("GET", "/health")[0] == OK:
                     return
                 problem = "is not healthy"
-            except RefusedError as error:
+            except ServerError as error:
                 problem = str(error)
             if time.perf_counter() > until_s:
-                raise RefusedError(f"no healthy server at {self.url} after {timeout_s:g} s: {problem}")
+                raise ServerError(f"no healthy server at {self.url} after {timeout_s:g} s: {problem}")
             time.sleep(0.1)
 
     def wait_until_embedded(self, gauge: str, *, timeout_s: float, settle_s: float | None, poll_s: float) -> None:
@@ -221,7 +223,7 @@ class Memory:
         settled_from_s: float | None = None
         need_s = 0.0 if settle_s is None else settle_s
         while True:
-            waiting = self.gauge(gauge)
+            waiting = self.read_gauge(gauge)
             now_s = time.perf_counter()
             if waiting > 0:
                 settled_from_s = None
@@ -231,35 +233,37 @@ class Memory:
                 if now_s - settled_from_s >= need_s:
                     return
             if now_s > until_s:
-                raise RefusedError(f"{waiting:g} messages still wait for a vector after {timeout_s:g} s")
+                raise ServerError(f"{waiting:g} messages still wait for a vector after {timeout_s:g} s")
             time.sleep(poll_s)
 
-    def _ask(self, method: str, path: str, body: Json = None) -> bytes:
+    def _request(self, method: str, path: str, body: Json = None) -> bytes:
         wait_s = WAIT_S
         for tries_left in reversed(range(TRIES_MAX)):
-            status, answer = self._http.send(method, path, body)
+            status, response = self._http.send(method, path, body)
             if status in {OK, NO_CONTENT}:
-                return answer
+                return response
             if status not in {REDIRECT, UNAVAILABLE} or not tries_left:
-                raise RefusedError(f"{method} {path.partition('?')[0]} was answered with {status}: {_detail(answer)}")
+                raise ServerError(
+                    f"{method} {path.partition('?')[0]} was answered with {status}: {_parse_error_detail(response)}"
+                )
             if status == REDIRECT:
-                leader = urlsplit(answer.decode())
-                self._http.move(f"{leader.scheme}://{leader.netloc}")
+                leader = urlsplit(response.decode())
+                self._http.switch_url(f"{leader.scheme}://{leader.netloc}")
             else:
                 time.sleep(wait_s)
                 wait_s = min(2 * wait_s, WAIT_S_MAX)
         raise AssertionError("the last try returns or raises")
 
 
-def _message_ids(given: Json) -> frozenset[str] | None:
-    if "sections" not in given:
+def _message_ids(response: Json) -> frozenset[str] | None:
+    if "sections" not in response:
         return None
     return frozenset(
-        item["id"] for part in given["sections"] if part["name"] in MESSAGE_SECTIONS for item in part["items"]
+        item["id"] for part in response["sections"] if part["name"] in MESSAGE_SECTIONS for item in part["items"]
     )
 
 
-def _batches(messages: Sequence[Message]) -> Iterator[Sequence[Message]]:
+def _split_into_batches(messages: Sequence[Message]) -> Iterator[Sequence[Message]]:
     batch: list[Message] = []
     for message in messages:
         characters = sum(len(one.content) for one in batch) + len(message.content)
@@ -271,17 +275,17 @@ def _batches(messages: Sequence[Message]) -> Iterator[Sequence[Message]]:
         yield batch
 
 
-def _path(session_id: str, rest: str = "") -> str:
+def _session_path(session_id: str, rest: str = "") -> str:
     return f"/sessions/{quote(session_id, safe='')}{rest}"
 
 
-def _reason(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     return str(error) or type(error).__name__
 
 
-def _detail(answer: bytes) -> str:
+def _parse_error_detail(response: bytes) -> str:
     """Return the detail in the body of an error."""
     try:
-        return str(json.loads(answer)["detail"])
+        return str(json.loads(response)["detail"])
     except (ValueError, KeyError, TypeError):
-        return answer[:300].decode(errors="replace")
+        return response[:300].decode(errors="replace")

@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from benchmarks.recall.datasets import STEP, corrected_evidence, locomo_time, longmemeval_time
+from benchmarks.recall.datasets import STEP, corrected_evidence, parse_locomo_time, parse_longmemeval_time
 
 Json = Any
 
@@ -22,7 +22,7 @@ LOCOMO_KINDS = {1: "multi-hop", 2: "temporal", 3: "open-domain", 4: "single-hop"
 OPENERS: Mapping[str, Callable[..., Any]] = {".xz": lzma.open, ".gz": gzip.open}
 
 
-class WrongDataError(Exception):
+class InvalidDatasetError(Exception):
     """A file of a data set is not what it should be; the message says which, where, and how."""
 
 
@@ -36,7 +36,7 @@ class Turn(NamedTuple):
     session: str
 
 
-class Asked(NamedTuple):
+class BenchmarkQuestion(NamedTuple):
     """A question about a conversation, and what answers it: turns, sessions, or (in QA) a text."""
 
     question_id: str
@@ -49,7 +49,7 @@ class Asked(NamedTuple):
     is_abstention: bool = False
     """There is no answer in the conversation."""
     tier: str = ""
-    place: tuple[str, str, int] | None = None
+    location: tuple[str, str, int] | None = None
     """BEAM only: the conversation, the group, and the position in that group, in the file that its evaluator reads."""
 
 
@@ -58,7 +58,7 @@ class Haystack(NamedTuple):
 
     name: str
     turns: Sequence[Turn]
-    questions: Sequence[Asked]
+    questions: Sequence[BenchmarkQuestion]
 
 
 def read_json(path: Path) -> Json:
@@ -71,23 +71,25 @@ def read_json(path: Path) -> Json:
         with OPENERS.get(path.suffix, open)(path, "rt", encoding="utf-8") as file:
             return json.load(file)
     except OSError as error:
-        raise WrongDataError(f"cannot read {path}: {error.strerror or error}") from None
+        raise InvalidDatasetError(f"cannot read {path}: {error.strerror or error}") from None
     except (ValueError, lzma.LZMAError, EOFError) as error:
-        raise WrongDataError(f"{path} is not valid JSON: {error}") from None
+        raise InvalidDatasetError(f"{path} is not valid JSON: {error}") from None
 
 
-def field(entry: Json, name: str, kind: type, where: str) -> Json:
+def require_field(entry: Json, name: str, kind: type, where: str) -> Json:
     """Return a field of an object.
 
     Raises:
         WrongDataError: It is not there, or not of that kind.
     """
     if not isinstance(entry, dict):
-        raise WrongDataError(f"{where} is {_called(entry)}; an object was expected")
+        raise InvalidDatasetError(f"{where} is {_describe_value_type(entry)}; an object was expected")
     if name not in entry:
-        raise WrongDataError(f"{where} has no {name}; it has {', '.join(sorted(entry)) or 'nothing'}")
+        raise InvalidDatasetError(f"{where} has no {name}; it has {', '.join(sorted(entry)) or 'nothing'}")
     if not isinstance(entry[name], kind):
-        raise WrongDataError(f"{where}: {name} is {_called(entry[name])}; {_kind(kind)} was expected")
+        raise InvalidDatasetError(
+            f"{where}: {name} is {_describe_value_type(entry[name])}; {_describe_type(kind)} was expected"
+        )
     return entry[name]
 
 
@@ -99,8 +101,10 @@ def load_longmemeval(path: Path) -> list[Haystack]:
     """
     data = read_json(path)
     if not isinstance(data, list):
-        raise WrongDataError(f"{path} holds {_called(data)}; LongMemEval is a list of questions")
-    return [_longmemeval(entry, f"question {place} of {path.name}") for place, entry in enumerate(data, 1)]
+        raise InvalidDatasetError(f"{path} holds {_describe_value_type(data)}; LongMemEval is a list of questions")
+    return [
+        _parse_longmemeval_entry(entry, f"question {position} of {path.name}") for position, entry in enumerate(data, 1)
+    ]
 
 
 def load_locomo(path: Path, audit: Path | None, categories: frozenset[int]) -> list[Haystack]:
@@ -114,96 +118,98 @@ def load_locomo(path: Path, audit: Path | None, categories: frozenset[int]) -> l
     data = read_json(path)
     errors = [] if audit is None else read_json(audit)
     if not isinstance(data, list):
-        raise WrongDataError(f"{path} holds {_called(data)}; LoCoMo is a list of conversations")
-    return [_locomo(entry, errors, categories, place, path.name) for place, entry in enumerate(data, 1)]
+        raise InvalidDatasetError(f"{path} holds {_describe_value_type(data)}; LoCoMo is a list of conversations")
+    return [
+        _parse_locomo_entry(entry, errors, categories, position, path.name) for position, entry in enumerate(data, 1)
+    ]
 
 
-def _longmemeval(entry: Json, where: str) -> Haystack:
-    question_id = field(entry, "question_id", str, where)
+def _parse_longmemeval_entry(entry: Json, where: str) -> Haystack:
+    question_id = require_field(entry, "question_id", str, where)
     where = f"{where}, {question_id}"
-    sessions = field(entry, "haystack_sessions", list, where)
-    names = field(entry, "haystack_session_ids", list, where)
-    dates = field(entry, "haystack_dates", list, where)
+    sessions = require_field(entry, "haystack_sessions", list, where)
+    names = require_field(entry, "haystack_session_ids", list, where)
+    dates = require_field(entry, "haystack_dates", list, where)
     if not len(sessions) == len(names) == len(dates):
-        raise WrongDataError(f"{where} has {len(sessions)} sessions, {len(names)} ids and {len(dates)} dates")
-    begins = [_time(longmemeval_time, date, where) for date in dates]
+        raise InvalidDatasetError(f"{where} has {len(sessions)} sessions, {len(names)} ids and {len(dates)} dates")
+    begins = [_parse_time(parse_longmemeval_time, date, where) for date in dates]
     turns: list[Turn] = []
-    right: set[str] = set()
+    gold_turn_ids: set[str] = set()
     for number in sorted(range(len(begins)), key=begins.__getitem__):
-        for place, said in enumerate(sessions[number]):
-            turn_id = f"{number + 1}-{place + 1}"
-            text = field(said, "content", str, f"{where}, turn {turn_id}")
-            role = field(said, "role", str, f"{where}, turn {turn_id}")
+        for position, message in enumerate(sessions[number]):
+            turn_id = f"{number + 1}-{position + 1}"
+            text = require_field(message, "content", str, f"{where}, turn {turn_id}")
+            role = require_field(message, "role", str, f"{where}, turn {turn_id}")
             if text.strip():
-                turns.append(Turn(turn_id, role, text, begins[number] + place * STEP, str(names[number])))
-                right.update([turn_id] if said.get("has_answer") else [])
-    asked = Asked(
+                turns.append(Turn(turn_id, role, text, begins[number] + position * STEP, str(names[number])))
+                gold_turn_ids.update([turn_id] if message.get("has_answer") else [])
+    question = BenchmarkQuestion(
         question_id=question_id,
-        kind=field(entry, "question_type", str, where),
-        text=field(entry, "question", str, where),
+        kind=require_field(entry, "question_type", str, where),
+        text=require_field(entry, "question", str, where),
         answer=str(entry.get("answer", "")),
-        now=_time(longmemeval_time, entry["question_date"], where) if entry.get("question_date") else None,
-        turns=frozenset(right),
-        sessions=frozenset(map(str, field(entry, "answer_session_ids", list, where))),
+        now=_parse_time(parse_longmemeval_time, entry["question_date"], where) if entry.get("question_date") else None,
+        turns=frozenset(gold_turn_ids),
+        sessions=frozenset(map(str, require_field(entry, "answer_session_ids", list, where))),
         is_abstention=question_id.endswith("_abs"),
     )
-    return Haystack(question_id, turns, [asked])
+    return Haystack(question_id, turns, [question])
 
 
-def _locomo(entry: Json, audit: Json, categories: frozenset[int], number: int, file: str) -> Haystack:
+def _parse_locomo_entry(entry: Json, audit: Json, categories: frozenset[int], number: int, file: str) -> Haystack:
     where = f"conversation {number} of {file}"
     name = str(entry.get("sample_id", number)) if isinstance(entry, dict) else str(number)
-    turns = list(_locomo_turns(field(entry, "conversation", dict, where), where))
+    turns = list(_locomo_turns(require_field(entry, "conversation", dict, where), where))
     session_of = {turn.turn_id: turn.session for turn in turns}
     questions = []
-    asked = field(entry, "qa", list, where)
-    for place, one in enumerate(asked):
-        field(one, "question", str, f"{where}, question {place}")
-    corrected = corrected_evidence(asked, audit)
-    for place, one in enumerate(asked):
-        category = field(one, "category", int, f"{where}, question {place}")
-        evidence = " ".join(map(str, corrected.get(place) or one.get("evidence") or []))
-        right = frozenset(found for found in re.findall(r"D\d+:\d+", evidence) if found in session_of)
+    raw_questions = require_field(entry, "qa", list, where)
+    for position, one in enumerate(raw_questions):
+        require_field(one, "question", str, f"{where}, question {position}")
+    corrected = corrected_evidence(raw_questions, audit)
+    for position, one in enumerate(raw_questions):
+        category = require_field(one, "category", int, f"{where}, question {position}")
+        evidence = " ".join(map(str, corrected.get(position) or one.get("evidence") or []))
+        gold_turn_ids = frozenset(turn_id for turn_id in re.findall(r"D\d+:\d+", evidence) if turn_id in session_of)
         if category in categories:
             questions.append(
-                Asked(
-                    question_id=f"{name}:{place}",
+                BenchmarkQuestion(
+                    question_id=f"{name}:{position}",
                     kind=LOCOMO_KINDS.get(category, str(category)),
                     text=one["question"],
                     answer=str(one.get("answer", one.get("adversarial_answer", ""))),
                     now=turns[-1].when if turns else None,
-                    turns=right,
-                    sessions=frozenset(session_of[turn] for turn in right),
+                    turns=gold_turn_ids,
+                    sessions=frozenset(session_of[turn] for turn in gold_turn_ids),
                     is_abstention=LOCOMO_KINDS.get(category) == "adversarial",
                 )
             )
     return Haystack(name, turns, questions)
 
 
-def _locomo_turns(talk: Json, where: str) -> Iterator[Turn]:
+def _locomo_turns(conversation: Json, where: str) -> Iterator[Turn]:
     """Yield the turns of two people, both with the role `user`, and the speaker's name before the text."""
-    for number in sorted(int(key[8:]) for key in talk if re.fullmatch(r"session_\d+", key)):
+    for number in sorted(int(key[8:]) for key in conversation if re.fullmatch(r"session_\d+", key)):
         session = f"session_{number}"
-        begin = _time(locomo_time, field(talk, f"{session}_date_time", str, where), where)
-        for place, said in enumerate(talk[session]):
-            turn_id = field(said, "dia_id", str, f"{where}, {session}")
-            speaker = field(said, "speaker", str, f"{where}, {turn_id}")
-            shared = f" [shares {said['blip_caption']}]" if said.get("blip_caption") else ""
-            text = f"{speaker}: {field(said, 'text', str, f'{where}, {turn_id}')}{shared}"
-            yield Turn(turn_id, "user", text, begin + place * STEP, session)
+        begin = _parse_time(parse_locomo_time, require_field(conversation, f"{session}_date_time", str, where), where)
+        for position, message in enumerate(conversation[session]):
+            turn_id = require_field(message, "dia_id", str, f"{where}, {session}")
+            speaker = require_field(message, "speaker", str, f"{where}, {turn_id}")
+            shared = f" [shares {message['blip_caption']}]" if message.get("blip_caption") else ""
+            text = f"{speaker}: {require_field(message, 'text', str, f'{where}, {turn_id}')}{shared}"
+            yield Turn(turn_id, "user", text, begin + position * STEP, session)
 
 
-def _time(parse: Callable[[str], datetime], text: Json, where: str) -> datetime:
+def _parse_time(parse: Callable[[str], datetime], text: Json, where: str) -> datetime:
     try:
         return parse(text)
     except (TypeError, ValueError):
-        raise WrongDataError(f"{where}: {text!r} is no date of this data set") from None
+        raise InvalidDatasetError(f"{where}: {text!r} is no date of this data set") from None
 
 
-def _called(value: Json) -> str:
-    return _kind(type(value))
+def _describe_value_type(value: Json) -> str:
+    return _describe_type(type(value))
 
 
-def _kind(kind: type) -> str:
+def _describe_type(kind: type) -> str:
     names = {dict: "an object", list: "a list", str: "a string", int: "a number", float: "a number"}
     return names.get(kind, "null" if kind is type(None) else kind.__name__)

@@ -11,15 +11,23 @@ import msgspec
 from rich.console import Console
 
 from benchmarks.quality import plot, servers
-from benchmarks.quality.answers import Answerer
-from benchmarks.quality.client import Memory, RefusedError
-from benchmarks.quality.data import Asked, Haystack, WrongDataError
-from benchmarks.quality.report import Server, markdown, show, summarize
-from benchmarks.quality.results import Answered, Notebook, Retrieved, Same, pretty, replace, same_run
-from benchmarks.quality.run import Ids, Run
+from benchmarks.quality.answers import LlmAnswerer
+from benchmarks.quality.client import MemoryClient, ServerError
+from benchmarks.quality.data import BenchmarkQuestion, Haystack, InvalidDatasetError
+from benchmarks.quality.report import ServerInfo, aggregate_metrics, format_markdown, print_metrics
+from benchmarks.quality.results import (
+    QaResult,
+    ResultsFile,
+    RetrievalResult,
+    RunConfig,
+    resume_or_start_run,
+    to_pretty_json,
+    write_atomically,
+)
+from benchmarks.quality.run import BenchmarkRunner, MessageIdScheme
 
-WRONG_INPUT = 2
-INTERRUPTED = 130
+EXIT_BAD_INPUT = 2
+EXIT_INTERRUPTED = 130
 
 SETTINGS = (
     "top_k",
@@ -42,105 +50,116 @@ class Benchmark(NamedTuple):
     dataset: str
     prefix: str
     """Prefix of the names of the output files."""
-    ids: Ids
+    ids: MessageIdScheme
     haystacks: Sequence[Haystack]
     settings: Mapping[str, object]
     """Options of its own that change what is measured."""
-    answered: Callable[[Asked, str], None] = lambda _asked, _hypothesis: None
+    on_answer: Callable[[BenchmarkQuestion, str], None] = lambda _asked, _hypothesis: None
     """Called with each answer of a QA run."""
 
 
-def run(options: argparse.Namespace, prog: str, load: Callable[[], Benchmark]) -> int:
+def run_benchmark(options: argparse.Namespace, prog: str, load: Callable[[], Benchmark]) -> int:
     """Run a benchmark; return the exit code. An error in the input or of a server is reported in one line."""
     try:
         benchmark = load()
-        _check(benchmark)
+        _check_question_ids(benchmark)
         options.output_dir.mkdir(parents=True, exist_ok=True)
-        (_retrieve if options.mode == "retrieval" else _answer)(options, benchmark)
-    except (WrongDataError, RefusedError, OSError) as error:
+        (_run_retrieval if options.mode == "retrieval" else _run_qa)(options, benchmark)
+    except (InvalidDatasetError, ServerError, OSError) as error:
         sys.stderr.write(f"{prog}: {error}\n")
-        return WRONG_INPUT
+        return EXIT_BAD_INPUT
     except KeyboardInterrupt:
         sys.stderr.write(f"{prog}: interrupted; continue with --resume\n")
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
     return 0
 
 
-def _check(benchmark: Benchmark) -> None:
-    ids = [asked.question_id for haystack in benchmark.haystacks for asked in haystack.questions]
+def _check_question_ids(benchmark: Benchmark) -> None:
+    ids = [question.question_id for haystack in benchmark.haystacks for question in haystack.questions]
     if not ids:
-        raise WrongDataError("the data has no question that matches the options")
-    twice = sorted({one for one in ids if ids.count(one) > 1}) if len(set(ids)) < len(ids) else []
-    if twice:
-        raise WrongDataError(f"the data has two questions {twice[0]}")
+        raise InvalidDatasetError("the data has no question that matches the options")
+    duplicates = sorted({one for one in ids if ids.count(one) > 1}) if len(set(ids)) < len(ids) else []
+    if duplicates:
+        raise InvalidDatasetError(f"the data has two questions {duplicates[0]}")
 
 
-def _retrieve(options: argparse.Namespace, benchmark: Benchmark) -> None:
+def _run_retrieval(options: argparse.Namespace, benchmark: Benchmark) -> None:
     results = options.output_dir / f"{benchmark.prefix}retrieval_results.json"
-    same = _same(options, benchmark)
-    notebook = Notebook(results, Retrieved, resume=options.resume)
-    with servers.memory(options) as memory:
-        _run(options, benchmark, memory, same).retrieve(benchmark.haystacks, notebook)
-        server = Server(memory.embedder(), memory.rss_mb())
-    metrics = summarize(benchmark.dataset, options.dataset.name, notebook.rows, same.settings, server)
-    replace(
-        options.output_dir / f"{benchmark.prefix}retrieval_metrics.json", pretty({**metrics.means, **_plain(metrics)})
+    config = _load_run_config(options, benchmark)
+    results_file = ResultsFile(results, RetrievalResult, resume=options.resume)
+    with servers.connect_to_server(options) as memory:
+        _create_runner(options, benchmark, memory, config).run_retrieval(benchmark.haystacks, results_file)
+        server = ServerInfo(memory.embedder_name(), memory.rss_mb())
+    metrics = aggregate_metrics(benchmark.dataset, options.dataset.name, results_file.rows, config.settings, server)
+    write_atomically(
+        options.output_dir / f"{benchmark.prefix}retrieval_metrics.json",
+        to_pretty_json({**metrics.means, **_to_dict(metrics)}),
     )
     summary = options.output_dir / f"{benchmark.prefix}retrieval_summary.md"
-    replace(summary, markdown(metrics, results.name).encode())
+    write_atomically(summary, format_markdown(metrics, results.name).encode())
     console = Console()
-    show(metrics, console)
+    print_metrics(metrics, console)
     picture = options.output_dir / f"{benchmark.prefix}retrieval.png"
-    drawn = f" and {picture.name}" if options.plot and plot.draw({metrics.dataset: metrics}, picture) else ""
+    plot_note = (
+        f" and {picture.name}"
+        if options.plot and plot.plot_recall_vs_latency({metrics.dataset: metrics}, picture)
+        else ""
+    )
     console.print(
-        f"written to {options.output_dir}: {results.name}, its metrics, {summary.name}{drawn}", highlight=False
+        f"written to {options.output_dir}: {results.name}, its metrics, {summary.name}{plot_note}", highlight=False
     )
 
 
-def _answer(options: argparse.Namespace, benchmark: Benchmark) -> None:
-    answerer = Answerer(options)
-    same = _same(options, benchmark)
-    notebook = Notebook(options.output_dir / f"{benchmark.prefix}qa_details.json", Answered, resume=options.resume)
+def _run_qa(options: argparse.Namespace, benchmark: Benchmark) -> None:
+    answerer = LlmAnswerer(options)
+    config = _load_run_config(options, benchmark)
+    results_file = ResultsFile(
+        options.output_dir / f"{benchmark.prefix}qa_details.json", QaResult, resume=options.resume
+    )
     hypotheses = options.output_dir / f"{benchmark.prefix}hypothesis.jsonl"
-    with closing(answerer), servers.memory(options) as memory:
+    with closing(answerer), servers.connect_to_server(options) as memory:
         try:
-            _run(options, benchmark, memory, same).answer(benchmark.haystacks, notebook, answerer, benchmark.answered)
+            _create_runner(options, benchmark, memory, config).run_qa(
+                benchmark.haystacks, results_file, answerer, benchmark.on_answer
+            )
         finally:
-            lines = [{"question_id": row.question_id, "hypothesis": row.hypothesis} for row in notebook.rows]
-            replace(hypotheses, b"".join(msgspec.json.encode(line) + b"\n" for line in lines))
-    unknown = sum(row.hypothesis.lower().startswith("i don't know") for row in notebook.rows)
+            lines = [{"question_id": row.question_id, "hypothesis": row.hypothesis} for row in results_file.rows]
+            write_atomically(hypotheses, b"".join(msgspec.json.encode(line) + b"\n" for line in lines))
+    unknown = sum(row.hypothesis.lower().startswith("i don't know") for row in results_file.rows)
     page = [
         f"# {benchmark.dataset} QA",
         "",
         f"- Data: `{options.dataset.name}`",
         f"- Answers for the official evaluator, which says how many are right: `{hypotheses.name}`",
-        f"- Contexts and answers: `{notebook.path.name}`",
-        f"- Questions: {len(notebook.rows)}, of them answered with I don't know: {unknown}",
+        f"- Contexts and answers: `{results_file.path.name}`",
+        f"- Questions: {len(results_file.rows)}, of them answered with I don't know: {unknown}",
         f"- Model: `{options.llm_model}`; budget of a context: {options.max_tokens} tokens",
-        f"- Context over HTTP: p50 {sorted(row.context_ms for row in notebook.rows)[len(notebook.rows) // 2]:.2f} ms",
+        f"- Context over HTTP: p50 {sorted(row.context_ms for row in results_file.rows)[len(results_file.rows) // 2]:.2f} ms",
     ]
-    replace(options.output_dir / f"{benchmark.prefix}qa_summary.md", ("\n".join(page) + "\n").encode())
+    write_atomically(options.output_dir / f"{benchmark.prefix}qa_summary.md", ("\n".join(page) + "\n").encode())
     Console().print("\n".join(page[2:]), highlight=False, markup=False)
 
 
-def _run(options: argparse.Namespace, benchmark: Benchmark, memory: Memory, same: Same) -> Run:
-    return Run(options, memory, benchmark.ids, same.run_id)
+def _create_runner(
+    options: argparse.Namespace, benchmark: Benchmark, memory: MemoryClient, config: RunConfig
+) -> BenchmarkRunner:
+    return BenchmarkRunner(options, memory, benchmark.ids, config.run_id)
 
 
-def _same(options: argparse.Namespace, benchmark: Benchmark) -> Same:
+def _load_run_config(options: argparse.Namespace, benchmark: Benchmark) -> RunConfig:
     settings = {name: str(getattr(options, name)) for name in SETTINGS} | {
         name: str(value) for name, value in benchmark.settings.items()
     }
     size = options.dataset.stat().st_size if options.dataset.is_file() else "folder"
-    mine = Same(
+    config = RunConfig(
         run_id=f"quality-{secrets.token_hex(4)}",
         mode=options.mode,
         dataset=f"{options.dataset.name} ({size})",
         settings=settings,
     )
-    return same_run(options.output_dir / f"{benchmark.prefix}run.json", mine, resume=options.resume)
+    return resume_or_start_run(options.output_dir / f"{benchmark.prefix}run.json", config, resume=options.resume)
 
 
-def _plain(metrics: object) -> dict[str, object]:
+def _to_dict(metrics: object) -> dict[str, object]:
     plain: dict[str, object] = msgspec.to_builtins(metrics)
     return plain

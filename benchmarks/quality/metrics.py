@@ -6,10 +6,10 @@ from pathlib import Path
 import msgspec
 
 from benchmarks.measurement.timing import Timing
-from benchmarks.quality.contexts import Survival
+from benchmarks.quality.contexts import EvidenceCoverage
 
 
-class Judged(msgspec.Struct, kw_only=True):
+class TargetCheck(msgspec.Struct, kw_only=True):
     """An aim and what was measured."""
 
     aim: str
@@ -18,7 +18,7 @@ class Judged(msgspec.Struct, kw_only=True):
     is_met: bool
 
 
-class Spread(msgspec.Struct, kw_only=True):
+class Percentiles(msgspec.Struct, kw_only=True):
     """Percentiles and maximum of a series, usually of latencies."""
 
     p50: float
@@ -27,7 +27,7 @@ class Spread(msgspec.Struct, kw_only=True):
     max: float
 
 
-class Metrics(msgspec.Struct, kw_only=True):
+class RetrievalMetrics(msgspec.Struct, kw_only=True):
     """A retrieval run's numbers. Those of `means` stand for engram; `methods` has all, by level and name."""
 
     dataset: str
@@ -43,22 +43,22 @@ class Metrics(msgspec.Struct, kw_only=True):
     methods: dict[str, dict[str, dict[str, float]]]
     methods_by_type: dict[str, dict[str, dict[str, float]]]
     """By method and type of question, at the lowest level."""
-    search_ms: dict[str, Spread]
-    first_search_ms: Spread
+    search_ms: dict[str, Percentiles]
+    first_search_ms: Percentiles
     """Time of the first search in a conversation that was just written."""
-    context_ms: Spread | None
+    context_ms: Percentiles | None
     """Time of contexts, of all budgets together; None if there were none."""
-    contexts: list[Survival]
-    ingest_s: Spread
+    contexts: list[EvidenceCoverage]
+    ingest_s: Percentiles
     messages: int
     rss_mb: float | None
     """Resident memory of the server at the end, in 10**6 bytes; None if it does not report it."""
-    aims: list[Judged]
+    aims: list[TargetCheck]
     machine: dict[str, str]
     settings: dict[str, str]
 
 
-class Speed(msgspec.Struct, kw_only=True):
+class SpeedMetrics(msgspec.Struct, kw_only=True):
     """The times of requests to a server that stores very many messages."""
 
     files: list[str]
@@ -68,34 +68,34 @@ class Speed(msgspec.Struct, kw_only=True):
     """Length of a message, on average."""
     messages_per_s: float
     """Rate at which they were written."""
-    times_ms: dict[str, Spread]
+    times_ms: dict[str, Percentiles]
     """Times over HTTP, by kind of request."""
     requests: dict[str, int]
     rss_mb: float | None
-    aims: list[Judged]
+    aims: list[TargetCheck]
     machine: dict[str, str]
 
 
-def spread(values: Sequence[float]) -> Spread:
+def compute_percentiles(values: Sequence[float]) -> Percentiles:
     """Return how values, at least one, are spread."""
     ranked = Timing([value / 1000 for value in values], 1.0)
     p50, p95, p99 = (round(ranked.quantile_ms(share), 3) for share in (0.5, 0.95, 0.99))
-    return Spread(p50=p50, p95=p95, p99=p99, max=round(max(values), 3))
+    return Percentiles(p50=p50, p95=p95, p99=p99, max=round(max(values), 3))
 
 
-def read_metrics(path: Path) -> Metrics:
+def read_metrics(path: Path) -> RetrievalMetrics:
     """Return the numbers that a retrieval run has written.
 
     Raises:
         OSError, msgspec.MsgspecError: There are none.
     """
-    return msgspec.json.decode(path.read_bytes(), type=Metrics)
+    return msgspec.json.decode(path.read_bytes(), type=RetrievalMetrics)
 
 
-def read_speed(path: Path) -> Speed:
+def read_speed(path: Path) -> SpeedMetrics:
     """Return the numbers that `quality_speed` has written.
 
     Raises:
         OSError, msgspec.MsgspecError: There are none.
     """
-    return msgspec.json.decode(path.read_bytes(), type=Speed)
+    return msgspec.json.decode(path.read_bytes(), type=SpeedMetrics)

@@ -27,20 +27,24 @@ PUBLIC_LLM_URL = "https://api.openai.com/v1"
 def build_parser(prog: str, description: str) -> argparse.ArgumentParser:
     """Return a parser with the options that each benchmark has."""
     parser = argparse.ArgumentParser(prog=prog, description=description)
-    _add_run(parser)
-    _add_ingest(parser)
-    add_waiting(parser)
-    add_servers(parser)
-    _add_llm(parser)
+    _add_run_options(parser)
+    _add_ingest_options(parser)
+    add_timeout_options(parser)
+    add_server_options(parser)
+    _add_llm_options(parser)
     return parser
 
 
-def add_waiting(parser: argparse.ArgumentParser) -> None:
+def add_timeout_options(parser: argparse.ArgumentParser) -> None:
     """Add the options that say how long to wait for what."""
     group = parser.add_argument_group("waiting")
-    group.add_argument("--timeout-secs", type=_seconds, default=30.0, help="of one request (30)")
-    group.add_argument("--health-timeout-secs", type=_seconds, default=120.0, help="for the server to come up (120)")
-    group.add_argument("--wait-timeout-secs", type=_seconds, default=120.0, help="for embeddings to be done (120)")
+    group.add_argument("--timeout-secs", type=_parse_seconds, default=30.0, help="of one request (30)")
+    group.add_argument(
+        "--health-timeout-secs", type=_parse_seconds, default=120.0, help="for the server to come up (120)"
+    )
+    group.add_argument(
+        "--wait-timeout-secs", type=_parse_seconds, default=120.0, help="for embeddings to be done (120)"
+    )
     group.add_argument(
         "--queue-metric-name",
         default="engram_memory_embedding_queue_size",
@@ -48,16 +52,16 @@ def add_waiting(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument(
         "--queue-settle-secs",
-        type=_seconds,
+        type=_parse_seconds,
         help="how long it must stay at 0. Default: 2 if it was above, 0 if there was nothing to wait for",
     )
-    group.add_argument("--queue-poll-interval-secs", type=_seconds, default=1.0)
+    group.add_argument("--queue-poll-interval-secs", type=_parse_seconds, default=1.0)
 
 
-def add_servers(parser: argparse.ArgumentParser) -> None:
+def add_server_options(parser: argparse.ArgumentParser) -> None:
     """Add the options that say which server is asked, and which are started."""
     group = parser.add_argument_group("servers")
-    group.add_argument("--engram-url", type=_url, default="http://127.0.0.1:3002")
+    group.add_argument("--engram-url", type=_parse_url, default="http://127.0.0.1:3002")
     group.add_argument("--start-engram", action="store_true", help="start a node at --engram-url, on fresh data")
     group.add_argument("--engram-command", type=shlex.split, default=[sys.executable, "-m", "engram", "serve"])
     group.add_argument("--engram-cwd", type=Path, help="folder that it is started in")
@@ -73,10 +77,12 @@ def add_servers(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument("--local-embed-command", type=shlex.split)
     group.add_argument("--local-embed-cwd", type=Path)
-    group.add_argument("--local-embed-base-url", type=_url, default="http://127.0.0.1:8085")
-    group.add_argument("--local-embed-health-url", type=_url, help="default: the base URL and /health")
+    group.add_argument("--local-embed-base-url", type=_parse_url, default="http://127.0.0.1:8085")
+    group.add_argument("--local-embed-health-url", type=_parse_url, help="default: the base URL and /health")
     group.add_argument(
-        "--embedding-dimension", type=integer(1, 65_536), help=f"default: {LOCAL_DIMENSION} with the local server"
+        "--embedding-dimension",
+        type=make_integer_parser(1, 65_536),
+        help=f"default: {LOCAL_DIMENSION} with the local server",
     )
 
 
@@ -84,24 +90,29 @@ def default_embed_command(base_url: str, dimension: int) -> list[str]:
     """Return the command that starts the local embedding server."""
     server = Path(__file__).parents[2] / "tools" / "local_embed_server.py"
     address = urlsplit(base_url)
-    place = ["--host", address.hostname or "127.0.0.1", "--port", str(address.port or 80)]
-    return [sys.executable, str(server), *place, "--embedding-dimension", str(dimension)]
+    address_args = ["--host", address.hostname or "127.0.0.1", "--port", str(address.port or 80)]
+    return [sys.executable, str(server), *address_args, "--embedding-dimension", str(dimension)]
 
 
-def _add_run(parser: argparse.ArgumentParser) -> None:
+def _add_run_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("the run")
     group.add_argument("--dataset", type=Path, required=True, help="the data; .xz and .gz are unpacked")
     group.add_argument("--mode", choices=("retrieval", "qa"), default="retrieval")
     group.add_argument("--output-dir", type=Path, required=True, help="folder of the results; is made")
     group.add_argument(
-        "--top-k", type=integer(1, TOP_K_MAX), default=10, help="hits of a search (10); sessions need about 100"
+        "--top-k",
+        type=make_integer_parser(1, TOP_K_MAX),
+        default=10,
+        help="hits of a search (10); sessions need about 100",
     )
     group.add_argument(
-        "--max-tokens", type=integer(1, CONTEXT_TOKENS_MAX), default=4096, help="budget of a context, in QA"
+        "--max-tokens", type=make_integer_parser(1, CONTEXT_TOKENS_MAX), default=4096, help="budget of a context, in QA"
     )
-    group.add_argument("--limit", type=integer(0, 10**9), default=0, help="only the first N; 0: all")
+    group.add_argument("--limit", type=make_integer_parser(0, 10**9), default=0, help="only the first N; 0: all")
     group.add_argument("--resume", action="store_true", help="go on after an interrupted run, with the same options")
-    group.add_argument("--progress-every", type=integer(1, 10**9), default=50, help="a line every N questions (50)")
+    group.add_argument(
+        "--progress-every", type=make_integer_parser(1, 10**9), default=50, help="a line every N questions (50)"
+    )
     group.add_argument("--keep-sessions", action="store_true", help="leave what was written in the memory")
     group.add_argument(
         "--baselines",
@@ -111,7 +122,7 @@ def _add_run(parser: argparse.ArgumentParser) -> None:
     )
     group.add_argument(
         "--context-tokens",
-        type=_budgets,
+        type=_parse_budgets,
         default=CONTEXT_TOKENS,
         help="budgets of the contexts in which the evidence is looked for (1000,2000,4000,8000); none: ask for none",
     )
@@ -120,10 +131,10 @@ def _add_run(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _add_ingest(parser: argparse.ArgumentParser) -> None:
+def _add_ingest_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("writing")
     group.add_argument(
-        "--sleep-between-messages", type=_seconds, default=0.0, help="if above 0, messages are sent one by one"
+        "--sleep-between-messages", type=_parse_seconds, default=0.0, help="if above 0, messages are sent one by one"
     )
     group.add_argument(
         "--inject-session-markers",
@@ -139,14 +150,16 @@ def _add_ingest(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _add_llm(parser: argparse.ArgumentParser) -> None:
+def _add_llm_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("the model that answers, in QA")
     group.add_argument("--llm-model", default="gpt-4o")
-    group.add_argument("--llm-base-url", type=_url, default=PUBLIC_LLM_URL, help="any server with /chat/completions")
+    group.add_argument(
+        "--llm-base-url", type=_parse_url, default=PUBLIC_LLM_URL, help="any server with /chat/completions"
+    )
     group.add_argument("--llm-api-key-env", default="OPENAI_API_KEY", help="the variable that has the key")
 
 
-def integer(low: int, high: int) -> Callable[[str], int]:
+def make_integer_parser(low: int, high: int) -> Callable[[str], int]:
     """Return a parser for an option that is an integer from `low` to `high`."""
 
     def number(text: str) -> int:
@@ -157,7 +170,7 @@ def integer(low: int, high: int) -> Callable[[str], int]:
     return number
 
 
-def _budgets(text: str) -> tuple[int, ...]:
+def _parse_budgets(text: str) -> tuple[int, ...]:
     if text == "none":
         return ()
     parts = text.split(",")
@@ -168,7 +181,7 @@ def _budgets(text: str) -> tuple[int, ...]:
     return tuple(sorted({int(part) for part in parts}))
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds(text: str) -> float:
     try:
         seconds = float(text)
     except ValueError:
@@ -178,12 +191,12 @@ def _seconds(text: str) -> float:
     return seconds
 
 
-def _url(text: str) -> str:
+def _parse_url(text: str) -> str:
     try:
         parts = urlsplit(text)
-        is_sound = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
+        is_valid = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        is_sound = False
-    if not is_sound:
+        is_valid = False
+    if not is_valid:
         raise argparse.ArgumentTypeError(f"{text!r} is no address like http://127.0.0.1:3002")
     return text.rstrip("/")

@@ -6,31 +6,31 @@ import math
 from collections.abc import Mapping
 from pathlib import Path
 
-from benchmarks.quality.metrics import Metrics
+from benchmarks.quality.metrics import RetrievalMetrics
 
 MARKERS = {"engram": "o", "plain BM25": "s", "plain vectors": "^"}
 
 COLUMNS_MAX = 4
 
 
-def draw(runs: Mapping[str, Metrics], path: Path) -> bool:
+def plot_recall_vs_latency(runs: Mapping[str, RetrievalMetrics], path: Path) -> bool:
     """Draw the runs that have something to show into `path`, each under its name; False if matplotlib is not installed or none has."""
-    shown = [(name, run, level) for name, run in runs.items() if (level := _level(run))]
-    if not shown or importlib.util.find_spec("matplotlib") is None:
+    panels = [(name, run, level) for name, run in runs.items() if (level := _evaluation_level(run))]
+    if not panels or importlib.util.find_spec("matplotlib") is None:
         return False
-    columns = min(len(shown), COLUMNS_MAX)
-    rows = math.ceil(len(shown) / columns)
+    columns = min(len(panels), COLUMNS_MAX)
+    rows = math.ceil(len(panels) / columns)
     figure = importlib.import_module("matplotlib.figure").Figure(
         figsize=(4.6 * columns, 4.2 * rows), layout="constrained"
     )
-    for number, (name_of_run, run, level) in enumerate(shown, 1):
+    for number, (name_of_run, run, level) in enumerate(panels, 1):
         axes = figure.add_subplot(rows, columns, number)
-        for name, marks in run.methods[level].items():
+        for name, scores in run.methods[level].items():
             spread = run.search_ms[name]
             for measure, fill in (("recall_any@5", "full"), ("ndcg@10", "none")):
                 axes.errorbar(
                     [spread.p50],
-                    [marks[measure]],
+                    [scores[measure]],
                     xerr=[[0.0], [max(0.0, spread.p95 - spread.p50)]],
                     marker=MARKERS.get(name, "x"),
                     fillstyle=fill,
@@ -48,7 +48,7 @@ def draw(runs: Mapping[str, Metrics], path: Path) -> bool:
     return True
 
 
-def _level(run: Metrics) -> str:
+def _evaluation_level(run: RetrievalMetrics) -> str:
     """Return the level that the data set is judged at: LongMemEval's answers are sessions, others' turns."""
     levels = ("session", "turn") if run.dataset == "LongMemEval" else ("turn", "session")
     return next((level for level in levels if level in run.methods), "")

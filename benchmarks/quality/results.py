@@ -10,22 +10,22 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from benchmarks.quality.data import WrongDataError
-from benchmarks.recall.search_quality import score
+from benchmarks.quality.data import InvalidDatasetError
+from benchmarks.recall.search_quality import compute_measures
 
 ENGRAM = "engram"
 
-MARKS = ("recall_any@5", "recall_any@10", "recall_all@5", "recall_all@10", "mrr", "ndcg@10")
+MEASURE_NAMES = ("recall_any@5", "recall_any@10", "recall_all@5", "recall_all@10", "mrr", "ndcg@10")
 """In the order of `search_quality.compute_measures`, which defines them."""
 
 ITEMS_MAX = 10
 """Hits that are stored with their text; of the others only the id is."""
 
-QUIET_SHARE = 10
+FLUSH_PAUSE_FACTOR = 10
 """Pause before a file is written again, as a multiple of the time that writing it took: so at most a tenth of the time is spent on it."""
 
 
-class Item(msgspec.Struct, kw_only=True):
+class RankedHit(msgspec.Struct, kw_only=True):
     """A hit."""
 
     rank: int
@@ -35,7 +35,7 @@ class Item(msgspec.Struct, kw_only=True):
     source_session_ids: list[str]
 
 
-class Searched(msgspec.Struct, kw_only=True):
+class MethodRanking(msgspec.Struct, kw_only=True):
     """What one method found for one question; `metrics` has those levels at which there is a right answer."""
 
     search_ms: float
@@ -51,7 +51,7 @@ class Evidence(msgspec.Struct, kw_only=True):
     found_ids: list[str]
 
 
-class Packed(msgspec.Struct, kw_only=True):
+class ContextResult(msgspec.Struct, kw_only=True):
     """The context of a question at one budget, and which of the turns that answer it are in it."""
 
     max_tokens: int
@@ -64,7 +64,7 @@ class Packed(msgspec.Struct, kw_only=True):
     memories_tokens: int = 0
 
 
-class Retrieved(msgspec.Struct, kw_only=True):
+class RetrievalResult(msgspec.Struct, kw_only=True):
     """A question of a retrieval run."""
 
     question_id: str
@@ -77,7 +77,7 @@ class Retrieved(msgspec.Struct, kw_only=True):
     answer_turn_ids: list[str]
     ranked_session_ids: list[str]
     ranked_turn_ids: list[str]
-    ranked_items: list[Item]
+    ranked_items: list[RankedHit]
     metrics: dict[str, float]
     search_ms: float
     first_search_ms: float
@@ -86,11 +86,11 @@ class Retrieved(msgspec.Struct, kw_only=True):
     """Time to write the conversation that the question is about."""
     messages: int
     evidence: Evidence
-    contexts: list[Packed]
-    baselines: dict[str, Searched]
+    contexts: list[ContextResult]
+    baselines: dict[str, MethodRanking]
 
 
-class Answered(msgspec.Struct, kw_only=True):
+class QaResult(msgspec.Struct, kw_only=True):
     """A question of a QA run."""
 
     question_id: str
@@ -102,46 +102,46 @@ class Answered(msgspec.Struct, kw_only=True):
     context_ms: float
 
 
-Kept = TypeVar("Kept", Retrieved, Answered)
+ResultT = TypeVar("ResultT", RetrievalResult, QaResult)
 
 
-def marks(
-    sessions: Sequence[str], turns: Sequence[str], right: tuple[frozenset[str], frozenset[str]]
+def score_ranking(
+    sessions: Sequence[str], turns: Sequence[str], gold: tuple[frozenset[str], frozenset[str]]
 ) -> dict[str, float]:
-    """Return the measures of a ranking at each level that has a right answer: `right` sessions and turns."""
-    found: dict[str, float] = {}
-    for level, ranked, answers in (("session", sessions, right[0]), ("turn", turns, right[1])):
-        if answers:
-            named = zip(MARKS, score(ranked, answers), strict=True)
-            found |= {f"{level}_{name}": round(value, 6) for name, value in named}
-    return found
+    """Return the measures of a ranking at each level that has a right answer: `gold` sessions and turns."""
+    scores: dict[str, float] = {}
+    for level, ranked, gold_ids in (("session", sessions, gold[0]), ("turn", turns, gold[1])):
+        if gold_ids:
+            named = zip(MEASURE_NAMES, compute_measures(ranked, gold_ids), strict=True)
+            scores |= {f"{level}_{name}": round(value, 6) for name, value in named}
+    return scores
 
 
-class Notebook(Generic[Kept]):
+class ResultsFile(Generic[ResultT]):
     """The file with the results of the questions that are done."""
 
-    def __init__(self, path: Path, kind: type[Kept], *, resume: bool) -> None:
+    def __init__(self, path: Path, kind: type[ResultT], *, resume: bool) -> None:
         """Start without results, or with `resume` from those of an earlier run.
 
         Raises:
             WrongDataError: The file is not of such a run.
         """
         self.path = path
-        self.rows: list[Kept] = []
+        self.rows: list[ResultT] = []
         if resume and path.exists():
             try:
                 self.rows = msgspec.json.decode(path.read_bytes(), type=list[kind])  # type: ignore[valid-type]
             except msgspec.MsgspecError as error:
-                raise WrongDataError(f"{path} is not a results file of this benchmark: {error}") from None
+                raise InvalidDatasetError(f"{path} is not a results file of this benchmark: {error}") from None
         self._encoded = [msgspec.json.encode(row) for row in self.rows]
         self._due_s = 0.0
 
     @property
-    def done(self) -> frozenset[str]:
+    def finished_question_ids(self) -> frozenset[str]:
         """The questions that need not be asked again."""
         return frozenset(row.question_id for row in self.rows)
 
-    def add(self, row: Kept) -> None:
+    def add(self, row: ResultT) -> None:
         """Add a result; it is written to the file soon."""
         self.rows.append(row)
         self._encoded.append(msgspec.json.encode(row))
@@ -151,24 +151,24 @@ class Notebook(Generic[Kept]):
     def flush(self) -> None:
         """Write all results to the file."""
         started_s = time.perf_counter()
-        replace(self.path, b"[\n" + b",\n".join(self._encoded) + b"\n]\n")
+        write_atomically(self.path, b"[\n" + b",\n".join(self._encoded) + b"\n]\n")
         ended_s = time.perf_counter()
-        self._due_s = ended_s + QUIET_SHARE * (ended_s - started_s)
+        self._due_s = ended_s + FLUSH_PAUSE_FACTOR * (ended_s - started_s)
 
 
-def replace(path: Path, data: bytes) -> None:
+def write_atomically(path: Path, data: bytes) -> None:
     """Replace a file atomically."""
-    beside = path.with_name(path.name + ".tmp")
-    beside.write_bytes(data)
-    beside.replace(path)
+    temporary = path.with_name(path.name + ".tmp")
+    temporary.write_bytes(data)
+    temporary.replace(path)
 
 
-def pretty(value: object) -> bytes:
+def to_pretty_json(value: object) -> bytes:
     """Return a value as JSON that people can read."""
     return msgspec.json.format(msgspec.json.encode(value), indent=2) + b"\n"
 
 
-class Same(msgspec.Struct, kw_only=True):
+class RunConfig(msgspec.Struct, kw_only=True):
     """The options that must not change when a run is resumed, and the run's id."""
 
     run_id: str
@@ -177,24 +177,24 @@ class Same(msgspec.Struct, kw_only=True):
     settings: dict[str, str]
 
 
-def same_run(path: Path, mine: Same, *, resume: bool) -> Same:
-    """Return the run to resume; if there is none, write `mine` to the file and return it.
+def resume_or_start_run(path: Path, config: RunConfig, *, resume: bool) -> RunConfig:
+    """Return the run to resume; if there is none, write `config` to the file and return it.
 
     Raises:
         WrongDataError: The run to resume had other options.
     """
     if resume and path.exists():
         try:
-            theirs = msgspec.json.decode(path.read_bytes(), type=Same)
+            stored = msgspec.json.decode(path.read_bytes(), type=RunConfig)
         except msgspec.MsgspecError as error:
-            raise WrongDataError(f"{path} is not a valid run configuration: {error}") from None
-        before = {"mode": theirs.mode, "dataset": theirs.dataset, **theirs.settings}
-        now = {"mode": mine.mode, "dataset": mine.dataset, **mine.settings}
+            raise InvalidDatasetError(f"{path} is not a valid run configuration: {error}") from None
+        before = {"mode": stored.mode, "dataset": stored.dataset, **stored.settings}
+        now = {"mode": config.mode, "dataset": config.dataset, **config.settings}
         for name, value in now.items():
             if before.get(name) != value:
-                raise WrongDataError(
+                raise InvalidDatasetError(
                     f"--resume: {path.parent} was made with {name} {before.get(name)}, this run has {value}"
                 )
-        return theirs
-    replace(path, pretty(mine))
-    return mine
+        return stored
+    write_atomically(path, to_pretty_json(config))
+    return config

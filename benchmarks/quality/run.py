@@ -15,17 +15,27 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn, TimeRemainingColumn
 
 from benchmarks.quality import contexts
-from benchmarks.quality.answers import Answerer
-from benchmarks.quality.client import Hit, Memory, Message
-from benchmarks.quality.data import Asked, Haystack, Turn
-from benchmarks.quality.results import ITEMS_MAX, Answered, Evidence, Item, Notebook, Packed, Retrieved, Searched, marks
+from benchmarks.quality.answers import LlmAnswerer
+from benchmarks.quality.client import Hit, MemoryClient, Message
+from benchmarks.quality.data import BenchmarkQuestion, Haystack, Turn
+from benchmarks.quality.results import (
+    ITEMS_MAX,
+    ContextResult,
+    Evidence,
+    MethodRanking,
+    QaResult,
+    RankedHit,
+    ResultsFile,
+    RetrievalResult,
+    score_ranking,
+)
+from benchmarks.recall.datasets import DatasetMessage
 from benchmarks.recall.datasets import Question as Plain
-from benchmarks.recall.datasets import Said
-from benchmarks.recall.search_quality import Method, PlainBm25, PlainDense
+from benchmarks.recall.search_quality import PlainBm25, PlainDense, SearchMethod
 from engram.events import Role
 from engram.inference.builtin import BuiltinEmbedder
 
-BASELINES: Mapping[str, Callable[[Sequence[Said], BuiltinEmbedder], Method]] = {
+BASELINES: Mapping[str, Callable[[Sequence[DatasetMessage], BuiltinEmbedder], SearchMethod]] = {
     "plain BM25": PlainBm25,
     "plain vectors": PlainDense,
 }
@@ -37,7 +47,7 @@ LONG_AGO = datetime.fromisoformat("2024-01-01T00:00:00+00:00")
 """The time of turns that have none: the baseline methods ignore it."""
 
 
-class Ids(NamedTuple):
+class MessageIdScheme(NamedTuple):
     """The ids of a benchmark's messages, and how long these may be."""
 
     prefix: str
@@ -46,13 +56,13 @@ class Ids(NamedTuple):
     """Longer messages are written in parts; None: no limit."""
 
 
-class Written(NamedTuple):
+class IngestedConversation(NamedTuple):
     """A conversation that was written to the server, with the turn position of each message by its id and by its text."""
 
     session_id: str
     turns: Sequence[Turn]
-    places: Mapping[str, int]
-    texts: Mapping[str, Sequence[int]]
+    positions_by_id: Mapping[str, int]
+    positions_by_text: Mapping[str, Sequence[int]]
     parts: Mapping[int, Mapping[str, str]]
     """For the turn at each place: the texts of its messages, by their ids."""
     messages: int
@@ -60,51 +70,51 @@ class Written(NamedTuple):
     first_search_ms: float
 
 
-class Run:
+class BenchmarkRunner:
     """Writes each conversation to the server, and evaluates its questions."""
 
-    def __init__(self, options: argparse.Namespace, memory: Memory, ids: Ids, run_id: str) -> None:
+    def __init__(self, options: argparse.Namespace, memory: MemoryClient, ids: MessageIdScheme, run_id: str) -> None:
         self._options = options
         self._memory = memory
         self._ids = ids
         self._run_id = run_id
         self._console = Console(stderr=True)
 
-    def retrieve(self, haystacks: Sequence[Haystack], notebook: Notebook[Retrieved]) -> None:
+    def run_retrieval(self, haystacks: Sequence[Haystack], results_file: ResultsFile[RetrievalResult]) -> None:
         """Search for each question that is not done."""
         embedder = BuiltinEmbedder() if self._options.baselines else None
 
-        def ask(written: Written) -> Callable[[Asked], Retrieved]:
-            said = [
-                Said(turn.turn_id, cast("Role", turn.role), turn.text, turn.when or LONG_AGO, turn.session)
-                for turn in written.turns
+        def evaluate(conversation: IngestedConversation) -> Callable[[BenchmarkQuestion], RetrievalResult]:
+            messages = [
+                DatasetMessage(turn.turn_id, cast("Role", turn.role), turn.text, turn.when or LONG_AGO, turn.session)
+                for turn in conversation.turns
             ]
-            methods = {} if embedder is None else {name: kind(said, embedder) for name, kind in BASELINES.items()}
-            return partial(self._search, written, methods)
+            methods = {} if embedder is None else {name: kind(messages, embedder) for name, kind in BASELINES.items()}
+            return partial(self._search, conversation, methods)
 
-        self._each(haystacks, notebook, ask)
+        self._run_questions(haystacks, results_file, evaluate)
 
-    def answer(
+    def run_qa(
         self,
         haystacks: Sequence[Haystack],
-        notebook: Notebook[Answered],
-        answerer: Answerer,
-        then: Callable[[Asked, str], None],
+        results_file: ResultsFile[QaResult],
+        answerer: LlmAnswerer,
+        on_answer: Callable[[BenchmarkQuestion, str], None],
     ) -> None:
-        """Let the model answer each question that is not done; `then` is called with each answer."""
+        """Let the model answer each question that is not done; `on_answer` is called with each answer."""
 
-        def ask(written: Written) -> Callable[[Asked], Answered]:
-            return partial(self._answer, written, answerer, then)
+        def evaluate(conversation: IngestedConversation) -> Callable[[BenchmarkQuestion], QaResult]:
+            return partial(self._answer_question, conversation, answerer, on_answer)
 
-        self._each(haystacks, notebook, ask)
+        self._run_questions(haystacks, results_file, evaluate)
 
-    def _each(
+    def _run_questions(
         self,
         haystacks: Sequence[Haystack],
-        notebook: Notebook,  # type: ignore[type-arg]
-        prepare: Callable[[Written], Callable[[Asked], object]],
+        results_file: ResultsFile,  # type: ignore[type-arg]
+        prepare: Callable[[IngestedConversation], Callable[[BenchmarkQuestion], object]],
     ) -> None:
-        done = notebook.done
+        done = results_file.finished_question_ids
         total = sum(len(haystack.questions) for haystack in haystacks)
         columns = (
             TextColumn("{task.description}"),
@@ -118,42 +128,44 @@ class Run:
             count = itertools.count(len(done) + 1)
             try:
                 for haystack in haystacks:
-                    questions = [asked for asked in haystack.questions if asked.question_id not in done]
+                    questions = [question for question in haystack.questions if question.question_id not in done]
                     if not questions:
-                        self._forget_last(haystack, notebook)
+                        self._delete_leftover_session(haystack, results_file)
                         continue
                     progress.update(task, description=f"writing {haystack.name}")
-                    written = self._write(haystack)
-                    ask = prepare(written)
+                    conversation = self._ingest(haystack)
+                    evaluate = prepare(conversation)
                     progress.update(task, description=f"asking {haystack.name}")
-                    for asked in questions:
-                        notebook.add(ask(asked))
+                    for question in questions:
+                        results_file.add(evaluate(question))
                         progress.advance(task)
-                        self._tell(next(count), total, asked)
-                    self._forget(written.session_id)
+                        self._print_progress(next(count), total, question)
+                    self._delete_session(conversation.session_id)
             finally:
-                notebook.flush()
+                results_file.flush()
 
-    def _forget_last(self, haystack: Haystack, notebook: Notebook) -> None:  # type: ignore[type-arg]
+    def _delete_leftover_session(self, haystack: Haystack, results_file: ResultsFile) -> None:  # type: ignore[type-arg]
         """Delete the session that a run may have left if it was killed after its last result."""
-        if notebook.rows and notebook.rows[-1].question_id in {asked.question_id for asked in haystack.questions}:
-            self._forget(self._session_id(haystack))
+        if results_file.rows and results_file.rows[-1].question_id in {
+            question.question_id for question in haystack.questions
+        }:
+            self._delete_session(self._session_id(haystack))
 
-    def _forget(self, session_id: str) -> None:
+    def _delete_session(self, session_id: str) -> None:
         if not self._options.keep_sessions:
             self._memory.delete_session(session_id)
 
     def _session_id(self, haystack: Haystack) -> str:
         return f"{self._run_id}:{haystack.name}"[:200]
 
-    def _tell(self, number: int, total: int, asked: Asked) -> None:
+    def _print_progress(self, number: int, total: int, question: BenchmarkQuestion) -> None:
         if number % self._options.progress_every == 0 or number == total:
-            self._console.print(f"{number} of {total}: {asked.question_id}", highlight=False)
+            self._console.print(f"{number} of {total}: {question.question_id}", highlight=False)
 
-    def _write(self, haystack: Haystack) -> Written:
+    def _ingest(self, haystack: Haystack) -> IngestedConversation:
         """Write a conversation and wait until all of it can be found."""
         session_id = self._memory.open_session(self._session_id(haystack))
-        messages, places = self._messages(haystack)
+        messages, positions = self._build_messages(haystack)
         started_s = time.perf_counter()
         if self._options.sleep_between_messages > 0:
             for message in messages:
@@ -175,106 +187,126 @@ class Run:
         texts: dict[str, list[int]] = {}
         parts: dict[int, dict[str, str]] = {}
         for message in messages:
-            if message.message_id in places:
-                place = places[message.message_id]
-                texts.setdefault(message.content, []).append(place)
-                parts.setdefault(place, {})[message.message_id] = message.content
-        return Written(
-            session_id, haystack.turns, places, texts, parts, len(messages), written_s - started_s, first_search_ms
+            if message.message_id in positions:
+                position = positions[message.message_id]
+                texts.setdefault(message.content, []).append(position)
+                parts.setdefault(position, {})[message.message_id] = message.content
+        return IngestedConversation(
+            session_id, haystack.turns, positions, texts, parts, len(messages), written_s - started_s, first_search_ms
         )
 
-    def _messages(self, haystack: Haystack) -> tuple[list[Message], dict[str, int]]:
+    def _build_messages(self, haystack: Haystack) -> tuple[list[Message], dict[str, int]]:
         """Return the messages to write, and the turn of each. Markers belong to no turn, so they never count as found."""
         messages: list[Message] = []
-        places: dict[str, int] = {}
+        positions: dict[str, int] = {}
         session, number, first = "", 0, 0
-        for place, turn in enumerate(haystack.turns):
+        for position, turn in enumerate(haystack.turns):
             if turn.session != session:
-                session, number, first = turn.session, number + 1, place
-                messages += self._markers(turn, number, haystack.name)
-            for part, text in enumerate(split(turn.text, self._ids.characters_max), 1):
-                message_id = f"{haystack.name}:{self._ids.prefix}msg-{number}-{place - first + 1}-{part}"
-                messages.append(Message(message_id, turn.role, text, self._stamp(turn.when)))
-                places[message_id] = place
-        return messages, places
+                session, number, first = turn.session, number + 1, position
+                messages += self._build_session_markers(turn, number, haystack.name)
+            for part, text in enumerate(split_text(turn.text, self._ids.characters_max), 1):
+                message_id = f"{haystack.name}:{self._ids.prefix}msg-{number}-{position - first + 1}-{part}"
+                messages.append(Message(message_id, turn.role, text, self._format_timestamp(turn.when)))
+                positions[message_id] = position
+        return messages, positions
 
-    def _markers(self, turn: Turn, number: int, name: str) -> list[Message]:
+    def _build_session_markers(self, turn: Turn, number: int, name: str) -> list[Message]:
         if not self._options.inject_session_markers:
             return []
         date = "unknown" if turn.when is None else turn.when.date().isoformat()
         text = f"[session {number}] source_id={turn.session} date={date}"
-        return [Message(f"{name}:{self._ids.prefix}marker-{number}", "system", text, self._stamp(turn.when))]
+        return [Message(f"{name}:{self._ids.prefix}marker-{number}", "system", text, self._format_timestamp(turn.when))]
 
-    def _stamp(self, when: datetime | None) -> str | None:
+    def _format_timestamp(self, when: datetime | None) -> str | None:
         return when.isoformat() if when is not None and self._options.timestamps else None
 
-    def _search(self, written: Written, methods: Mapping[str, Method], asked: Asked) -> Retrieved:
+    def _search(
+        self, conversation: IngestedConversation, methods: Mapping[str, SearchMethod], question: BenchmarkQuestion
+    ) -> RetrievalResult:
         started_s = time.perf_counter()
-        hits = self._memory.search(written.session_id, asked.text, self._options.top_k, self._stamp(asked.now))
-        search_ms = 1000 * (time.perf_counter() - started_s)
-        found = [(hit, _places(hit, written)) for hit in hits]
-        ranked = _ranked(
-            written.turns, list(itertools.chain.from_iterable(places for _, places in found)), asked, search_ms
+        hits = self._memory.search(
+            conversation.session_id, question.text, self._options.top_k, self._format_timestamp(question.now)
         )
-        wanted = contexts.evidence(asked, written.turns, [places for _, places in found])
-        return Retrieved(
-            question_id=asked.question_id,
-            question_type=asked.kind,
-            question=asked.text,
-            answer=asked.answer,
-            tier=asked.tier,
-            is_abstention=asked.is_abstention,
-            answer_session_ids=sorted(asked.sessions),
-            answer_turn_ids=sorted(asked.turns),
+        search_ms = 1000 * (time.perf_counter() - started_s)
+        located_hits = [(hit, _hit_positions(hit, conversation)) for hit in hits]
+        ranked = _build_ranking(
+            conversation.turns,
+            list(itertools.chain.from_iterable(positions for _, positions in located_hits)),
+            question,
+            search_ms,
+        )
+        evidence = contexts.select_evidence(question, conversation.turns, [positions for _, positions in located_hits])
+        return RetrievalResult(
+            question_id=question.question_id,
+            question_type=question.kind,
+            question=question.text,
+            answer=question.answer,
+            tier=question.tier,
+            is_abstention=question.is_abstention,
+            answer_session_ids=sorted(question.sessions),
+            answer_turn_ids=sorted(question.turns),
             ranked_session_ids=ranked.ranked_session_ids,
             ranked_turn_ids=ranked.ranked_turn_ids,
             ranked_items=[
-                _item(rank, hit, places, written.turns) for rank, (hit, places) in enumerate(found[:ITEMS_MAX], 1)
+                _to_ranked_hit(rank, hit, positions, conversation.turns)
+                for rank, (hit, positions) in enumerate(located_hits[:ITEMS_MAX], 1)
             ],
             metrics=ranked.metrics,
             search_ms=ranked.search_ms,
-            first_search_ms=written.first_search_ms,
-            ingest_s=round(written.ingest_s, 4),
-            messages=written.messages,
-            evidence=wanted,
-            contexts=self._contexts(written, asked, _parts(wanted, written)),
-            baselines={name: self._plain(method, written.turns, asked) for name, method in methods.items()},
+            first_search_ms=conversation.first_search_ms,
+            ingest_s=round(conversation.ingest_s, 4),
+            messages=conversation.messages,
+            evidence=evidence,
+            contexts=self._measure_contexts(conversation, question, _evidence_messages(evidence, conversation)),
+            baselines={
+                name: self._search_baseline(method, conversation.turns, question) for name, method in methods.items()
+            },
         )
 
-    def _contexts(self, written: Written, asked: Asked, parts: Mapping[str, Mapping[str, str]]) -> list[Packed]:
-        now = self._stamp(asked.now)
+    def _measure_contexts(
+        self, conversation: IngestedConversation, question: BenchmarkQuestion, parts: Mapping[str, Mapping[str, str]]
+    ) -> list[ContextResult]:
+        now = self._format_timestamp(question.now)
         return [
-            contexts.ask(self._memory, written.session_id, asked.text, now, budget, parts)
+            contexts.measure_context(self._memory, conversation.session_id, question.text, now, budget, parts)
             for budget in self._options.context_tokens
         ]
 
-    def _plain(self, method: Method, turns: Sequence[Turn], asked: Asked) -> Searched:
-        question = Plain(asked.text, asked.now or LONG_AGO, asked.turns, asked.sessions)
+    def _search_baseline(
+        self, method: SearchMethod, turns: Sequence[Turn], question: BenchmarkQuestion
+    ) -> MethodRanking:
+        plain_question = Plain(question.text, question.now or LONG_AGO, question.turns, question.sessions)
         started_s = time.perf_counter()
-        places = method.find(question)
-        return _ranked(turns, places[: self._options.top_k], asked, 1000 * (time.perf_counter() - started_s))
+        positions = method.find(plain_question)
+        return _build_ranking(
+            turns, positions[: self._options.top_k], question, 1000 * (time.perf_counter() - started_s)
+        )
 
-    def _answer(
-        self, written: Written, answerer: Answerer, then: Callable[[Asked, str], None], asked: Asked
-    ) -> Answered:
+    def _answer_question(
+        self,
+        conversation: IngestedConversation,
+        answerer: LlmAnswerer,
+        on_answer: Callable[[BenchmarkQuestion, str], None],
+        question: BenchmarkQuestion,
+    ) -> QaResult:
         started_s = time.perf_counter()
-        now = self._stamp(asked.now)
-        context = self._memory.context(written.session_id, asked.text, self._options.max_tokens, now).text
+        now = self._format_timestamp(question.now)
+        context = self._memory.context(conversation.session_id, question.text, self._options.max_tokens, now).text
         context_ms = 1000 * (time.perf_counter() - started_s)
-        hypothesis = answerer.answer(asked.text, context)
-        then(asked, hypothesis)
-        return Answered(
-            question_id=asked.question_id,
-            question_type=asked.kind,
-            question=asked.text,
-            answer=asked.answer,
+        hypothesis = answerer.answer(question.text, context)
+        on_answer(question, hypothesis)
+        return QaResult(
+            question_id=question.question_id,
+            question_type=question.kind,
+            question=question.text,
+            answer=question.answer,
             context=context,
             hypothesis=hypothesis,
             context_ms=round(context_ms, 3),
         )
 
 
-def split(text: str, characters_max: int | None) -> list[str]:
+def split_text(text: str, characters_max: int | None) -> list[str]:
     """Return a text in parts of so many characters at most: whole paragraphs, but those that are too long are cut.
 
     Blank text has no parts.
@@ -290,31 +322,37 @@ def split(text: str, characters_max: int | None) -> list[str]:
     return [part for part in parts if part.strip()]
 
 
-def _places(hit: Hit, written: Written) -> Sequence[int]:
+def _hit_positions(hit: Hit, conversation: IngestedConversation) -> Sequence[int]:
     """Return the turn positions of a hit: one if it has an id, else all with its text; none for a marker."""
     if hit.message_id is None:
-        return written.texts.get(hit.text, ())
-    return [written.places[hit.message_id]] if hit.message_id in written.places else ()
+        return conversation.positions_by_text.get(hit.text, ())
+    return [conversation.positions_by_id[hit.message_id]] if hit.message_id in conversation.positions_by_id else ()
 
 
-def _parts(wanted: Evidence, written: Written) -> dict[str, Mapping[str, str]]:
+def _evidence_messages(evidence: Evidence, conversation: IngestedConversation) -> dict[str, Mapping[str, str]]:
     """Return the messages of each turn that is evidence."""
-    of = set(wanted.turn_ids)
-    return {turn.turn_id: written.parts[place] for place, turn in enumerate(written.turns) if turn.turn_id in of}
+    turn_ids = set(evidence.turn_ids)
+    return {
+        turn.turn_id: conversation.parts[position]
+        for position, turn in enumerate(conversation.turns)
+        if turn.turn_id in turn_ids
+    }
 
 
-def _ranked(turns: Sequence[Turn], places: Sequence[int], asked: Asked, search_ms: float) -> Searched:
-    found = [turns[place] for place in dict.fromkeys(places)]
-    sessions = list(dict.fromkeys(turn.session for turn in found))
-    ids = [turn.turn_id for turn in found]
-    return Searched(
+def _build_ranking(
+    turns: Sequence[Turn], positions: Sequence[int], question: BenchmarkQuestion, search_ms: float
+) -> MethodRanking:
+    ranked_turns = [turns[position] for position in dict.fromkeys(positions)]
+    sessions = list(dict.fromkeys(turn.session for turn in ranked_turns))
+    ids = [turn.turn_id for turn in ranked_turns]
+    return MethodRanking(
         search_ms=round(search_ms, 3),
         ranked_session_ids=sessions,
         ranked_turn_ids=ids,
-        metrics={} if asked.is_abstention else marks(sessions, ids, (asked.sessions, asked.turns)),
+        metrics={} if question.is_abstention else score_ranking(sessions, ids, (question.sessions, question.turns)),
     )
 
 
-def _item(rank: int, hit: Hit, places: Sequence[int], turns: Sequence[Turn]) -> Item:
-    sessions = list(dict.fromkeys(turns[place].session for place in places))
-    return Item(rank=rank, id=hit.message_id or "", text=hit.text, score=hit.score, source_session_ids=sessions)
+def _to_ranked_hit(rank: int, hit: Hit, positions: Sequence[int], turns: Sequence[Turn]) -> RankedHit:
+    sessions = list(dict.fromkeys(turns[position].session for position in positions))
+    return RankedHit(rank=rank, id=hit.message_id or "", text=hit.text, score=hit.score, source_session_ids=sessions)

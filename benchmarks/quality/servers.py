@@ -15,19 +15,19 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from benchmarks.quality.client import Memory, RefusedError
+from benchmarks.quality.client import MemoryClient, ServerError
 from benchmarks.quality.options import LOCAL_DIMENSION, default_embed_command
 
 STOP_S_MAX = 30.0
 POLL_S = 0.05
 PR_SET_PDEATHSIG = 1
 
-LAST_CHARACTERS = 2000
+LOG_TAIL_CHARACTERS = 2000
 """Length of the end of a server's output that is shown if it does not start."""
 
 
 @contextmanager
-def memory(options: argparse.Namespace) -> Iterator[Memory]:
+def connect_to_server(options: argparse.Namespace) -> Iterator[MemoryClient]:
     """Yield a client of the server, once that is healthy; start and stop the servers that the options name.
 
     Raises:
@@ -35,13 +35,13 @@ def memory(options: argparse.Namespace) -> Iterator[Memory]:
     """
     for name in ("embedder", "reranker"):
         if getattr(options, name) and not options.start_engram:
-            raise RefusedError(f"--{name} is for a node that is started: add --start-engram")
+            raise ServerError(f"--{name} is for a node that is started: add --start-engram")
     with ExitStack() as stack:
         environ: dict[str, str] = {}
         if options.start_local_embed_server:
-            environ |= stack.enter_context(_embed_server(options))
-        started = stack.enter_context(_engram(options, environ)) if options.start_engram else None
-        client = Memory(options.engram_url, options.timeout_secs)
+            environ |= stack.enter_context(_run_embed_server(options))
+        started = stack.enter_context(_run_engram(options, environ)) if options.start_engram else None
+        client = MemoryClient(options.engram_url, options.timeout_secs)
         stack.callback(client.close)
         if started is None:
             client.wait_until_healthy(options.health_timeout_secs)
@@ -49,10 +49,10 @@ def memory(options: argparse.Namespace) -> Iterator[Memory]:
 
 
 @contextmanager
-def _engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
+def _run_engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iterator[subprocess.Popen[bytes]]:
     address = urlsplit(options.engram_url)
     with tempfile.TemporaryDirectory(prefix="engram-quality-") as folder:
-        ours = {
+        settings = {
             "ENGRAM_BIND_ADDR": f"{address.hostname}:{address.port or 80}",
             "ENGRAM_DATA_DIR": str(Path(folder) / "data"),
             **({} if options.embedder is None else {"EMBEDDER": options.embedder}),
@@ -64,10 +64,10 @@ def _engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iterator
             **environ,
         }
         health = f"{options.engram_url}/health"
-        with _process(
+        with _run_server_process(
             options.engram_command,
             cwd=options.engram_cwd or Path(folder),
-            environ=ours,
+            environ=settings,
             health=health,
             timeout_s=options.health_timeout_secs,
             log=options.output_dir / "engram.log",
@@ -77,11 +77,11 @@ def _engram(options: argparse.Namespace, environ: Mapping[str, str]) -> Iterator
 
 
 @contextmanager
-def _embed_server(options: argparse.Namespace) -> Iterator[Mapping[str, str]]:
+def _run_embed_server(options: argparse.Namespace) -> Iterator[Mapping[str, str]]:
     """Run the embedding server; yield the settings with which a node uses it."""
     base_url = options.local_embed_base_url
     dimension = options.embedding_dimension or LOCAL_DIMENSION
-    with _process(
+    with _run_server_process(
         options.local_embed_command or default_embed_command(base_url, dimension),
         cwd=options.local_embed_cwd or Path.cwd(),
         environ={},
@@ -98,59 +98,59 @@ def _embed_server(options: argparse.Namespace) -> Iterator[Mapping[str, str]]:
 
 
 @contextmanager
-def _process(
+def _run_server_process(
     command: Sequence[str], *, cwd: Path, environ: Mapping[str, str], health: str, timeout_s: float, log: Path
 ) -> Iterator[subprocess.Popen[bytes]]:
-    if _answers(health):
-        raise RefusedError(f"something answers at {health} already: stop it, or do not start another")
+    if _is_responding(health):
+        raise ServerError(f"something answers at {health} already: stop it, or do not start another")
     if not cwd.is_dir():
-        raise RefusedError(f"{command[0]} cannot be started in {cwd}: it is no folder")
-    with log.open("wb") as written:
+        raise ServerError(f"{command[0]} cannot be started in {cwd}: it is no folder")
+    with log.open("wb") as log_file:
         try:
             process = subprocess.Popen(
                 command,
                 cwd=cwd,
                 env={**os.environ, "OPENBLAS_NUM_THREADS": "1", **environ},
                 stdin=subprocess.DEVNULL,
-                stdout=written,
+                stdout=log_file,
                 stderr=subprocess.STDOUT,
                 preexec_fn=_end_with_parent,  # noqa: PLW1509 - no thread of ours runs yet
             )
         except OSError as error:
-            raise RefusedError(f"{command[0]} cannot be started: {error.strerror}") from None
+            raise ServerError(f"{command[0]} cannot be started: {error.strerror}") from None
         try:
             _wait_until_healthy(health, process, timeout_s)
             yield process
-        except RefusedError as error:
+        except ServerError as error:
             if process.poll() is None:
                 raise
-            told = log.read_text(errors="replace")[-LAST_CHARACTERS:]
-            raise RefusedError(f"{error}\n{told}") from None
+            log_tail = log.read_text(errors="replace")[-LOG_TAIL_CHARACTERS:]
+            raise ServerError(f"{error}\n{log_tail}") from None
         finally:
-            _stop(process)
+            _stop_process(process)
 
 
 def _wait_until_healthy(url: str, process: subprocess.Popen[bytes], timeout_s: float) -> None:
     until_s = time.perf_counter() + timeout_s
-    while not _answers(url):
+    while not _is_responding(url):
         if process.poll() is not None:
-            raise RefusedError(f"the server for {url} ended with exit code {process.returncode}")
+            raise ServerError(f"the server for {url} ended with exit code {process.returncode}")
         if time.perf_counter() > until_s:
-            raise RefusedError(f"{url} is not healthy after {timeout_s:g} s")
+            raise ServerError(f"{url} is not healthy after {timeout_s:g} s")
         time.sleep(POLL_S)
 
 
-def _answers(url: str) -> bool:
+def _is_responding(url: str) -> bool:
     try:
-        with urllib.request.urlopen(url, timeout=5) as answer:
-            return bool(answer.status == 200)  # noqa: PLR2004 - HTTP's OK
+        with urllib.request.urlopen(url, timeout=5) as response:
+            return bool(response.status == 200)  # noqa: PLR2004 - HTTP's OK
     except urllib.error.HTTPError as error:
         return error.code == 404  # noqa: PLR2004 - a server of another kind, which does not know the path
     except OSError:
         return False
 
 
-def _stop(process: subprocess.Popen[bytes]) -> None:
+def _stop_process(process: subprocess.Popen[bytes]) -> None:
     process.terminate()
     try:
         process.wait(STOP_S_MAX)

@@ -23,25 +23,25 @@ from rich.progress import track
 
 from benchmarks.measurement.timing import describe_machine
 from benchmarks.quality import servers
-from benchmarks.quality.aims import CONTEXT, NARROW, WIDE, judge_speed
-from benchmarks.quality.beam import USUAL_KEYS, Wanted, load_beam
-from benchmarks.quality.client import OK, Http, Memory, Message, RefusedError
+from benchmarks.quality.aims import CONTEXT, SCOPE_SEARCH, SESSION_SEARCH, check_speed_targets
+from benchmarks.quality.beam import DEFAULT_FIELD_NAMES, BeamSelection, load_beam
+from benchmarks.quality.client import OK, HttpClient, MemoryClient, Message, ServerError
 from benchmarks.quality.data import (
     LOCOMO_KINDS,
     Haystack,
+    InvalidDatasetError,
     Turn,
-    WrongDataError,
     load_locomo,
     load_longmemeval,
     read_json,
 )
-from benchmarks.quality.metrics import Speed, spread
-from benchmarks.quality.options import CONTEXT_TOKENS, add_servers, add_waiting, integer
-from benchmarks.quality.report import show_aims, show_times
-from benchmarks.quality.results import pretty, replace
+from benchmarks.quality.metrics import SpeedMetrics, compute_percentiles
+from benchmarks.quality.options import CONTEXT_TOKENS, add_server_options, add_timeout_options, make_integer_parser
+from benchmarks.quality.report import print_latencies, print_targets
+from benchmarks.quality.results import to_pretty_json, write_atomically
 
 PROG = "quality_speed"
-WRONG_INPUT = 2
+EXIT_BAD_INPUT = 2
 
 SESSION_MESSAGES = 500
 USER_SESSIONS = 40
@@ -57,7 +57,7 @@ MESSAGE_CHARACTERS_MAX = 60_000
 """Longer messages are cut, so that they have less than 256 KiB: a character has up to four bytes."""
 
 
-class Asked(NamedTuple):
+class TimedRequest(NamedTuple):
     """A request whose time is measured."""
 
     method: str
@@ -67,37 +67,37 @@ class Asked(NamedTuple):
 
 def main(arguments: Sequence[str]) -> int:
     """Fill, ask, write down; return the exit code."""
-    options = _parser().parse_args(arguments)
+    options = _build_parser().parse_args(arguments)
     try:
-        turns, questions = load_all(options.data)
+        turns, questions = load_turns_and_questions(options.data)
         options.output_dir.mkdir(parents=True, exist_ok=True)
-        with servers.memory(options) as memory:
+        with servers.connect_to_server(options) as memory:
             speed = measure(options, memory, turns, questions)
-    except (WrongDataError, RefusedError, OSError) as error:
+    except (InvalidDatasetError, ServerError, OSError) as error:
         sys.stderr.write(f"{PROG}: {error}\n")
-        return WRONG_INPUT
-    replace(options.output_dir / "speed_metrics.json", pretty(speed))
+        return EXIT_BAD_INPUT
+    write_atomically(options.output_dir / "speed_metrics.json", to_pretty_json(speed))
     console = Console()
-    show_times(speed, console)
-    show_aims({"speed": speed.aims}, console)
+    print_latencies(speed, console)
+    print_targets({"speed": speed.aims}, console)
     return 0
 
 
-def load_all(paths: Sequence[Path]) -> tuple[list[Turn], list[str]]:
+def load_turns_and_questions(paths: Sequence[Path]) -> tuple[list[Turn], list[str]]:
     """Return all that was said and asked in some data sets, at least one of each.
 
     Raises:
         WrongDataError: There is nothing, or its format is unknown.
     """
-    haystacks = [haystack for path in paths for haystack in load_any(path)]
+    haystacks = [haystack for path in paths for haystack in load_dataset(path)]
     turns = [turn for haystack in haystacks for turn in haystack.turns]
-    questions = [asked.text for haystack in haystacks for asked in haystack.questions]
+    questions = [question.text for haystack in haystacks for question in haystack.questions]
     if not turns or not questions:
-        raise WrongDataError("the data has no message, or no question")
+        raise InvalidDatasetError("the data has no message, or no question")
     return turns, questions
 
 
-def load_any(path: Path) -> list[Haystack]:
+def load_dataset(path: Path) -> list[Haystack]:
     """Return the conversations of a file of LongMemEval or LoCoMo, or of BEAM in any form that has its questions.
 
     Raises:
@@ -109,18 +109,20 @@ def load_any(path: Path) -> list[Haystack]:
         return load_longmemeval(path)
     if "qa" in first:
         return load_locomo(path, None, frozenset(LOCOMO_KINDS))
-    return load_beam(Wanted(path, "auto", "", dict.fromkeys(USUAL_KEYS, ""), 0))[0]
+    return load_beam(BeamSelection(path, "auto", "", dict.fromkeys(DEFAULT_FIELD_NAMES, ""), 0))[0]
 
 
-def measure(options: argparse.Namespace, memory: Memory, turns: Sequence[Turn], questions: Sequence[str]) -> Speed:
+def measure(
+    options: argparse.Namespace, memory: MemoryClient, turns: Sequence[Turn], questions: Sequence[str]
+) -> SpeedMetrics:
     """Fill the memory, ask, and return the numbers; forget what was written."""
     sessions = max(1, options.messages // SESSION_MESSAGES)
-    said = itertools.cycle(turns)
+    endless_turns = itertools.cycle(turns)
     started_s = time.perf_counter()
     names, characters = [], []
     for number in track(range(sessions), "writing", console=Console(stderr=True), transient=True):
         name = memory.open_session(f"quality-speed-{number}", USER if number < USER_SESSIONS else None)
-        messages = _messages(itertools.islice(said, SESSION_MESSAGES))
+        messages = _to_messages(itertools.islice(endless_turns, SESSION_MESSAGES))
         memory.write(name, messages)
         names.append(name)
         characters += [len(message.content) for message in messages]
@@ -131,12 +133,12 @@ def measure(options: argparse.Namespace, memory: Memory, turns: Sequence[Turn], 
         poll_s=options.queue_poll_interval_secs,
     )
     filled_s = time.perf_counter() - started_s
-    times_ms = _ask_all(options, names, questions)
+    times_ms = _time_all_requests(options, names, questions)
     rss_mb = memory.rss_mb()
     for name in () if options.keep_sessions or options.start_engram else names:
         memory.delete_session(name)
-    spreads = {name: spread(values) for name, values in times_ms.items()}
-    return Speed(
+    spreads = {name: compute_percentiles(values) for name, values in times_ms.items()}
+    return SpeedMetrics(
         files=[path.name for path in options.data],
         messages=sessions * SESSION_MESSAGES,
         sessions=sessions,
@@ -145,79 +147,88 @@ def measure(options: argparse.Namespace, memory: Memory, turns: Sequence[Turn], 
         times_ms=spreads,
         requests={name: len(values) for name, values in times_ms.items()},
         rss_mb=rss_mb,
-        aims=judge_speed(spreads, rss_mb),
+        aims=check_speed_targets(spreads, rss_mb),
         machine=describe_machine(),
     )
 
 
-def _messages(turns: Iterator[Turn]) -> list[Message]:
+def _to_messages(turns: Iterator[Turn]) -> list[Message]:
     return [
         Message(
-            str(place),
+            str(position),
             turn.role,
             turn.text[:MESSAGE_CHARACTERS_MAX],
             None if turn.when is None else turn.when.isoformat(),
         )
-        for place, turn in enumerate(turns)
+        for position, turn in enumerate(turns)
     ]
 
 
-def _ask_all(options: argparse.Namespace, names: Sequence[str], questions: Sequence[str]) -> dict[str, list[float]]:
+def _time_all_requests(
+    options: argparse.Namespace, names: Sequence[str], questions: Sequence[str]
+) -> dict[str, list[float]]:
     """Return the time of each request in milliseconds, by kind of request."""
-    pick = random.Random(1)
-    near = names[: min(USER_SESSIONS, len(names))][:: max(1, USER_SESSIONS // SEARCHED_SESSIONS)]
-    http = Http(options.engram_url, options.timeout_secs)
+    rng = random.Random(1)
+    searched_sessions = names[: min(USER_SESSIONS, len(names))][:: max(1, USER_SESSIONS // SEARCHED_SESSIONS)]
+    http = HttpClient(options.engram_url, options.timeout_secs)
 
-    def search(name: str, scope: str) -> Asked:
-        body = {"query": pick.choice(questions), "top_k": TOP_K, "scope": scope}
-        return Asked("POST", f"/sessions/{name}/search", body)
+    def search(name: str, scope: str) -> TimedRequest:
+        body = {"query": rng.choice(questions), "top_k": TOP_K, "scope": scope}
+        return TimedRequest("POST", f"/sessions/{name}/search", body)
 
-    def context(budget: int) -> Asked:
-        query = f"max_tokens={budget}&query={quote(pick.choice(questions), safe='')}"
-        return Asked("GET", f"/sessions/{pick.choice(near)}/context?{query}")
+    def context(budget: int) -> TimedRequest:
+        query = f"max_tokens={budget}&query={quote(rng.choice(questions), safe='')}"
+        return TimedRequest("GET", f"/sessions/{rng.choice(searched_sessions)}/context?{query}")
 
-    asked: dict[str, Sequence[Asked]] = {
-        "search, the first in a session": [search(name, "session") for name in near],
-        NARROW: [search(pick.choice(near), "session") for _ in range(options.requests)],
-        "search, the first in the scope": [search(near[0], "user")],
-        WIDE: [search(near[0], "user") for _ in range(options.requests // WIDE_SHARE)],
+    requests_by_kind: dict[str, Sequence[TimedRequest]] = {
+        "search, the first in a session": [search(name, "session") for name in searched_sessions],
+        SESSION_SEARCH: [search(rng.choice(searched_sessions), "session") for _ in range(options.requests)],
+        "search, the first in the scope": [search(searched_sessions[0], "user")],
+        SCOPE_SEARCH: [search(searched_sessions[0], "user") for _ in range(options.requests // WIDE_SHARE)],
     }
-    asked |= {
+    requests_by_kind |= {
         f"context of {budget} tokens": [context(budget) for _ in range(options.requests // BUDGET_SHARE)]
         for budget in CONTEXT_TOKENS
     }
     try:
         times_ms = {
-            name: [_time(http, one) for one in track(requests, name, console=Console(stderr=True), transient=True)]
-            for name, requests in asked.items()
+            name: [
+                _time_request(http, one) for one in track(requests, name, console=Console(stderr=True), transient=True)
+            ]
+            for name, requests in requests_by_kind.items()
         }
     finally:
         http.close()
     return times_ms | {CONTEXT: [took for budget in CONTEXT_TOKENS for took in times_ms[f"context of {budget} tokens"]]}
 
 
-def _time(http: Http, asked: Asked) -> float:
+def _time_request(http: HttpClient, request: TimedRequest) -> float:
     started_s = time.perf_counter()
-    status, answer = http.send(asked.method, asked.path, asked.body)
+    status, body = http.send(request.method, request.path, request.body)
     took_s = time.perf_counter() - started_s
     if status != OK:
-        told = answer[:300].decode(errors="replace")
-        raise RefusedError(f"{asked.method} {asked.path.partition('?')[0]} was answered with {status}: {told}")
+        detail = body[:300].decode(errors="replace")
+        raise ServerError(f"{request.method} {request.path.partition('?')[0]} was answered with {status}: {detail}")
     return 1000 * took_s
 
 
-def _parser() -> argparse.ArgumentParser:
+def _build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog=PROG, description=(__doc__ or "").splitlines()[0])
     group = parser.add_argument_group("the run")
     group.add_argument("--data", type=Path, action="append", required=True, help="a data set; may be given repeatedly")
     group.add_argument("--output-dir", type=Path, required=True, help="folder of the results; is made")
     group.add_argument(
-        "--messages", type=integer(SESSION_MESSAGES, 10**9), default=100_000, help="that are stored (100000)"
+        "--messages",
+        type=make_integer_parser(SESSION_MESSAGES, 10**9),
+        default=100_000,
+        help="that are stored (100000)",
     )
-    group.add_argument("--requests", type=integer(5, 10**6), default=500, help="searches, and contexts (500)")
+    group.add_argument(
+        "--requests", type=make_integer_parser(5, 10**6), default=500, help="searches, and contexts (500)"
+    )
     group.add_argument("--keep-sessions", action="store_true", help="leave what was written in the memory")
-    add_waiting(parser)
-    add_servers(parser)
+    add_timeout_options(parser)
+    add_server_options(parser)
     return parser
 
 

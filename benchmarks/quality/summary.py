@@ -12,10 +12,10 @@ import msgspec
 from rich.console import Console
 
 from benchmarks.quality import plot
-from benchmarks.quality.aims import name_of
-from benchmarks.quality.metrics import Metrics, Speed, read_metrics, read_speed
-from benchmarks.quality.report import show_aims, show_survival, show_times
-from benchmarks.quality.results import pretty
+from benchmarks.quality.aims import format_run_name
+from benchmarks.quality.metrics import RetrievalMetrics, SpeedMetrics, read_metrics, read_speed
+from benchmarks.quality.report import print_coverage, print_latencies, print_targets
+from benchmarks.quality.results import to_pretty_json
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -28,8 +28,10 @@ def main(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     try:
-        runs = {name_of(run): run for run in map(read_metrics, _found(options.runs, "*retrieval_metrics.json"))}
-        speeds = [read_speed(path) for path in _found(options.runs, "speed_metrics.json")]
+        runs = {
+            format_run_name(run): run for run in map(read_metrics, _find_files(options.runs, "*retrieval_metrics.json"))
+        }
+        speeds = [read_speed(path) for path in _find_files(options.runs, "speed_metrics.json")]
     except (OSError, msgspec.MsgspecError) as error:
         sys.stderr.write(f"quality_summary: {error}\n")
         return 2
@@ -37,29 +39,29 @@ def main(arguments: Sequence[str]) -> int:
         sys.stderr.write(f"quality_summary: no metrics of a run in {', '.join(map(str, options.runs))}\n")
         return 2
     console = Console()
-    _show(runs, speeds, console)
+    _print_summary(runs, speeds, console)
     if options.keep is not None:
         options.keep.mkdir(parents=True, exist_ok=True)
         for name, run in [*runs.items(), *(("speed", speed) for speed in speeds)]:
-            (options.keep / f"{name.lower()}.json").write_bytes(pretty(run))
-        drawn = options.plot and plot.draw(runs, options.keep / "quality.png")
+            (options.keep / f"{name.lower()}.json").write_bytes(to_pretty_json(run))
+        drawn = options.plot and plot.plot_recall_vs_latency(runs, options.keep / "quality.png")
         console.print(f"written to {options.keep}: numbers{' and quality.png' if drawn else ''}", highlight=False)
     return 0
 
 
-def _found(folders: Sequence[Path], pattern: str) -> list[Path]:
+def _find_files(folders: Sequence[Path], pattern: str) -> list[Path]:
     return [path for folder in folders for path in sorted(folder.glob(pattern))]
 
 
-def _show(runs: Mapping[str, Metrics], speeds: Sequence[Speed], console: Console) -> None:
+def _print_summary(runs: Mapping[str, RetrievalMetrics], speeds: Sequence[SpeedMetrics], console: Console) -> None:
     for run in runs.values():
-        show_survival(run, console)
+        print_coverage(run, console)
     for speed in speeds:
-        show_times(speed, console)
+        print_latencies(speed, console)
     aims = {name: run.aims for name, run in runs.items()} | {f"{one.messages} stored": one.aims for one in speeds}
-    show_aims(aims, console)
-    judged = [one for listed in aims.values() for one in listed]
-    console.print(f"{sum(one.is_met for one in judged)} of {len(judged)} aims met", highlight=False)
+    print_targets(aims, console)
+    checks = [one for listed in aims.values() for one in listed]
+    console.print(f"{sum(one.is_met for one in checks)} of {len(checks)} aims met", highlight=False)
 
 
 if __name__ == "__main__":

@@ -25,7 +25,15 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from benchmarks.recall.datasets import FILES, SESSION_KEY, Conversation, Question, Said, load, row_of
+from benchmarks.recall.datasets import (
+    FILES,
+    SESSION_KEY,
+    Conversation,
+    DatasetMessage,
+    Question,
+    load_conversations,
+    to_message_row,
+)
 from engram.events import TENANT_DEFAULT
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
@@ -43,7 +51,7 @@ from engram.projections.primary.rows import (
 )
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader, ContextRequest
-from engram.recall.context.render import inside
+from engram.recall.context.render import indent_continuation_lines
 from engram.recall.context.response import Context
 from engram.recall.search import Searcher
 from engram.recall.search_types import SearchRequest
@@ -63,29 +71,33 @@ AIM_TOKENS = 2_000
 """The share of all evidence that a context of so many tokens should have."""
 
 
-class Told(PrimaryStore):
+class InMemorySessionStore(PrimaryStore):
     """An in-memory store with one session."""
 
     applied_index = 1
 
-    def __init__(self, messages: Sequence[Said], embedder: BuiltinEmbedder, tokens: TokenCounter) -> None:
+    def __init__(self, messages: Sequence[DatasetMessage], embedder: BuiltinEmbedder, tokens: TokenCounter) -> None:
         counts = tokens.count_all([message.text for message in messages])
-        self._rows = [row_of(place, *pair) for place, pair in enumerate(zip(messages, counts, strict=True))]
+        self._rows = [
+            to_message_row(position, *pair) for position, pair in enumerate(zip(messages, counts, strict=True))
+        ]
         vectors = embedder.embed([message.text for message in messages]).astype("<f2")
         self._vectors = [
-            VectorRow(place, 0, 0, vector.tobytes(), embedder.model) for place, vector in enumerate(vectors)
+            VectorRow(position, 0, 0, vector.tobytes(), embedder.model) for position, vector in enumerate(vectors)
         ]
-        self.row = _session(len(messages))
+        self.row = _build_session_row(len(messages))
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Recent | None:
         assert (session_id, tenant) == (self.row.session_id, self.row.tenant)
         return Recent(self.row, self._rows[-limit:], [])
 
-    async def scope(self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None) -> list[SessionRow]:
+    async def owner_sessions(
+        self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None
+    ) -> list[SessionRow]:
         assert tenant == self.row.tenant
         return [] if agent_id or user_id else [self.row]
 
-    async def facts_of(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
+    async def facts_by_session(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
         assert not session_keys
         return {}
 
@@ -98,7 +110,7 @@ class Told(PrimaryStore):
         assert descending
         return []
 
-    async def labels(self, session_key: int, *, first: int, limit: int) -> list[LabelRow]:
+    async def message_labels(self, session_key: int, *, first: int, limit: int) -> list[LabelRow]:
         assert session_key == SESSION_KEY
         return [LabelRow(row.ordinal, row.role, None, {}) for row in self._rows[first : first + limit]]
 
@@ -118,24 +130,24 @@ class Told(PrimaryStore):
         first = 0 if after is None else after + 1
         return self._rows[first : first + limit]
 
-    async def messages_at(self, wanted: Sequence[tuple[int, int]]) -> list[MessageRow]:
-        return [self._rows[ordinal] for _, ordinal in wanted]
+    async def messages_at(self, locations: Sequence[tuple[int, int]]) -> list[MessageRow]:
+        return [self._rows[ordinal] for _, ordinal in locations]
 
 
-class Mark(NamedTuple):
+class QuestionCoverage(NamedTuple):
     """How many gold turns of one question were found, and are in one context."""
 
     gold: int
     found: int
-    shown: int
-    found_and_shown: int
+    in_context: int
+    found_in_context: int
     whole: int
     """Found turns whose whole text is in the context."""
     tokens: int
     seconds: float
 
 
-class Line(msgspec.Struct, kw_only=True):
+class CoverageRow(msgspec.Struct, kw_only=True):
     """One data set at one budget. The shares are of all gold turns of all questions together."""
 
     data: str
@@ -160,60 +172,60 @@ async def measure(
     embedder: BuiltinEmbedder,
     tokens: TokenCounter,
     budgets: Sequence[int] = BUDGETS_TOKENS,
-) -> list[Line]:
+) -> list[CoverageRow]:
     """Return a line for each budget."""
-    marks: dict[int, list[Mark]] = {budget: [] for budget in budgets}
+    marks: dict[int, list[QuestionCoverage]] = {budget: [] for budget in budgets}
     for conversation in conversations:
-        told = Told(conversation.messages, embedder, tokens)
-        searcher = Searcher(told, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
-        reader = ContextReader(told, searcher, tokens, short_term_count=SHORT_TERM_COUNT)
+        store = InMemorySessionStore(conversation.messages, embedder, tokens)
+        searcher = Searcher(store, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
+        reader = ContextReader(store, searcher, tokens, short_term_count=SHORT_TERM_COUNT)
         try:
             for question in conversation.questions:
-                found = await _found(told, searcher, question)
-                gold = _gold(conversation, question, found)
+                ranked = await _search_all(store, searcher, question)
+                gold = _gold_turns(conversation, question, ranked)
                 for budget in budgets:
-                    marks[budget].append(await _mark(reader, question, gold, found[:HITS], budget))
+                    marks[budget].append(await _measure_question(reader, question, gold, ranked[:HITS], budget))
         finally:
             searcher.close()
-    return [_line(name, budget, rows) for budget, rows in marks.items() if rows]
+    return [_aggregate_coverage(name, budget, rows) for budget, rows in marks.items() if rows]
 
 
-async def _found(told: Told, searcher: Searcher, question: Question) -> list[MessageRow]:
-    found = await searcher.search([told.row], SearchRequest(question.text, top_k=10**6, now_ms=question.now_ms))
-    return [hit.message for hit in found.hits]
+async def _search_all(store: InMemorySessionStore, searcher: Searcher, question: Question) -> list[MessageRow]:
+    result = await searcher.search([store.row], SearchRequest(question.text, top_k=10**6, now_ms=question.now_ms))
+    return [hit.message for hit in result.hits]
 
 
-def _gold(conversation: Conversation, question: Question, found: Sequence[MessageRow]) -> dict[str, str]:
+def _gold_turns(conversation: Conversation, question: Question, ranked: Sequence[MessageRow]) -> dict[str, str]:
     """Return the texts of the gold turns, by id."""
     if question.messages:
         return {each.message_id: each.text for each in conversation.messages if each.message_id in question.messages}
     session_of = {each.message_id: each.session for each in conversation.messages}
     best: dict[str, MessageRow] = {}
-    for row in found:
+    for row in ranked:
         best.setdefault(session_of[row.message_id], row)
     return {best[session].message_id: best[session].text for session in question.sessions}
 
 
-async def _mark(
-    reader: ContextReader, question: Question, gold: dict[str, str], found: Sequence[MessageRow], budget: int
-) -> Mark:
+async def _measure_question(
+    reader: ContextReader, question: Question, gold: dict[str, str], ranked: Sequence[MessageRow], budget: int
+) -> QuestionCoverage:
     started_s = time.perf_counter()
-    context = await _context(reader, question, budget)
+    context = await _read_context(reader, question, budget)
     seconds = time.perf_counter() - started_s
     ids = {item.id for part in context.sections if part.name != "core" for item in part.items}
-    hits = {message.message_id for message in found} & gold.keys()
-    return Mark(
+    hits = {message.message_id for message in ranked} & gold.keys()
+    return QuestionCoverage(
         gold=len(gold),
         found=len(hits),
-        shown=len(gold.keys() & ids),
-        found_and_shown=len(hits & ids),
-        whole=sum(inside(gold[message_id]) in context.context for message_id in hits),
+        in_context=len(gold.keys() & ids),
+        found_in_context=len(hits & ids),
+        whole=sum(indent_continuation_lines(gold[message_id]) in context.context for message_id in hits),
         tokens=context.tokens,
         seconds=seconds,
     )
 
 
-async def _context(reader: ContextReader, question: Question, budget: int) -> Context:
+async def _read_context(reader: ContextReader, question: Question, budget: int) -> Context:
     return await reader.read(
         ContextRequest(
             "s",
@@ -229,17 +241,17 @@ async def _context(reader: ContextReader, question: Question, budget: int) -> Co
     )
 
 
-def _line(name: str, budget: int, marks: Sequence[Mark]) -> Line:
-    gold, found = sum(mark.gold for mark in marks), sum(mark.found for mark in marks)
-    return Line(
+def _aggregate_coverage(name: str, budget: int, marks: Sequence[QuestionCoverage]) -> CoverageRow:
+    gold, hit_count = sum(mark.gold for mark in marks), sum(mark.found for mark in marks)
+    return CoverageRow(
         data=name,
         budget_tokens=budget,
         questions=len(marks),
         gold=gold,
-        found=found,
-        shown=round(sum(mark.shown for mark in marks) / gold, 4),
-        found_shown=round(sum(mark.found_and_shown for mark in marks) / max(found, 1), 4),
-        found_whole=round(sum(mark.whole for mark in marks) / max(found, 1), 4),
+        found=hit_count,
+        shown=round(sum(mark.in_context for mark in marks) / gold, 4),
+        found_shown=round(sum(mark.found_in_context for mark in marks) / max(hit_count, 1), 4),
+        found_whole=round(sum(mark.whole for mark in marks) / max(hit_count, 1), 4),
         tokens=round(statistics.fmean(mark.tokens for mark in marks), 1),
         p50_ms=round(1000 * statistics.median(mark.seconds for mark in marks), 2),
     )
@@ -253,12 +265,12 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
     options = parser.parse_args(arguments)
     notes = Console(stderr=True)
-    lines: list[Line] = []
+    lines: list[CoverageRow] = []
     embedder, tokens = BuiltinEmbedder(), TokenCounter()
     with Progress(console=notes, transient=True) as progress:
         for name in progress.track(FILES, description="packing"):
             try:
-                conversations = load(name, options.data)
+                conversations = load_conversations(name, options.data)
             except FileNotFoundError:
                 notes.print(f"SKIPPED {name}: no {FILES[name]} in {options.data}", style="bold yellow")
                 continue
@@ -268,7 +280,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.json:
         sys.stdout.write(encoded.decode() + "\n")
     elif lines:
-        Console().print(_table(lines))
+        Console().print(_build_table(lines))
     if lines and not options.quick:
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "context.json").write_bytes(encoded + b"\n")
@@ -276,7 +288,7 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _table(lines: Sequence[Line]) -> Table:
+def _build_table(lines: Sequence[CoverageRow]) -> Table:
     table = Table(
         title="How much of the evidence is in a context?",
         caption=f"aims for what is shown at {AIM_TOKENS} tokens: {', '.join(map(str, AIMS.values()))}",
@@ -299,7 +311,7 @@ def _table(lines: Sequence[Line]) -> Table:
     return table
 
 
-def _session(size: int) -> SessionRow:
+def _build_session_row(size: int) -> SessionRow:
     return SessionRow(
         session_key=SESSION_KEY,
         tenant=TENANT_DEFAULT,

@@ -43,7 +43,7 @@ Json = Any
 Evidence = Mapping[tuple[int, int], Sequence[str]]
 
 
-class Said(NamedTuple):
+class DatasetMessage(NamedTuple):
     """A message; `session` is the part of the conversation it is in."""
 
     message_id: str
@@ -70,15 +70,15 @@ class Question(NamedTuple):
 class Conversation(NamedTuple):
     """All that was said before the questions are asked."""
 
-    messages: Sequence[Said]
+    messages: Sequence[DatasetMessage]
     questions: Sequence[Question]
 
 
-def row_of(place: int, message: Said, tokens: int = 0) -> MessageRow:
+def to_message_row(position: int, message: DatasetMessage, tokens: int = 0) -> MessageRow:
     """Return a message as the read models would have it, the conversation being their only session."""
     return MessageRow(
         session_key=SESSION_KEY,
-        ordinal=place,
+        ordinal=position,
         message_id=message.message_id,
         role=message.role,
         name=None,
@@ -86,30 +86,30 @@ def row_of(place: int, message: Said, tokens: int = 0) -> MessageRow:
         tokens=tokens,
         occurred_at_ms=int(message.when.timestamp() * 1000),
         at_ms=0,
-        log_index=place + 1,
+        log_index=position + 1,
         metadata={},
         embedding="done",
     )
 
 
-def load(name: str, folder: Path) -> list[Conversation]:
+def load_conversations(name: str, folder: Path) -> list[Conversation]:
     """Return the conversations of one of `FILES` or `MORE_FILES`.
 
     Raises:
         FileNotFoundError: It is not in `folder`.
     """
-    data = _read(folder / (FILES | MORE_FILES)[name])
+    data = _read_xz_json(folder / (FILES | MORE_FILES)[name])
     match name:
         case "LongMemEval":
-            return [_longmemeval(entry) for entry in data if _is_answerable(entry)]
+            return [_parse_longmemeval_entry(entry) for entry in data if _is_answerable(entry)]
         case "LoCoMo":
             audit = folder / AUDIT_FILE
-            return [_locomo(entry, _read(audit) if audit.exists() else []) for entry in data]
+            return [_parse_locomo_entry(entry, _read_xz_json(audit) if audit.exists() else []) for entry in data]
         case _:
-            return [_beam(entry) for entry in data.values()]
+            return [_parse_beam_entry(entry) for entry in data.values()]
 
 
-def _read(path: Path) -> Json:
+def _read_xz_json(path: Path) -> Json:
     with lzma.open(path, "rt", encoding="utf-8") as file:
         return json.load(file)
 
@@ -119,49 +119,51 @@ def _is_answerable(entry: Json) -> bool:
     return bool(entry["answer_session_ids"]) and not unanswerable
 
 
-def _longmemeval(entry: Json) -> Conversation:
+def _parse_longmemeval_entry(entry: Json) -> Conversation:
     """Sessions of a person with an assistant, many of them irrelevant; sessions are the answer."""
-    begins = [longmemeval_time(text) for text in entry["haystack_dates"]]
+    begins = [parse_longmemeval_time(text) for text in entry["haystack_dates"]]
     messages = [
-        Said(f"{number}-{place}", turn["role"], turn["content"], begins[number] + place * STEP, str(number))
+        DatasetMessage(
+            f"{number}-{position}", turn["role"], turn["content"], begins[number] + position * STEP, str(number)
+        )
         for number in sorted(range(len(begins)), key=begins.__getitem__)
-        for place, turn in enumerate(entry["haystack_sessions"][number])
+        for position, turn in enumerate(entry["haystack_sessions"][number])
         if turn["content"].strip()
     ]
-    answers = set(entry["answer_session_ids"])
-    sessions = frozenset(str(n) for n, session in enumerate(entry["haystack_session_ids"]) if session in answers)
-    now = longmemeval_time(entry["question_date"])
+    gold_ids = set(entry["answer_session_ids"])
+    sessions = frozenset(str(n) for n, session in enumerate(entry["haystack_session_ids"]) if session in gold_ids)
+    now = parse_longmemeval_time(entry["question_date"])
     return Conversation(messages, [Question(entry["question"], now, frozenset(), sessions)])
 
 
-def longmemeval_time(text: str) -> datetime:
+def parse_longmemeval_time(text: str) -> datetime:
     """Return the time that LongMemEval writes like `2023/04/25 (Tue) 04:07`."""
     return datetime.strptime(re.sub(r"\s*\(\w+\)", "", text), "%Y/%m/%d %H:%M").replace(tzinfo=UTC)
 
 
-def _locomo(entry: Json, audit: Json) -> Conversation:
+def _parse_locomo_entry(entry: Json, audit: Json) -> Conversation:
     """Two people, their names before what they say; messages are the answer."""
     talk = entry["conversation"]
-    messages: list[Said] = []
+    messages: list[DatasetMessage] = []
     for number in sorted(int(key[8:]) for key in talk if re.fullmatch(r"session_\d+", key)):
-        begin = locomo_time(talk[f"session_{number}_date_time"])
-        for place, turn in enumerate(talk[f"session_{number}"]):
+        begin = parse_locomo_time(talk[f"session_{number}_date_time"])
+        for position, turn in enumerate(talk[f"session_{number}"]):
             shared = f" [shares {turn['blip_caption']}]" if turn.get("blip_caption") else ""
             text = f"{turn['speaker']}: {turn['text']}{shared}"
-            messages.append(Said(turn["dia_id"], "user", text, begin + place * STEP, str(number)))
+            messages.append(DatasetMessage(turn["dia_id"], "user", text, begin + position * STEP, str(number)))
     session_of = {message.message_id: message.session for message in messages}
     corrected = corrected_evidence(entry["qa"], audit)
     questions = []
-    for place, asked in enumerate(entry["qa"]):
-        evidence = " ".join(corrected.get(place) or asked.get("evidence") or [])
-        answers = frozenset(found for found in re.findall(r"D\d+:\d+", evidence) if found in session_of)
-        if answers and asked["category"] != LOCOMO_UNANSWERABLE:
-            sessions = frozenset(session_of[answer] for answer in answers)
-            questions.append(Question(asked["question"], messages[-1].when, answers, sessions))
+    for position, raw_question in enumerate(entry["qa"]):
+        evidence = " ".join(corrected.get(position) or raw_question.get("evidence") or [])
+        gold_ids = frozenset(turn_id for turn_id in re.findall(r"D\d+:\d+", evidence) if turn_id in session_of)
+        if gold_ids and raw_question["category"] != LOCOMO_UNANSWERABLE:
+            sessions = frozenset(session_of[gold_id] for gold_id in gold_ids)
+            questions.append(Question(raw_question["question"], messages[-1].when, gold_ids, sessions))
     return Conversation(messages, questions)
 
 
-def locomo_time(text: str) -> datetime:
+def parse_locomo_time(text: str) -> datetime:
     """Return the time that LoCoMo writes like `1:56 pm on 8 May, 2023`."""
     return datetime.strptime(text.upper(), "%I:%M %p ON %d %B, %Y").replace(tzinfo=UTC)
 
@@ -171,37 +173,39 @@ def corrected_evidence(questions: Json, audit: Json) -> dict[int, Sequence[str]]
     numbered = [(*map(int, re.findall(r"\d+", error["question_id"])), error) for error in audit]
     texts = [question["question"] for question in questions]
     votes = Counter(
-        conversation for conversation, place, error in numbered if texts[place : place + 1] == [error["question"]]
+        conversation
+        for conversation, position, error in numbered
+        if texts[position : position + 1] == [error["question"]]
     )
     if not votes:
         return {}
     mine = votes.most_common(1)[0][0]
-    return {place: error.get("correct_evidence") or [] for number, place, error in numbered if number == mine}
+    return {position: error.get("correct_evidence") or [] for number, position, error in numbered if number == mine}
 
 
-def _beam(entry: Json) -> Conversation:
+def _parse_beam_entry(entry: Json) -> Conversation:
     """A person with an assistant over weeks; messages are the answer."""
-    messages: list[Said] = []
+    messages: list[DatasetMessage] = []
     day = datetime(2024, 1, 1, tzinfo=UTC)
     for batch in entry["chat"]:
         for turn in (turn for turns in batch["turns"] for turn in turns):
             anchor = turn.get("time_anchor") or (None if messages else batch.get("time_anchor"))
-            day = beam_day(anchor) or day
+            day = parse_beam_day(anchor) or day
             text = re.sub(r"\s*->->.*$", "", turn["content"], flags=re.DOTALL)
             text = text if turn["role"] == "user" else turn["content"]
             when = day + len(messages) * STEP
-            messages.append(Said(str(turn["id"]), turn["role"], text, when, str(batch["batch_number"])))
-    known = {message.message_id for message in messages}
+            messages.append(DatasetMessage(str(turn["id"]), turn["role"], text, when, str(batch["batch_number"])))
+    message_ids = {message.message_id for message in messages}
     questions = []
     for ability in BEAM_ABILITIES:
-        for asked in entry["probing_questions"].get(ability, ()):
-            answers = frozenset(numbers(asked.get("source_chat_ids") or [])) & known
-            if answers:
-                questions.append(Question(asked["question"], day, answers, frozenset()))
+        for raw_question in entry["probing_questions"].get(ability, ()):
+            gold_ids = frozenset(extract_numbers(raw_question.get("source_chat_ids") or [])) & message_ids
+            if gold_ids:
+                questions.append(Question(raw_question["question"], day, gold_ids, frozenset()))
     return Conversation(messages, questions)
 
 
-def beam_day(anchor: str | None) -> datetime | None:
+def parse_beam_day(anchor: str | None) -> datetime | None:
     """Return the day that BEAM writes like `March-15-2024`; None for anything else."""
     try:
         return datetime.strptime(anchor or "", "%B-%d-%Y").replace(tzinfo=UTC)
@@ -209,12 +213,12 @@ def beam_day(anchor: str | None) -> datetime | None:
         return None
 
 
-def numbers(nested: Json) -> Iterator[str]:
+def extract_numbers(nested: Json) -> Iterator[str]:
     """Yield the numbers in lists of lists, of mappings, of strings like "12, 14"."""
     if isinstance(nested, dict):
         nested = list(nested.values())
     if isinstance(nested, list):
         for part in nested:
-            yield from numbers(part)
+            yield from extract_numbers(part)
     else:
         yield from re.findall(r"\d+", str(nested))

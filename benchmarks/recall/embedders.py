@@ -11,14 +11,14 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.chunking import TextSpan, split
+from engram.inference.chunking import TextSpan, split_text
 from engram.inference.embedder import LocalEmbedder, Matrix
-from engram.inference.pretrained.sentence_model import MINILM, MULTILINGUAL, sentence_model
+from engram.inference.pretrained.sentence_model import MINILM, MULTILINGUAL, get_sentence_model
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.projections.primary.rows import VectorRow
 from engram.util.clock import SystemClock
 
-Pool = Callable[[Mapping[str, float]], NDArray[np.float32]]
+QueryPooler = Callable[[Mapping[str, float]], NDArray[np.float32]]
 """Returns the L2-normalized vector of a query for the weights that its words have in a scope."""
 
 
@@ -33,34 +33,34 @@ class QueryEmbedder(Protocol):
     def embed(self, texts: Sequence[str]) -> Matrix:
         """Return one row per text, L2-normalized."""
 
-    def pool(self, query: str) -> Pool:
+    def pool(self, query: str) -> QueryPooler:
         """Return what makes the vector of a query from its words' weights."""
 
 
 AnyEmbedder = LocalEmbedder | QueryEmbedder
 
 
-class MiniLmReader:
+class MiniLmEmbedder:
     """MiniLM, as a node runs it."""
 
-    def __init__(self, place: str = MINILM) -> None:
+    def __init__(self, location: str = MINILM) -> None:
         """Load the model.
 
         Raises:
             ConfigError: It cannot be downloaded from the hub.
         """
-        self._model = sentence_model(place)
+        self._model = get_sentence_model(location)
         self.model = self._model.name
         self.chunk_bytes_max = self._model.chunk_bytes_max
 
     def embed(self, texts: Sequence[str]) -> Matrix:
         return self._model.embed(texts)
 
-    def pool(self, query: str) -> Pool:
-        return self._model.read(query).pooled
+    def pool(self, query: str) -> QueryPooler:
+        return self._model.encode_query(query).weighted_pool
 
 
-class ServedEmbedder:
+class RemoteEmbedder:
     """A server's model, asked with the client of a node. A query has the same vector whatever its words weigh."""
 
     chunk_bytes_max = OpenAIEmbedder.chunk_bytes_max
@@ -87,7 +87,7 @@ class ServedEmbedder:
         """
         return self._runner.run(self._client.embed(texts))
 
-    def pool(self, query: str) -> Pool:
+    def pool(self, query: str) -> QueryPooler:
         vector = self.embed([query])[0]
         return lambda _: vector
 
@@ -97,7 +97,7 @@ class ServedEmbedder:
         self._runner.close()
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
+def add_embedder_options(parser: argparse.ArgumentParser) -> None:
     """Add the options that choose the embedder."""
     parser.add_argument(
         "--embedder",
@@ -109,7 +109,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--embedding-dimension", type=int, help="width of its vectors; needed with a URL")
 
 
-def chosen(options: argparse.Namespace) -> AnyEmbedder:
+def create_embedder(options: argparse.Namespace) -> AnyEmbedder:
     """Return the embedder that the options choose.
 
     Raises:
@@ -120,15 +120,15 @@ def chosen(options: argparse.Namespace) -> AnyEmbedder:
         case "builtin":
             return BuiltinEmbedder()
         case "minilm":
-            return MiniLmReader()
+            return MiniLmEmbedder()
         case "multilingual":
-            return MiniLmReader(MULTILINGUAL)
+            return MiniLmEmbedder(MULTILINGUAL)
         case str(url) if url.startswith(("http://", "https://")):
             if options.embedding_dimension is None or options.embedding_dimension < 1:
                 raise ValueError(
                     f"--embedder {url} needs --embedding-dimension, 1 or more: the width of its model's vectors"
                 )
-            return ServedEmbedder(
+            return RemoteEmbedder(
                 url,
                 model=options.embedding_model,
                 dimension=options.embedding_dimension,
@@ -140,32 +140,34 @@ def chosen(options: argparse.Namespace) -> AnyEmbedder:
             )
 
 
-def name_of(options: argparse.Namespace) -> str:
+def embedder_label(options: argparse.Namespace) -> str:
     """Return the name of the embedder for tables."""
     return str(options.embedding_model if options.embedder.startswith("http") else options.embedder)
 
 
-def pool(embedder: AnyEmbedder, query: str) -> Pool:
+def make_query_pooler(embedder: AnyEmbedder, query: str) -> QueryPooler:
     """Return what makes the vector of a query from its words' weights."""
     if isinstance(embedder, QueryEmbedder):
         return embedder.pool(query)
     return lambda weights: embedder.embed_query(weights, query)
 
 
-def vector_rows(embedder: AnyEmbedder, texts: Sequence[str]) -> list[VectorRow]:
+def build_vector_rows(embedder: AnyEmbedder, texts: Sequence[str]) -> list[VectorRow]:
     """Return the vectors of messages as the read models would have them: long ones in chunks, blank ones without."""
     chunks = [
-        (place, span)
-        for place, text in enumerate(texts)
+        (position, span)
+        for position, text in enumerate(texts)
         if text.strip()
-        for span in (split(text, embedder.chunk_bytes_max) if isinstance(embedder, QueryEmbedder) else [_whole(text)])
+        for span in (
+            split_text(text, embedder.chunk_bytes_max) if isinstance(embedder, QueryEmbedder) else [_full_span(text)]
+        )
     ]
-    vectors = embedder.embed([texts[place][span.start : span.end] for place, span in chunks]).astype("<f2")
+    vectors = embedder.embed([texts[position][span.start : span.end] for position, span in chunks]).astype("<f2")
     return [
-        VectorRow(place, span.start, span.end, vector.tobytes())
-        for (place, span), vector in zip(chunks, vectors, strict=True)
+        VectorRow(position, span.start, span.end, vector.tobytes())
+        for (position, span), vector in zip(chunks, vectors, strict=True)
     ]
 
 
-def _whole(text: str) -> TextSpan:
+def _full_span(text: str) -> TextSpan:
     return TextSpan(0, len(text))

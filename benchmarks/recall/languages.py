@@ -15,66 +15,70 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from benchmarks.recall import embedders
-from benchmarks.recall.datasets import Question, Said
+from benchmarks.recall.datasets import DatasetMessage, Question
 from benchmarks.recall.embedders import AnyEmbedder
-from benchmarks.recall.search_quality import Recipe
+from benchmarks.recall.search_quality import EngramSearch
 from engram.errors import ConfigError
 from engram.inference.embedder import EmbedderError
 
 FILE: Final = Path(__file__).with_name("languages.txt")
 START: Final = datetime(2024, 3, 1, 12, tzinfo=UTC)
-ASKED_AT: Final = START + timedelta(days=60)
+QUERY_TIME: Final = START + timedelta(days=60)
 FIRST_HITS: Final = 5
 
 
-class Texts(NamedTuple):
+class LanguageSample(NamedTuple):
     """The messages in one language, one per day, and the questions, each with the position of its answer."""
 
-    said: list[str]
-    asked: list[tuple[str, int]]
+    messages: list[str]
+    questions: list[tuple[str, int]]
 
 
-class Found(NamedTuple):
+class HitRates(NamedTuple):
     """Shares of the questions."""
 
     first: float
     among_five: float
 
 
-def by_language() -> Mapping[str, Texts]:
+def load_samples() -> Mapping[str, LanguageSample]:
     """Return the texts of the file."""
     names, *lines = (line for line in FILE.read_text("utf-8").splitlines() if not line.startswith("#"))
-    languages = {name: Texts([], []) for name in names.split("|")}
+    languages = {name: LanguageSample([], []) for name in names.split("|")}
     for line in lines:
         for texts, text in zip(languages.values(), line.removeprefix("?").split("|"), strict=True):
             if line.startswith("?"):
-                texts.asked.append((text, len(texts.said) - 1))
+                texts.questions.append((text, len(texts.messages) - 1))
             else:
-                texts.said.append(text)
+                texts.messages.append(text)
     return languages
 
 
-def measure(said: Sequence[str], asked: Sequence[tuple[str, int]], embedder: AnyEmbedder) -> Found:
+def measure(texts: Sequence[str], questions: Sequence[tuple[str, int]], embedder: AnyEmbedder) -> HitRates:
     """Return how well the questions find their answers."""
-    messages = [Said(str(day), "user", text, START + timedelta(days=day), str(day)) for day, text in enumerate(said)]
-    recipe = Recipe(messages, embedder)
-    places = [recipe.find(Question(text, ASKED_AT, frozenset(), frozenset())).index(answer) for text, answer in asked]
-    return Found(places.count(0) / len(places), sum(place < FIRST_HITS for place in places) / len(places))
+    messages = [
+        DatasetMessage(str(day), "user", text, START + timedelta(days=day), str(day)) for day, text in enumerate(texts)
+    ]
+    recipe = EngramSearch(messages, embedder)
+    ranks = [
+        recipe.find(Question(text, QUERY_TIME, frozenset(), frozenset())).index(answer) for text, answer in questions
+    ]
+    return HitRates(ranks.count(0) / len(ranks), sum(rank < FIRST_HITS for rank in ranks) / len(ranks))
 
 
 def main(arguments: Sequence[str]) -> int:
     """Print a line for each language."""
-    languages = by_language()
+    languages = load_samples()
     parser = argparse.ArgumentParser(prog="recall_languages", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--asked-in", choices=languages, help="default: the language of the messages")
-    embedders.add_options(parser)
+    embedders.add_embedder_options(parser)
     options = parser.parse_args(arguments)
     try:
-        embedder = embedders.chosen(options)
+        embedder = embedders.create_embedder(options)
         sys.stdout.write("| | first | among five |\n|---|---|---|\n")
         for name, texts in languages.items():
-            found = measure(texts.said, languages[options.asked_in or name].asked, embedder)
-            sys.stdout.write(f"| {name} | {found.first:.2f} | {found.among_five:.2f} |\n")
+            rates = measure(texts.messages, languages[options.asked_in or name].questions, embedder)
+            sys.stdout.write(f"| {name} | {rates.first:.2f} | {rates.among_five:.2f} |\n")
     except (ConfigError, EmbedderError, ValueError) as error:
         sys.stderr.write(f"recall_languages: {error}\n")
         return 2

@@ -16,63 +16,67 @@ from time import process_time
 
 import numpy as np
 
-from benchmarks.recall.datasets import FILES, MORE_FILES, Conversation, Question, load, row_of
-from benchmarks.recall.search_quality import DATA, HITS, MEASURES, Recipe, score
+from benchmarks.recall.datasets import FILES, MORE_FILES, Conversation, Question, load_conversations, to_message_row
+from benchmarks.recall.search_quality import DATA, HITS, MEASURES, EngramSearch, compute_measures
 from engram.errors import ConfigError
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.pretrained.cross_encoder import MINILM, CrossEncoder, pair_model
+from engram.inference.pretrained.cross_encoder import MINILM, CrossEncoder, get_cross_encoder
 from engram.recall.ranking import rerank
-from engram.recall.ranking.rank import hits, scored, understand
+from engram.recall.ranking.rank import parse_query, score_scope, select_top_hits
 
-SHOWN = ("any@5", "all@10", "NDCG@10")
+REPORTED_MEASURES = ("any@5", "all@10", "NDCG@10")
 
-Marks = Sequence[float]
+Scores = Sequence[float]
 
 
-def orders(
-    conversation: Conversation, recipe: Recipe, question: Question, model: CrossEncoder
+def rank_with_and_without_reranker(
+    conversation: Conversation, recipe: EngramSearch, question: Question, model: CrossEncoder
 ) -> tuple[list[int], list[int]]:
     """Return the positions of the best messages: in the order of the search, and with the first hits reranked."""
-    asked = understand(question.text, question.now_ms)
-    scope = scored([recipe.index], asked, recipe.pool(question.text))
-    rows = hits([recipe.index], scope, HITS)
-    weights = dict(zip(scope.slot_of, scope.term_idf.tolist(), strict=True))
-    first = rows[: rerank.HITS]
-    passages = [rerank.as_read(row_of(row.ordinal, conversation.messages[row.ordinal]), weights) for row in first]
+    query = parse_query(question.text, question.now_ms)
+    scope = score_scope([recipe.index], query, recipe.pool(question.text))
+    rows = select_top_hits([recipe.index], scope, HITS)
+    weights = dict(zip(scope.slot_by_term, scope.term_idf.tolist(), strict=True))
+    first = rows[: rerank.RERANKED_HITS]
+    passages = [
+        rerank.format_reranker_input(to_message_row(row.ordinal, conversation.messages[row.ordinal]), weights)
+        for row in first
+    ]
     marks = model.logits(question.text, passages)
     totals = {
-        row.ordinal: scope.scores[row.row] + rerank.lift(mark, question.text, conversation.messages[row.ordinal].role)
+        row.ordinal: scope.scores[row.row]
+        + rerank.logit_to_lift(mark, question.text, conversation.messages[row.ordinal].role)
         for row, mark in zip(first, marks, strict=True)
     }
     before = [row.ordinal for row in rows]
-    return before, [*sorted(totals, key=totals.__getitem__, reverse=True), *before[rerank.HITS :]]
+    return before, [*sorted(totals, key=totals.__getitem__, reverse=True), *before[rerank.RERANKED_HITS :]]
 
 
-def marks_of(
+def score_questions(
     conversations: Sequence[Conversation], model: CrossEncoder, every: int, took_s: list[float]
-) -> Iterator[tuple[Marks, Marks]]:
+) -> Iterator[tuple[Scores, Scores]]:
     """Yield the measures of every so many questions, without and with the reranker."""
     embedder, number = BuiltinEmbedder(), 0
     for conversation in conversations:
-        recipe = Recipe(conversation.messages, embedder)
+        recipe = EngramSearch(conversation.messages, embedder)
         for question in conversation.questions:
             number += 1
             if (number - 1) % every == 0:
                 start_s = process_time()
-                found = orders(conversation, recipe, question, model)
+                rankings = rank_with_and_without_reranker(conversation, recipe, question, model)
                 took_s.append(process_time() - start_s)
-                without, read = (_score(conversation, order, question) for order in found)
+                without, read = (_score_order(conversation, order, question) for order in rankings)
                 yield without, read
 
 
-def _score(conversation: Conversation, order: Sequence[int], question: Question) -> Marks:
-    found = [conversation.messages[place] for place in order]
+def _score_order(conversation: Conversation, order: Sequence[int], question: Question) -> Scores:
+    ranked = [conversation.messages[position] for position in order]
     if question.messages:
-        units, answers = [message.message_id for message in found], question.messages
+        units, gold_ids = [message.message_id for message in ranked], question.messages
     else:
-        units, answers = list(dict.fromkeys(message.session for message in found)), question.sessions
-    measured = dict(zip(MEASURES, score(units, answers), strict=True))
-    return [measured[name] for name in SHOWN]
+        units, gold_ids = list(dict.fromkeys(message.session for message in ranked)), question.sessions
+    measured = dict(zip(MEASURES, compute_measures(units, gold_ids), strict=True))
+    return [measured[name] for name in REPORTED_MEASURES]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -85,25 +89,27 @@ def main(arguments: Sequence[str]) -> int:
     if options.questions < 1:
         parser.error(f"--questions is {options.questions}: it must be 1 or more")
     try:
-        model = pair_model(options.model)
+        model = get_cross_encoder(options.model)
     except ConfigError as error:
         sys.stderr.write(f"recall_reranker: {error}\n")
         return 2
-    sys.stdout.write(f"| {', '.join(SHOWN)} | questions | without | with it | ms a search |\n|---|---|---|---|---|\n")
+    sys.stdout.write(
+        f"| {', '.join(REPORTED_MEASURES)} | questions | without | with it | ms a search |\n|---|---|---|---|---|\n"
+    )
     for name in {**FILES, **MORE_FILES}:
         try:
-            conversations = load(name, options.data)
+            conversations = load_conversations(name, options.data)
         except FileNotFoundError as error:
             sys.stderr.write(f"SKIPPED {name}: {error}\n")
             continue
         took_s: list[float] = []
         every = -(-sum(len(talk.questions) for talk in conversations) // options.questions)
-        before, after = np.array(list(marks_of(conversations, model, every, took_s))).swapaxes(0, 1)
+        before, after = np.array(list(score_questions(conversations, model, every, took_s))).swapaxes(0, 1)
         gains = after - before
         errors = gains.std(axis=0) / math.sqrt(max(1, len(gains) - 1))
-        told = " ".join(f"{gain:+.3f}±{error:.3f}" for gain, error in zip(gains.mean(axis=0), errors, strict=True))
+        gain_text = " ".join(f"{gain:+.3f}±{error:.3f}" for gain, error in zip(gains.mean(axis=0), errors, strict=True))
         means = " ".join(f"{mean:.3f}" for mean in before.mean(axis=0))
-        sys.stdout.write(f"| {name} | {len(gains)} | {means} | {told} | {1000 * np.median(took_s):.0f} |\n")
+        sys.stdout.write(f"| {name} | {len(gains)} | {means} | {gain_text} | {1000 * np.median(took_s):.0f} |\n")
         sys.stdout.flush()
     return 0
 

@@ -27,15 +27,15 @@ from rich.progress import Progress
 from rich.table import Table
 
 from benchmarks.recall import embedders
-from benchmarks.recall.datasets import FILES, Conversation, Question, Said, load, row_of
+from benchmarks.recall.datasets import FILES, Conversation, DatasetMessage, Question, load_conversations, to_message_row
 from benchmarks.recall.embedders import AnyEmbedder
 from engram.errors import ConfigError
 from engram.inference.embedder import EmbedderError
-from engram.projections.primary.rows import RecallDelta, Space
-from engram.recall.index.embedding_spaces import UNNAMED
+from engram.projections.primary.rows import EmbeddingSpace, RecallDelta
+from engram.recall.index.embedding_spaces import UNNAMED_MODEL
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking.rank import Embed, rank, understand
-from engram.recall.text.terms import terms, words
+from engram.recall.ranking.rank import EmbedFunction, parse_query, rank_messages
+from engram.recall.text.terms import hash_terms, split_words
 
 PROJECT = Path(__file__).parents[2]
 DATA = PROJECT / ".." / "shared" / "data"
@@ -48,7 +48,7 @@ HITS = 100
 K1, B = 1.2, 0.75
 
 
-class Method(Protocol):
+class SearchMethod(Protocol):
     """A way to search one conversation."""
 
     def find(self, question: Question) -> Sequence[int]:
@@ -58,66 +58,66 @@ class Method(Protocol):
 class PlainBm25:
     """The textbook's BM25 over stems."""
 
-    def __init__(self, messages: Sequence[Said], _embedder: AnyEmbedder) -> None:
-        self._rows = [Counter(terms(words(message.text))) for message in messages]
+    def __init__(self, messages: Sequence[DatasetMessage], _embedder: AnyEmbedder) -> None:
+        self._rows = [Counter(hash_terms(split_words(message.text))) for message in messages]
         self._lengths = np.array([row.total() for row in self._rows], np.float64)
 
     def find(self, question: Question) -> Sequence[int]:
         scores = np.zeros(len(self._rows))
-        for term in dict.fromkeys(terms(words(question.text))):
+        for term in dict.fromkeys(hash_terms(split_words(question.text))):
             counts = np.array([row[term] for row in self._rows], np.float64)
             holders = np.count_nonzero(counts)
             idf = math.log(1 + (len(counts) - holders + 0.5) / (holders + 0.5))
             scores += idf * counts * (K1 + 1) / (counts + K1 * (1 - B + B * self._lengths / self._lengths.mean()))
-        return _best(scores)
+        return _top_positions(scores)
 
 
 class PlainDense:
     """Cosines of the embedder's vectors, one a message however long it is."""
 
-    def __init__(self, messages: Sequence[Said], embedder: AnyEmbedder) -> None:
+    def __init__(self, messages: Sequence[DatasetMessage], embedder: AnyEmbedder) -> None:
         self._embedder = embedder
         self._vectors = embedder.embed([message.text for message in messages])
 
     def find(self, question: Question) -> Sequence[int]:
-        return _best(self._vectors @ self._embedder.embed([question.text])[0])
+        return _top_positions(self._vectors @ self._embedder.embed([question.text])[0])
 
 
-class Recipe:
+class EngramSearch:
     """The search of a node."""
 
-    def __init__(self, messages: Sequence[Said], embedder: AnyEmbedder) -> None:
+    def __init__(self, messages: Sequence[DatasetMessage], embedder: AnyEmbedder) -> None:
         self._embedder = embedder
         self._model: str = getattr(
-            embedder, "model", UNNAMED
+            embedder, "model", UNNAMED_MODEL
         )  # which languages it knows decides what its vectors weigh
-        vectors = embedders.vector_rows(embedder, [message.text for message in messages])
+        vectors = embedders.build_vector_rows(embedder, [message.text for message in messages])
         self.index = SessionIndex.empty()
         self.index.fold(
             RecallDelta(
-                [row_of(place, message) for place, message in enumerate(messages)],
+                [to_message_row(position, message) for position, message in enumerate(messages)],
                 [row._replace(model=self._model) for row in vectors],
             )
         )
 
     def find(self, question: Question) -> Sequence[int]:
-        query = understand(question.text, question.now_ms)
-        return [row.ordinal for row in rank([self.index], query, self.pool(question.text), HITS)]
+        query = parse_query(question.text, question.now_ms)
+        return [row.ordinal for row in rank_messages([self.index], query, self.pool(question.text), HITS)]
 
-    def pool(self, query: str) -> Embed:
+    def pool(self, query: str) -> EmbedFunction:
         """Return what makes the vector of `query` from its words' weights."""
-        pool = embedders.pool(self._embedder, query)
-        return lambda weights: {Space(self._model, len(vector)): vector for vector in [pool(weights)]}
+        pool = embedders.make_query_pooler(self._embedder, query)
+        return lambda weights: {EmbeddingSpace(self._model, len(vector)): vector for vector in [pool(weights)]}
 
 
-METHODS: dict[str, Callable[[Sequence[Said], AnyEmbedder], Method]] = {
+METHODS: dict[str, Callable[[Sequence[DatasetMessage], AnyEmbedder], SearchMethod]] = {
     "plain BM25": PlainBm25,
     "plain dense": PlainDense,
-    "engram": Recipe,
+    "engram": EngramSearch,
 }
 
 
-class Line(msgspec.Struct, kw_only=True):
+class ScoreRow(msgspec.Struct, kw_only=True):
     """How well one method answers the questions of one data set."""
 
     data: str
@@ -127,22 +127,24 @@ class Line(msgspec.Struct, kw_only=True):
     measures: dict[str, float]
 
 
-def measure(name: str, conversations: Sequence[Conversation], embedder: AnyEmbedder) -> list[Line]:
+def measure(name: str, conversations: Sequence[Conversation], embedder: AnyEmbedder) -> list[ScoreRow]:
     """Return a line for each level and method."""
-    marks: dict[tuple[str, str], list[Sequence[float]]] = {}
+    scores: dict[tuple[str, str], list[Sequence[float]]] = {}
     for conversation in conversations:
         for method_name, method in METHODS.items():
-            searched = method(conversation.messages, embedder)
+            searcher = method(conversation.messages, embedder)
             for question in conversation.questions:
-                found = [conversation.messages[place] for place in searched.find(question)]
+                ranked = [conversation.messages[position] for position in searcher.find(question)]
                 if question.messages:
-                    mark = score([message.message_id for message in found], question.messages)
-                    marks.setdefault(("message", method_name), []).append(mark)
+                    mark = compute_measures([message.message_id for message in ranked], question.messages)
+                    scores.setdefault(("message", method_name), []).append(mark)
                 if question.sessions:
-                    sessions = list(dict.fromkeys(message.session for message in found))
-                    marks.setdefault(("session", method_name), []).append(score(sessions, question.sessions))
+                    sessions = list(dict.fromkeys(message.session for message in ranked))
+                    scores.setdefault(("session", method_name), []).append(
+                        compute_measures(sessions, question.sessions)
+                    )
     return [
-        Line(
+        ScoreRow(
             data=name,
             level=level,
             method=method_name,
@@ -152,21 +154,21 @@ def measure(name: str, conversations: Sequence[Conversation], embedder: AnyEmbed
                 for measure, column in zip(MEASURES, zip(*rows, strict=True), strict=True)
             },
         )
-        for (level, method_name), rows in sorted(marks.items(), key=lambda item: item[0][0])
+        for (level, method_name), rows in sorted(scores.items(), key=lambda item: item[0][0])
     ]
 
 
-def score(found: Sequence[str], answers: frozenset[str]) -> Sequence[float]:
+def compute_measures(ranked: Sequence[str], gold_ids: frozenset[str]) -> Sequence[float]:
     """Return the measures of one answer, in the order of `MEASURES`."""
-    right = [unit in answers for unit in found]
+    right = [unit in gold_ids for unit in ranked]
     first = right.index(True) + 1 if any(right) else math.inf
-    gain = sum(1 / math.log2(place + 2) for place, is_right in enumerate(right[:10]) if is_right)
-    ideal = sum(1 / math.log2(place + 2) for place in range(min(len(answers), 10)))
+    gain = sum(1 / math.log2(position + 2) for position, is_right in enumerate(right[:10]) if is_right)
+    ideal = sum(1 / math.log2(position + 2) for position in range(min(len(gold_ids), 10)))
     return (
         float(any(right[:5])),
         float(any(right[:10])),
-        float(sum(right[:5]) == len(answers)),
-        float(sum(right[:10]) == len(answers)),
+        float(sum(right[:5]) == len(gold_ids)),
+        float(sum(right[:10]) == len(gold_ids)),
         1 / first,
         gain / ideal,
     )
@@ -178,23 +180,23 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--quick", action="store_true", help="one conversation of each data set, and keep nothing")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
     parser.add_argument("--data", type=Path, default=DATA, help="folder of the data; default: ../shared/data")
-    embedders.add_options(parser)
+    embedders.add_embedder_options(parser)
     options = parser.parse_args(arguments)
     try:
-        embedder = embedders.chosen(options)
-        return _measure(options, embedder)
+        embedder = embedders.create_embedder(options)
+        return _measure_datasets(options, embedder)
     except (ConfigError, EmbedderError, ValueError) as error:
         sys.stderr.write(f"recall_quality: {error}\n")
         return 2
 
 
-def _measure(options: argparse.Namespace, embedder: AnyEmbedder) -> int:
+def _measure_datasets(options: argparse.Namespace, embedder: AnyEmbedder) -> int:
     notes = Console(stderr=True)
-    lines: list[Line] = []
+    lines: list[ScoreRow] = []
     with Progress(console=notes, transient=True) as progress:
         for name in progress.track(FILES, description="searching"):
             try:
-                conversations = load(name, options.data)
+                conversations = load_conversations(name, options.data)
             except FileNotFoundError:
                 notes.print(f"SKIPPED {name}: no {FILES[name]} in {options.data}", style="bold yellow")
                 continue
@@ -203,7 +205,7 @@ def _measure(options: argparse.Namespace, embedder: AnyEmbedder) -> int:
     if options.json:
         sys.stdout.write(encoded.decode() + "\n")
     elif lines:
-        Console().print(_table(lines, embedders.name_of(options)))
+        Console().print(_build_table(lines, embedders.embedder_label(options)))
     if lines and not options.quick and options.embedder == "builtin":
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "recall.json").write_bytes(encoded + b"\n")
@@ -211,7 +213,7 @@ def _measure(options: argparse.Namespace, embedder: AnyEmbedder) -> int:
     return 0
 
 
-def _table(lines: Sequence[Line], embedder: str) -> Table:
+def _build_table(lines: Sequence[ScoreRow], embedder: str) -> Table:
     counts = ", ".join(
         f"{data} {questions}" for data, questions in {line.data: line.questions for line in lines}.items()
     )
@@ -226,15 +228,15 @@ def _table(lines: Sequence[Line], embedder: str) -> Table:
     for column in ("data", "method", *MEASURES):
         table.add_column(column, justify="right" if column in MEASURES else "left", no_wrap=True)
     for line in lines:
-        marks = [f"{line.measures[name]:.3f}" for name in MEASURES]
+        scores = [f"{line.measures[name]:.3f}" for name in MEASURES]
         is_last = line.method == list(METHODS)[-1]
         style = "bold" if is_last else None
-        table.add_row(f"{line.data} {line.level}s", line.method, *marks, style=style, end_section=is_last)
+        table.add_row(f"{line.data} {line.level}s", line.method, *scores, style=style, end_section=is_last)
     return table
 
 
-def _best(scores: np.ndarray) -> Sequence[int]:
-    return [int(place) for place in np.argsort(-scores, kind="stable")[:HITS]]
+def _top_positions(scores: np.ndarray) -> Sequence[int]:
+    return [int(position) for position in np.argsort(-scores, kind="stable")[:HITS]]
 
 
 if __name__ == "__main__":

@@ -17,14 +17,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple, cast
 
-from benchmarks.quality.beam import Wanted, load_beam
-from benchmarks.quality.data import Haystack, Turn, WrongDataError, load_locomo
+from benchmarks.quality.beam import BeamSelection, load_beam
+from benchmarks.quality.data import Haystack, InvalidDatasetError, Turn, load_locomo
 from engram.events import Role
-from engram.inference.extractive import summarize, with_speakers
-from engram.inference.sentences import sentences_of
+from engram.inference.extractive import extract_speaker_names, summarize
+from engram.inference.sentences import split_sentences
 from engram.inference.summarizer import TranscriptLine
-from engram.recall.text.terms import terms, words
-from engram.workers.extractive_summarizer import terms_of
+from engram.recall.text.terms import hash_terms, split_words
+from engram.workers.extractive_summarizer import extract_terms
 
 DATA = Path(__file__).parents[2] / ".." / "shared" / "data"
 PORTION = 31
@@ -34,7 +34,7 @@ BEGINNING_CHARACTERS = 200
 """Only the beginning of a long sentence has to be in the summary, because the summarizer cuts such sentences."""
 
 
-class Kept(NamedTuple):
+class SummaryRetention(NamedTuple):
     """How many of the relevant sentences were kept, in all summaries of a data set."""
 
     sentences: int
@@ -46,27 +46,29 @@ class Kept(NamedTuple):
     """Processor time of a summary, on average."""
 
 
-def measure(haystacks: Sequence[Haystack]) -> Kept:
+def measure(haystacks: Sequence[Haystack]) -> SummaryRetention:
     """Summarize all portions that have an answer to a question."""
     sentences = by_summaries = by_first = portions = size = 0
     seconds = 0.0
     for haystack in haystacks:
-        telling = _telling(haystack)
+        key_sentences = _key_sentences_by_turn(haystack)
         for start in range(0, len(haystack.turns), PORTION):
             portion = haystack.turns[start : start + PORTION]
-            wanted = [sentence for turn in portion for sentence in telling.get(turn.turn_id, ())]
-            if not wanted:
+            expected = [sentence for turn in portion for sentence in key_sentences.get(turn.turn_id, ())]
+            if not expected:
                 continue
             started_s = time.process_time()
-            summary = summarize([_said(turn) for turn in portion], terms_of)
+            summary = summarize([_to_transcript_line(turn) for turn in portion], extract_terms)
             seconds += time.process_time() - started_s
-            first = _first_sentences(portion, len(summary.encode()))
+            first = _first_sentences_baseline(portion, len(summary.encode()))
             portions += 1
             size += len(summary.encode())
-            sentences += len(wanted)
-            by_summaries += sum(sentence[:BEGINNING_CHARACTERS] in summary for sentence in wanted)
-            by_first += sum(sentence[:BEGINNING_CHARACTERS] in first for sentence in wanted)
-    return Kept(sentences, by_summaries, by_first, size // max(1, portions), 1000 * seconds / max(1, portions))
+            sentences += len(expected)
+            by_summaries += sum(sentence[:BEGINNING_CHARACTERS] in summary for sentence in expected)
+            by_first += sum(sentence[:BEGINNING_CHARACTERS] in first for sentence in expected)
+    return SummaryRetention(
+        sentences, by_summaries, by_first, size // max(1, portions), 1000 * seconds / max(1, portions)
+    )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -77,59 +79,59 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         sets = {
             "LoCoMo": load_locomo(data / "locomo_dev.json.xz", None, frozenset({1, 2, 3, 4})),
-            "BEAM": load_beam(Wanted(data / "beam_100k_dev.json.xz", "auto", "", {}, 0))[0],
+            "BEAM": load_beam(BeamSelection(data / "beam_100k_dev.json.xz", "auto", "", {}, 0))[0],
         }
-    except WrongDataError as error:
+    except InvalidDatasetError as error:
         print(error, file=sys.stderr)
         return 2
     for name, haystacks in sets.items():
-        kept = measure(haystacks)
+        retention = measure(haystacks)
         print(
-            f"{name}: {kept.by_summaries / kept.sentences:.0%} of {kept.sentences} sentences in summaries of "
-            f"{kept.summary_bytes} bytes, {kept.summary_ms:.1f} ms each; first sentences: "
-            f"{kept.by_first_sentences / kept.sentences:.0%}"
+            f"{name}: {retention.by_summaries / retention.sentences:.0%} of {retention.sentences} sentences in summaries of "
+            f"{retention.summary_bytes} bytes, {retention.summary_ms:.1f} ms each; first sentences: "
+            f"{retention.by_first_sentences / retention.sentences:.0%}"
         )
     return 0
 
 
-def _telling(haystack: Haystack) -> dict[str, set[str]]:
+def _key_sentences_by_turn(haystack: Haystack) -> dict[str, set[str]]:
     """Return, for each turn that answers questions, the sentence that shares most with each and its answer."""
-    counts = Counter(term for turn in haystack.turns for term in set(_terms(turn.text)))
-    spoken = with_speakers([_said(turn) for turn in haystack.turns])
-    texts = {turn.turn_id: said.text for turn, said in zip(haystack.turns, spoken, strict=True)}
-    found: dict[str, set[str]] = {}
-    for asked in haystack.questions:
-        answer, question = set(_terms(asked.answer)), set(_terms(asked.text))
-        for turn_id in () if asked.is_abstention else asked.turns:
+    counts = Counter(term for turn in haystack.turns for term in set(_extract_terms(turn.text)))
+    spoken = extract_speaker_names([_to_transcript_line(turn) for turn in haystack.turns])
+    texts = {turn.turn_id: line.text for turn, line in zip(haystack.turns, spoken, strict=True)}
+    sentences_by_turn: dict[str, set[str]] = {}
+    for qa in haystack.questions:
+        answer, question = set(_extract_terms(qa.answer)), set(_extract_terms(qa.text))
+        for turn_id in () if qa.is_abstention else qa.turns:
 
             def shared(sentence: str, answer: set[int] = answer, question: set[int] = question) -> float:
                 return sum(
                     math.log(1 + len(texts) / counts[term]) * (2 * (term in answer) + (term in question))
-                    for term in set(_terms(sentence))
+                    for term in set(_extract_terms(sentence))
                 )
 
-            sentences = sentences_of(texts[turn_id])
+            sentences = split_sentences(texts[turn_id])
             if sentences:
-                found.setdefault(turn_id, set()).add(max(sentences, key=shared))
-    return found
+                sentences_by_turn.setdefault(turn_id, set()).add(max(sentences, key=shared))
+    return sentences_by_turn
 
 
-def _first_sentences(portion: Sequence[Turn], bytes_max: int) -> str:
+def _first_sentences_baseline(portion: Sequence[Turn], bytes_max: int) -> str:
     chosen: list[str] = []
-    for said in with_speakers([_said(turn) for turn in portion]):
-        first = sentences_of(said.text)[:1]
+    for line in extract_speaker_names([_to_transcript_line(turn) for turn in portion]):
+        first = split_sentences(line.text)[:1]
         if sum(len(sentence.encode()) for sentence in [*chosen, *first]) <= bytes_max:
             chosen += first
     return "\n".join(chosen)
 
 
-def _said(turn: Turn) -> TranscriptLine:
+def _to_transcript_line(turn: Turn) -> TranscriptLine:
     when_ms = 0 if turn.when is None else int(turn.when.timestamp() * 1000)
     return TranscriptLine(cast("Role", turn.role), None, turn.text, when_ms)
 
 
-def _terms(text: str) -> list[int]:
-    return terms(words(text))
+def _extract_terms(text: str) -> list[int]:
+    return hash_terms(split_words(text))
 
 
 if __name__ == "__main__":

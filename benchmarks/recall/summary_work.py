@@ -17,7 +17,7 @@ from engram.chat_formats.parse import parse_message
 from engram.inference.extractive import summarize
 from engram.projections.primary.rows import MessageRow
 from engram.workers.consolidation import transcript_lines
-from engram.workers.extractive_summarizer import terms_of
+from engram.workers.extractive_summarizer import extract_terms
 
 CONVERSATIONS = Path(__file__).with_suffix(".txt")
 
@@ -26,7 +26,7 @@ _tool_line = re.compile(r"^tool: .*", re.MULTILINE)
 _repeated = re.compile(r" \*(\d+)\Z")
 
 
-class Work(NamedTuple):
+class ToolConversation(NamedTuple):
     """A conversation with tools."""
 
     part: str
@@ -37,7 +37,7 @@ class Work(NamedTuple):
     """Passages that a summary of their message should have."""
 
 
-class Kept(NamedTuple):
+class PassageRetention(NamedTuple):
     """What the summaries of some conversations have."""
 
     share: float
@@ -47,55 +47,57 @@ class Kept(NamedTuple):
     """Of the summaries' bytes: lines of tools."""
 
 
-def load() -> list[Work]:
+def load_conversations() -> list[ToolConversation]:
     """Return the conversations, as a node stores their messages."""
     conversations = []
     for block in CONVERSATIONS.read_text(encoding="utf-8").split("\n== ")[1:]:
         title, *lines = _marked.sub(r"\1", block).strip().split("\n")
         part, dialect = title.partition(":")[0].split()
-        taken = [parse_message(message) for line in lines for message in _messages(line.replace("\\n", "\n"), dialect)]
+        parsed = [
+            parse_message(message) for line in lines for message in _parse_messages(line.replace("\\n", "\n"), dialect)
+        ]
         rows = [
             MessageRow(1, ordinal, "", each.role, None, each.text, 1, None, 0, 0, {}, "done", original=each.original)
-            for ordinal, each in enumerate(taken)
+            for ordinal, each in enumerate(parsed)
         ]
-        conversations.append(Work(part, title, rows, _marked.findall(block)))
+        conversations.append(ToolConversation(part, title, rows, _marked.findall(block)))
     return conversations
 
 
-def measure(conversations: Sequence[Work]) -> Kept:
+def measure(conversations: Sequence[ToolConversation]) -> PassageRetention:
     """Summarize all portions of the conversations."""
     shares, sizes, tool_bytes = [], [], 0
     for work in conversations:
         cycle = [*work.messages, *work.messages[: PORTION - 1]]
         portions = [cycle[start : start + PORTION] for start in range(len(work.messages))]
-        summaries = [summarize(transcript_lines(portion), terms_of) for portion in portions]
+        summaries = [summarize(transcript_lines(portion), extract_terms) for portion in portions]
         sizes += [len(summary.encode()) for summary in summaries]
         tool_bytes += sum(len(line.encode()) for line in _tool_line.findall("\n".join(summaries)))
         for passage in work.expected:
-            kept = [
+            is_retained = [
                 passage in summary
                 for portion, summary in zip(portions, summaries, strict=True)
                 if any(passage in message.text for message in portion)
             ]
-            shares.append(sum(kept) / len(kept))
-    return Kept(sum(shares) / len(shares), sum(sizes) // len(sizes), tool_bytes / sum(sizes))
+            shares.append(sum(is_retained) / len(is_retained))
+    return PassageRetention(sum(shares) / len(shares), sum(sizes) // len(sizes), tool_bytes / sum(sizes))
 
 
 def main() -> int:
     """Print a line for each part."""
-    conversations = load()
+    conversations = load_conversations()
     for part in ("tuning", "check"):
         own = [work for work in conversations if work.part == part]
-        kept = measure(own)
+        retention = measure(own)
         passages = sum(len(work.expected) for work in own)
         print(
-            f"{part}: {kept.share:.0%} of {passages} passages in summaries of {kept.summary_bytes} bytes, "
-            f"{kept.tool_share:.0%} of them output of tools"
+            f"{part}: {retention.share:.0%} of {passages} passages in summaries of {retention.summary_bytes} bytes, "
+            f"{retention.tool_share:.0%} of them output of tools"
         )
     return 0
 
 
-def _messages(line: str, dialect: str) -> Iterator[Mapping[str, Any]]:
+def _parse_messages(line: str, dialect: str) -> Iterator[Mapping[str, Any]]:
     kind, _, text = line.partition(": ")
     if not kind.startswith("step"):
         yield {"role": kind, "content": text}
@@ -104,10 +106,10 @@ def _messages(line: str, dialect: str) -> Iterator[Mapping[str, Any]]:
     if repeated := _repeated.search(output):
         output = "\n".join(output[: repeated.start()].replace("{n}", str(n + 1)) for n in range(int(repeated[1])))
     for number in map(str, range(1, int(kind.partition("*")[2] or 1) + 1)):
-        yield from _step(narration.replace("{n}", number), output.replace("{n}", number), dialect)
+        yield from _build_tool_step(narration.replace("{n}", number), output.replace("{n}", number), dialect)
 
 
-def _step(narration: str, output: str, dialect: str) -> Iterator[Mapping[str, Any]]:
+def _build_tool_step(narration: str, output: str, dialect: str) -> Iterator[Mapping[str, Any]]:
     if dialect == "openai":
         call = {"id": "c", "type": "function", "function": {"name": "run", "arguments": "{}"}}
         yield {"role": "assistant", "content": narration or None, "tool_calls": [call]}

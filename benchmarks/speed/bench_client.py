@@ -24,7 +24,7 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, describe_machine
+from benchmarks.measurement.timing import BenchmarkResult, describe_machine
 from engram_client import AsyncEngram, Engram, __version__
 from tests.server_process import ServerProcess, find_free_port
 
@@ -35,18 +35,18 @@ STORED = 50
 QUESTION = "Who rows on the lake?"
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """How many rounds, and how many requests of a kind in each."""
 
     rounds: int
     requests: int
 
 
-FULL = Sizes(rounds=5, requests=500)
-QUICK = Sizes(rounds=1, requests=100)
+FULL = RunSizes(rounds=5, requests=500)
+QUICK = RunSizes(rounds=1, requests=100)
 
 
-class Costs(NamedTuple):
+class RequestCosts(NamedTuple):
     """Processor time of one request, in milliseconds."""
 
     client_ms: float
@@ -63,7 +63,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -75,84 +75,86 @@ def main(arguments: Sequence[str]) -> int:
     console = Console()
     with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name), find_free_port()) as node:
         rounds = [
-            _round(node.url, number, sizes.requests)
+            _measure_round(node.url, number, sizes.requests)
             for number in track(range(sizes.rounds), "rounds", console=Console(stderr=True), transient=True)
         ]
-    console.print(_table(rounds))
+    console.print(_build_table(rounds))
     if not options.quick:
         RESULTS.mkdir(exist_ok=True)
-        report = Report(version=__version__, machine=describe_machine(), results=_results(rounds))
+        report = Report(version=__version__, machine=describe_machine(), results=_build_results(rounds))
         (RESULTS / "client.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
     return 0
 
 
-def _round(url: str, number: int, requests: int) -> dict[str, Costs]:
+def _measure_round(url: str, number: int, requests: int) -> dict[str, RequestCosts]:
     with Engram(url) as engram, httpx2.Client(verify=False) as http:
         session = engram.session(f"read-{number}")
-        session.add_all(("user", f"Message {place} says who rows on the lake.") for place in range(STORED))
+        session.add_all(("user", f"Message {position} says who rows on the lake.") for position in range(STORED))
         written = engram.session(f"write-{number}")
         path = f"{url}/sessions/write-{number}/messages"
         search = f"{url}/sessions/read-{number}/search"
         costs = {
-            "write": _compare(
+            "write": _compare_cpu_time(
                 lambda: written.add("I row on Sundays."),
                 lambda: _post(http, path, {"messages": [{"role": "user", "content": "I row on Sundays."}]}),
                 requests,
             ),
-            "search": _compare(
+            "search": _compare_cpu_time(
                 lambda: session.search(QUESTION), lambda: _post(http, search, {"query": QUESTION}), requests
             ),
         }
-    costs["search, async"] = asyncio.run(_compare_async(url, number, requests))
+    costs["search, async"] = asyncio.run(_compare_cpu_time_async(url, number, requests))
     return costs
 
 
 def _post(http: httpx2.Client, url: str, body: object) -> Any:
-    answer = http.post(url, json=body)
-    answer.raise_for_status()
-    return answer.json()
+    response = http.post(url, json=body)
+    response.raise_for_status()
+    return response.json()
 
 
-def _compare(client: Callable[[], object], library: Callable[[], object], requests: int) -> Costs:
+def _compare_cpu_time(client: Callable[[], object], library: Callable[[], object], requests: int) -> RequestCosts:
     """Call both in turn; which one goes first alternates."""
     client(), library()  # the first request opens a connection
     spent_s = {client: 0.0, library: 0.0}
     for turn in range(requests // TURN_REQUESTS):
-        for ask in (client, library) if turn % 2 == 0 else (library, client):
+        for send in (client, library) if turn % 2 == 0 else (library, client):
             started_s = time.process_time()
             for _ in range(TURN_REQUESTS):
-                ask()
-            spent_s[ask] += time.process_time() - started_s
-    return Costs(1000 * spent_s[client] / requests, 1000 * spent_s[library] / requests)
+                send()
+            spent_s[send] += time.process_time() - started_s
+    return RequestCosts(1000 * spent_s[client] / requests, 1000 * spent_s[library] / requests)
 
 
-async def _compare_async(url: str, number: int, requests: int) -> Costs:
+async def _compare_cpu_time_async(url: str, number: int, requests: int) -> RequestCosts:
     async with AsyncEngram(url) as engram, httpx2.AsyncClient(verify=False) as http:
         session = engram.session(f"read-{number}")
 
-        async def ask_client() -> None:
+        async def send_with_client() -> None:
             await session.search(QUESTION)
 
-        async def ask_library() -> None:
-            answer = await http.post(f"{url}/sessions/read-{number}/search", json={"query": QUESTION})
-            answer.raise_for_status()
-            answer.json()
+        async def send_with_library() -> None:
+            response = await http.post(f"{url}/sessions/read-{number}/search", json={"query": QUESTION})
+            response.raise_for_status()
+            response.json()
 
-        await ask_client()
-        await ask_library()
-        spent_s: dict[Callable[[], Awaitable[None]], float] = {ask_client: 0.0, ask_library: 0.0}
+        await send_with_client()
+        await send_with_library()
+        spent_s: dict[Callable[[], Awaitable[None]], float] = {send_with_client: 0.0, send_with_library: 0.0}
         for turn in range(requests // TURN_REQUESTS):
-            for ask in (ask_client, ask_library) if turn % 2 == 0 else (ask_library, ask_client):
+            for send in (
+                (send_with_client, send_with_library) if turn % 2 == 0 else (send_with_library, send_with_client)
+            ):
                 started_s = time.process_time()
                 for _ in range(TURN_REQUESTS):
-                    await ask()
-                spent_s[ask] += time.process_time() - started_s
-    return Costs(1000 * spent_s[ask_client] / requests, 1000 * spent_s[ask_library] / requests)
+                    await send()
+                spent_s[send] += time.process_time() - started_s
+    return RequestCosts(1000 * spent_s[send_with_client] / requests, 1000 * spent_s[send_with_library] / requests)
 
 
-def _results(rounds: Sequence[dict[str, Costs]]) -> list[Result]:
+def _build_results(rounds: Sequence[dict[str, RequestCosts]]) -> list[BenchmarkResult]:
     return [
-        Result(
+        BenchmarkResult(
             question="what the client adds to a request",
             case=case,
             requests=len(rounds),
@@ -163,7 +165,7 @@ def _results(rounds: Sequence[dict[str, Costs]]) -> list[Result]:
     ]
 
 
-def _table(rounds: Sequence[dict[str, Costs]]) -> Table:
+def _build_table(rounds: Sequence[dict[str, RequestCosts]]) -> Table:
     table = Table(title=f"Processor time of a request in ms; the client may add {AIM_MS}")
     for heading in ("request", "httpx2", "client", "added", "lowest - highest", "ratio"):
         table.add_column(heading, justify="left" if heading == "request" else "right")

@@ -7,7 +7,7 @@
 One client sends one request at a time to a node whose session has 675 messages, as many as a long conversation of LoCoMo. What
 counts is the processor time of the whole node, all threads together. The questions are measured in short alternating turns. Other
 programs on the machine can only add to the cost of a turn, so each cost is the lower quartile of its turns, that of `/health` too.
-`waits` is how often a thread of the node waited for another one, for the disk or for the client.
+`count_context_switches` is how often a thread of the node waited for another one, for the disk or for the client.
 """
 
 import argparse
@@ -23,10 +23,10 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from benchmarks.measurement.cpu_time import processor_s, wait_idle, waits
+from benchmarks.measurement.cpu_time import count_context_switches, cpu_time_s, wait_idle
 from benchmarks.measurement.http_connection import build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.speed.workloads import drive
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.speed.workloads import send_concurrently
 from tests.server_process import ServerProcess, find_free_port
 
 SEED = 20261220
@@ -37,18 +37,18 @@ HEALTH_TIMES = 4
 """Factor for the number of requests for `/health`, which are too cheap to be measured in small numbers."""
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """How many turns each question has, and how many requests are in one."""
 
     turns: int
     requests: int
 
 
-FULL = Sizes(turns=40, requests=30)
-QUICK = Sizes(turns=4, requests=10)
+FULL = RunSizes(turns=40, requests=30)
+QUICK = RunSizes(turns=4, requests=10)
 
 
-class Cost(NamedTuple):
+class RequestCost(NamedTuple):
     """What one request costs."""
 
     processor_us: float
@@ -62,27 +62,29 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--stored", type=int, default=STORED, help="messages of the session that is read")
     options = parser.parse_args(arguments)
     sizes = QUICK if options.quick else FULL
-    said = Conversations(SEED)
-    batches = _fill(said, options.stored)
+    generator = ConversationGenerator(SEED)
+    batches = _build_fill_requests(generator, options.stored)
     with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name), find_free_port()) as server:
-        _cost(server, batches)
+        _measure_cost(server, batches)
         rounds = [
-            _round(server, said, sizes.requests, then=len(batches) // 2 + 2)
+            _measure_round(server, generator, sizes.requests, past_index=len(batches) // 2 + 2)
             for _ in track(range(sizes.turns + 1), "turns", console=Console(stderr=True), transient=True)
         ]
-    Console().print(_table(rounds[1:]))  # the first one warms up the caches
+    Console().print(_build_table(rounds[1:]))  # the first one warms up the caches
     return 0
 
 
-def _fill(said: Conversations, stored: int) -> Sequence[bytes]:
-    turns = list(said.turns(stored))
+def _build_fill_requests(generator: ConversationGenerator, stored: int) -> Sequence[bytes]:
+    turns = list(generator.turns(stored))
     path = session_path(SESSION, "/messages")
     return [build_request("POST", path, {"messages": turns[start : start + 100]}) for start in range(0, stored, 100)]
 
 
-def _round(server: ServerProcess, said: Conversations, requests: int, then: int) -> dict[str, Cost]:
-    """Send each kind of request; `then` is a log index in the middle of the session."""
-    queries = [said.query() for _ in range(requests)]
+def _measure_round(
+    server: ServerProcess, generator: ConversationGenerator, requests: int, past_index: int
+) -> dict[str, RequestCost]:
+    """Send each kind of request; `past_index` is a log index in the middle of the session."""
+    queries = [generator.query() for _ in range(requests)]
     quoted = [query.replace(" ", "%20").replace("?", "%3F") for query in queries]
     context, search = session_path(SESSION, "/context"), session_path(SESSION, "/search")
     groups = {
@@ -91,29 +93,31 @@ def _round(server: ServerProcess, said: Conversations, requests: int, then: int)
         "search": [build_request("POST", search, {"query": query, "top_k": 10}) for query in queries],
         "page of messages": [build_request("GET", session_path(SESSION, "/messages?order=desc"))] * requests,
         "page of messages as of then": [
-            build_request("GET", session_path(SESSION, f"/messages?order=desc&as_of={then}"))
+            build_request("GET", session_path(SESSION, f"/messages?order=desc&as_of={past_index}"))
         ]
         * requests,
-        "session as of then": [build_request("GET", session_path(SESSION, f"?as_of={then}"))] * requests,
+        "session as of then": [build_request("GET", session_path(SESSION, f"?as_of={past_index}"))] * requests,
         "page of history": [build_request("GET", session_path(SESSION, "/history"))] * requests,
-        "write": [build_request("POST", session_path("written", "/messages"), turn) for turn in said.turns(requests)],
+        "write": [
+            build_request("POST", session_path("written", "/messages"), turn) for turn in generator.turns(requests)
+        ],
     }
     wait_idle(server)
-    return {question: _cost(server, group) for question, group in groups.items()}
+    return {question: _measure_cost(server, group) for question, group in groups.items()}
 
 
-def _cost(server: ServerProcess, requests: Sequence[bytes]) -> Cost:
-    before_s, waits_before = processor_s(server.pid), waits(server.pid)
-    uvloop.run(_drive(server.port, requests))
-    spent_s, waited = processor_s(server.pid) - before_s, waits(server.pid) - waits_before
-    return Cost(spent_s * 1e6 / len(requests), waited / len(requests))
+def _measure_cost(server: ServerProcess, requests: Sequence[bytes]) -> RequestCost:
+    before_s, waits_before = cpu_time_s(server.pid), count_context_switches(server.pid)
+    uvloop.run(_send_all(server.port, requests))
+    spent_s, waited = cpu_time_s(server.pid) - before_s, count_context_switches(server.pid) - waits_before
+    return RequestCost(spent_s * 1e6 / len(requests), waited / len(requests))
 
 
-async def _drive(port: int, requests: Sequence[bytes]) -> None:
-    await drive(port, [requests], lambda _: None)
+async def _send_all(port: int, requests: Sequence[bytes]) -> None:
+    await send_concurrently(port, [requests], lambda _: None)
 
 
-def _table(rounds: Sequence[dict[str, Cost]]) -> Table:
+def _build_table(rounds: Sequence[dict[str, RequestCost]]) -> Table:
     table = Table("a request", "us of processor", f"in {HEALTH}", "median us", "waits")
     spent = {question: [costs[question].processor_us for costs in rounds] for question in rounds[0]}
     quiet = {question: statistics.quantiles(costs, n=4)[0] for question, costs in spent.items()}

@@ -24,10 +24,10 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from benchmarks.measurement.cpu_time import processor_s, wait_idle
+from benchmarks.measurement.cpu_time import cpu_time_s, wait_idle
 from benchmarks.measurement.http_connection import build_request
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.speed.workloads import drive
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.speed.workloads import send_concurrently
 from tests.server_process import ServerProcess, find_free_port
 
 SEED = 20261222
@@ -35,15 +35,15 @@ BATCH = 200
 PACE_S = 1.0
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """How many documents there are, and how often one of them is changed."""
 
     documents: int
     changes: int
 
 
-FULL = Sizes(documents=10_000, changes=600)
-QUICK = Sizes(documents=1_000, changes=60)
+FULL = RunSizes(documents=10_000, changes=600)
+QUICK = RunSizes(documents=1_000, changes=60)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -53,8 +53,8 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--paced", action="store_true", help="a change every second")
     options = parser.parse_args(arguments)
     sizes = QUICK if options.quick else FULL
-    said = Conversations(SEED)
-    texts = [turn["content"] for turn in said.turns(sizes.documents)]
+    generator = ConversationGenerator(SEED)
+    texts = [turn["content"] for turn in generator.turns(sizes.documents)]
     spent_us: dict[str, list[float]] = defaultdict(list)
     with (
         tempfile.TemporaryDirectory() as name,
@@ -65,36 +65,38 @@ def main(arguments: Sequence[str]) -> int:
                 {"put": {"namespace": ["notes"], "key": f"k{start + number}", "value": {"text": text}}}
                 for number, text in enumerate(texts[start : start + BATCH])
             ]
-            _send(server, build_request("POST", "/documents/batch", {"ops": ops}))
-        search = build_request("POST", "/documents/search", {"prefix": ["notes"], "query": said.query()})
-        _send(server, search)
+            _measure_request_us(server, build_request("POST", "/documents/batch", {"ops": ops}))
+        search = build_request("POST", "/documents/search", {"prefix": ["notes"], "query": generator.query()})
+        _measure_request_us(server, search)
         wait_idle(server)
         for number in track(range(sizes.changes), "changes", console=Console(stderr=True), transient=True):
             next_s = time.perf_counter() + PACE_S
             value = {"text": f"{texts[number % len(texts)]} {number}"}
-            spent_us["a change"].append(_send(server, build_request("PUT", "/documents/notes/k0", {"value": value})))
-            spent_us["a search after it"].append(_send(server, search))
+            spent_us["a change"].append(
+                _measure_request_us(server, build_request("PUT", "/documents/notes/k0", {"value": value}))
+            )
+            spent_us["a search after it"].append(_measure_request_us(server, search))
             if options.paced:
-                spent_us["the rest of the second"].append(_rest(server, next_s))
-    Console().print(_table(spent_us))
+                spent_us["the rest of the second"].append(_measure_idle_us(server, next_s))
+    Console().print(_build_table(spent_us))
     return 0
 
 
-def _send(server: ServerProcess, request: bytes) -> float:
+def _measure_request_us(server: ServerProcess, request: bytes) -> float:
     """Send a request; return its processor time in microseconds."""
-    before_s = processor_s(server.pid)
-    uvloop.run(drive(server.port, [[request]], lambda _: None))
-    return (processor_s(server.pid) - before_s) * 1e6
+    before_s = cpu_time_s(server.pid)
+    uvloop.run(send_concurrently(server.port, [[request]], lambda _: None))
+    return (cpu_time_s(server.pid) - before_s) * 1e6
 
 
-def _rest(server: ServerProcess, until_s: float) -> float:
+def _measure_idle_us(server: ServerProcess, until_s: float) -> float:
     """Ask nothing until a moment; return the node's processor time meanwhile in microseconds."""
-    before_s = processor_s(server.pid)
+    before_s = cpu_time_s(server.pid)
     time.sleep(max(0.0, until_s - time.perf_counter()))
-    return (processor_s(server.pid) - before_s) * 1e6
+    return (cpu_time_s(server.pid) - before_s) * 1e6
 
 
-def _table(spent: dict[str, list[float]]) -> Table:
+def _build_table(spent: dict[str, list[float]]) -> Table:
     table = Table("", "first tenth, us of processor", "last tenth", "last / first")
     for what, costs_us in spent.items():
         tenth = len(costs_us) // 10

@@ -23,7 +23,7 @@ from rich.console import Console
 from rich.progress import Progress, TaskID
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, describe_machine
+from benchmarks.measurement.timing import BenchmarkResult, describe_machine
 from benchmarks.storage import generate_log
 from engram import __version__
 from tests.server_process import ServerProcess, find_free_port
@@ -32,7 +32,7 @@ RESULTS = Path(__file__).parents[1] / "results"
 MESSAGES = 20_000
 MESSAGES_QUICK = 500
 AIM_PER_S = 5_000
-STREAM = {"Accept": "text/event-stream"}
+SSE_HEADERS = {"Accept": "text/event-stream"}
 RUNS = 3
 
 
@@ -41,7 +41,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -54,14 +54,14 @@ def main(arguments: Sequence[str]) -> int:
     with tempfile.TemporaryDirectory() as name, Progress(console=console) as progress:
         folder = Path(name)
         task = progress.add_task("making a log", total=None)
-        uvloop.run(generate_log.make(folder / "node" / "data", messages))
+        uvloop.run(generate_log.write_synthetic_log(folder / "node" / "data", messages))
         with ServerProcess(folder / "node", find_free_port()) as node:
-            asyncio.run(_ready(node.url))
+            asyncio.run(_wait_until_ready(node.url))
             results = []
             for _ in range(1 if options.quick else RUNS):
                 progress.reset(task, total=2 * messages, description="streaming")
-                results.append(uvloop.run(_stream(node, 2 * messages, progress, task)))
-    console.print(_table(results))
+                results.append(uvloop.run(_measure_stream(node, 2 * messages, progress, task)))
+    console.print(_build_table(results))
     if not options.quick:
         report = Report(version=__version__, machine=describe_machine(), results=results)
         RESULTS.mkdir(exist_ok=True)
@@ -69,24 +69,24 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-async def _ready(url: str) -> None:
+async def _wait_until_ready(url: str) -> None:
     """Wait until the node has applied its log to the read models: routes about memory wait for that."""
     async with aiohttp.ClientSession(url) as http:
         while True:
-            async with http.get("/sessions/session-0") as answer:
-                if answer.status == 200:  # noqa: PLR2004 - the session is there
+            async with http.get("/sessions/session-0") as response:
+                if response.status == 200:  # noqa: PLR2004 - the session is there
                     return
             await asyncio.sleep(0.1)
 
 
-async def _stream(node: ServerProcess, events: int, progress: Progress, task: TaskID) -> Result:
+async def _measure_stream(node: ServerProcess, events: int, progress: Progress, task: TaskID) -> BenchmarkResult:
     before_mb = node.rss_bytes() / 2**20
     seen, last_id, size_bytes = 0, b"", 0
     pending = bytearray()
     started_s = time.perf_counter()
-    async with aiohttp.ClientSession(node.url) as http, http.get("/events?after=0", headers=STREAM) as answer:
-        assert answer.ok, await answer.text()
-        async for part in answer.content.iter_any():
+    async with aiohttp.ClientSession(node.url) as http, http.get("/events?after=0", headers=SSE_HEADERS) as response:
+        assert response.ok, await response.text()
+        async for part in response.content.iter_any():
             size_bytes += len(part)
             pending += part
             *blocks, rest = bytes(pending).split(b"\n\n")
@@ -100,7 +100,7 @@ async def _stream(node: ServerProcess, events: int, progress: Progress, task: Ta
             if seen >= events:
                 break
     run_s = time.perf_counter() - started_s
-    return Result(
+    return BenchmarkResult(
         question="stream of events to one client",
         case=f"{events} events, {size_bytes / run_s / 1e6:.0f} MB/s",
         requests=1,
@@ -110,7 +110,7 @@ async def _stream(node: ServerProcess, events: int, progress: Progress, task: Ta
     )
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table(title=f"Events, aim {AIM_PER_S:,} a second")
     for heading in ("what", "case", "events/s", "besides"):
         table.add_column(heading, justify="left" if heading in {"what", "case"} else "right")

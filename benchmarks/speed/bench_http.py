@@ -22,10 +22,19 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.measurement.timing import Result, describe_machine, summarize, time_appends
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.measurement.timing import BenchmarkResult, describe_machine, summarize_timing, time_appends
 from benchmarks.speed import plot
-from benchmarks.speed.workloads import FULL, QUICK, READS, WRITES, Sizes, Tick, Workload, measure_first_searches
+from benchmarks.speed.workloads import (
+    FULL,
+    QUICK,
+    READS,
+    WRITES,
+    ProgressCallback,
+    RunSizes,
+    Workload,
+    measure_first_searches,
+)
 from tests.server_process import ServerProcess, find_free_port
 
 RESULTS = Path(__file__).parents[1] / "results"
@@ -39,7 +48,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -53,101 +62,105 @@ def main(arguments: Sequence[str]) -> int:
     with tempfile.TemporaryDirectory(dir=options.folder) as folder:
         results = _measure(Path(folder), sizes)
     console = Console()
-    console.print(_table(results))
+    console.print(_build_table(results))
     if not options.quick:
-        report = Report(version=_version(), machine=machine, results=results)
+        report = Report(version=_read_version(), machine=machine, results=results)
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "http.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
-        console.print(f"written: {RESULTS.name}/http.json{plot.draw(results, RESULTS / 'http.png')}")
+        console.print(f"written: {RESULTS.name}/http.json{plot.plot_latencies(results, RESULTS / 'http.png')}")
     return 0
 
 
-def _measure(folder: Path, sizes: Sizes) -> list[Result]:
-    said = Conversations(SEED)
+def _measure(folder: Path, sizes: RunSizes) -> list[BenchmarkResult]:
+    generator = ConversationGenerator(SEED)
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        disk = summarize(
+        disk = summarize_timing(
             "disk", "append 4 KiB, fdatasync", time_appends(folder, APPENDS // (10 if sizes is QUICK else 1))
         )
         results = [disk, *_measure_starts(folder, sizes)]
         with ServerProcess(folder / "ingest", find_free_port()) as server:
-            _wait_settled(server)
+            _wait_until_stores_open(server)
             results.append(_measure_memory(server, "empty"))
             for workload in WRITES:
-                results += _run(workload, server, said, sizes, progress)
+                results += _run_workload(workload, server, generator, sizes, progress)
         server = ServerProcess(folder / "node", find_free_port())
         with server:
-            _wait_settled(server)
+            _wait_until_stores_open(server)
             for workload in READS:
-                results += _run(workload, server, said, sizes, progress)
-            stored = f"{_stored(sizes)} messages"
+                results += _run_workload(workload, server, generator, sizes, progress)
+            stored = f"{_count_stored_messages(sizes)} messages"
             results.append(_measure_memory(server, stored))
             server.stop()
-            results.append(_seconds("start to ready", f"{stored}, after SIGTERM", server.start()))
-            results += _run(measure_first_searches, server, said, sizes, progress)
+            results.append(_duration_result("start to ready", f"{stored}, after SIGTERM", server.start()))
+            results += _run_workload(measure_first_searches, server, generator, sizes, progress)
             server.kill()
-            results.append(_seconds("start to ready", f"{stored}, after kill -9", server.start()))
+            results.append(_duration_result("start to ready", f"{stored}, after kill -9", server.start()))
             results.append(_measure_memory(server, f"{stored}, just started"))
     return results
 
 
-def _run(
-    workload: Workload, server: ServerProcess, said: Conversations, sizes: Sizes, progress: Progress
-) -> list[Result]:
+def _run_workload(
+    workload: Workload, server: ServerProcess, generator: ConversationGenerator, sizes: RunSizes, progress: Progress
+) -> list[BenchmarkResult]:
     """Run one workload on a loop of its own and return its lines."""
     task = progress.add_task((workload.__doc__ or "").splitlines()[0], total=None)
-    results = uvloop.run(_as_coroutine(workload, server.port, said, sizes, lambda done: progress.advance(task, done)))
+    results = uvloop.run(
+        _as_coroutine(workload, server.port, generator, sizes, lambda done: progress.advance(task, done))
+    )
     progress.remove_task(task)
     return results
 
 
-async def _as_coroutine(workload: Workload, port: int, said: Conversations, sizes: Sizes, tick: Tick) -> list[Result]:
-    return await workload(port, said, sizes, tick)
+async def _as_coroutine(
+    workload: Workload, port: int, generator: ConversationGenerator, sizes: RunSizes, tick: ProgressCallback
+) -> list[BenchmarkResult]:
+    return await workload(port, generator, sizes, tick)
 
 
-def _measure_starts(folder: Path, sizes: Sizes) -> list[Result]:
+def _measure_starts(folder: Path, sizes: RunSizes) -> list[BenchmarkResult]:
     seconds = []
     for number in range(sizes.starts):
         server = ServerProcess(folder / f"cold-{number}", find_free_port())
         seconds.append(server.start())
         server.stop()
-    return [_seconds("start to ready", "empty, cold", sorted(seconds)[len(seconds) // 2])]
+    return [_duration_result("start to ready", "empty, cold", sorted(seconds)[len(seconds) // 2])]
 
 
-def _wait_settled(server: ServerProcess) -> None:
+def _wait_until_stores_open(server: ServerProcess) -> None:
     """Return once the long-term store, which a node opens after it is ready, is open too."""
     while True:
-        with urllib.request.urlopen(f"{server.url}/ready", timeout=5) as answer:
-            dependencies = json.load(answer)["dependencies"]
+        with urllib.request.urlopen(f"{server.url}/ready", timeout=5) as response:
+            dependencies = json.load(response)["dependencies"]
         if all(dependency["ready"] for dependency in dependencies):
             return
         time.sleep(SETTLE_POLL_S)
 
 
-def _measure_memory(server: ServerProcess, case: str) -> Result:
-    return Result(question="memory", case=case, value=round(server.rss_bytes() / 1e6, 1), unit="MB resident")
+def _measure_memory(server: ServerProcess, case: str) -> BenchmarkResult:
+    return BenchmarkResult(question="memory", case=case, value=round(server.rss_bytes() / 1e6, 1), unit="MB resident")
 
 
-def _seconds(question: str, case: str, seconds: float) -> Result:
-    return Result(question=question, case=case, value=round(seconds, 3), unit="s")
+def _duration_result(question: str, case: str, seconds: float) -> BenchmarkResult:
+    return BenchmarkResult(question=question, case=case, value=round(seconds, 3), unit="s")
 
 
-def _stored(sizes: Sizes) -> int:
+def _count_stored_messages(sizes: RunSizes) -> int:
     return sum(sizes.context_messages) + 500 * sizes.stored_sessions[-1]
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table("question", "case", "per second", "p50 ms", "p95 ms", "p99 ms", "value")
     for result in results:
         numbers = (result.per_s, result.p50_ms, result.p95_ms, result.p99_ms)
-        shown = ["" if number is None else f"{number:,.2f}" for number in numbers]
+        cells = ["" if number is None else f"{number:,.2f}" for number in numbers]
         table.add_row(
-            result.question, result.case, *shown, "" if result.value is None else f"{result.value:g} {result.unit}"
+            result.question, result.case, *cells, "" if result.value is None else f"{result.value:g} {result.unit}"
         )
     return table
 
 
-def _version() -> str:
+def _read_version() -> str:
     source = Path(__file__).parents[2] / "engram" / "__init__.py"
     return source.read_text().split('__version__ = "')[1].split('"')[0]
 

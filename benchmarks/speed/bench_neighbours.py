@@ -27,8 +27,8 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measurement.cpu_time import wait_idle
-from benchmarks.measurement.http_connection import Connection, build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, build_request, session_path
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import Timing
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -55,39 +55,41 @@ REST_S_MAX: Final = 30.0
 ALL: Final = "all of them"
 AIM: Final = 3
 
-ALONE: Final = {"ENGRAM_FRONTS": "0"}
+SINGLE_PROCESS_SETTINGS: Final = {"ENGRAM_FRONTS": "0"}
 """No frontends: one process serves, and no other is started during the measurement."""
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """How often each state is measured, and with how many requests."""
 
     turns: int
     requests: int
 
 
-FULL: Final = Sizes(turns=4, requests=400)
-QUICK: Final = Sizes(turns=1, requests=40)
+FULL: Final = RunSizes(turns=4, requests=400)
+QUICK: Final = RunSizes(turns=1, requests=40)
 
 
-def batches(long: "Long") -> bytes:
+def build_large_batch(long_texts: "LongTextGenerator") -> bytes:
     """Return a batch of long messages."""
-    messages = [{"role": "user", "content": long.text(MESSAGE_BYTES)} for _ in range(BATCH_BYTES // MESSAGE_BYTES)]
-    return _asked("greedy", "POST", "/messages", {"messages": messages})
+    messages = [
+        {"role": "user", "content": long_texts.text(MESSAGE_BYTES)} for _ in range(BATCH_BYTES // MESSAGE_BYTES)
+    ]
+    return _build_tenant_request("greedy", "POST", "/messages", {"messages": messages})
 
 
-def queries(long: "Long") -> bytes:
+def build_large_search(long_texts: "LongTextGenerator") -> bytes:
     """Return a search with a long query."""
-    return _asked("greedy", "POST", "/search", {"query": long.text(QUERY_BYTES)})
+    return _build_tenant_request("greedy", "POST", "/search", {"query": long_texts.text(QUERY_BYTES)})
 
 
-class Long:
+class LongTextGenerator:
     """Makes long texts quickly, from a limited set of sentences."""
 
     def __init__(self) -> None:
-        said = Conversations(SEED)
+        generator = ConversationGenerator(SEED)
         self._random = random.Random(SEED)
-        self._sentences = [f"{said.text()}. " for _ in range(SENTENCES)]
+        self._sentences = [f"{generator.text()}. " for _ in range(SENTENCES)]
 
     def text(self, size_bytes: int) -> str:
         """Return a text of that length."""
@@ -95,17 +97,23 @@ class Long:
         return "".join(self._random.choices(self._sentences, k=size_bytes // least + 1))[:size_bytes]
 
 
-GREEDY: Final[Mapping[str, Callable[["Long"], bytes]]] = {"batches": batches, "queries": queries}
+GREEDY: Final[Mapping[str, Callable[["LongTextGenerator"], bytes]]] = {
+    "batches": build_large_batch,
+    "queries": build_large_search,
+}
 
 
-def modest(said: Conversations) -> Iterator[tuple[str, bytes]]:
+def measured_requests(generator: ConversationGenerator) -> Iterator[tuple[str, bytes]]:
     """Yield the requests that are measured."""
     while True:
-        words = said.query().replace(" ", "%20").replace("?", "")
-        yield "write", _asked("modest", "POST", "/messages", {"role": "user", "content": said.text()})
-        yield "search", _asked("modest", "POST", "/search", {"query": said.query()})
-        yield "context", _asked("modest", "GET", f"/context?max_tokens=2000&query={words}")
-        yield "page", _asked("modest", "GET", "/messages?limit=20")
+        words = generator.query().replace(" ", "%20").replace("?", "")
+        yield (
+            "write",
+            _build_tenant_request("modest", "POST", "/messages", {"role": "user", "content": generator.text()}),
+        )
+        yield "search", _build_tenant_request("modest", "POST", "/search", {"query": generator.query()})
+        yield "context", _build_tenant_request("modest", "GET", f"/context?max_tokens=2000&query={words}")
+        yield "page", _build_tenant_request("modest", "GET", "/messages?limit=20")
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -116,40 +124,45 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     if options.greedy:
         kind, port = options.greedy
-        uvloop.run(_take_all(int(port), GREEDY[kind]))
+        uvloop.run(_flood_node(int(port), GREEDY[kind]))
     sizes = QUICK if options.quick else FULL
     table = Table("p99 ms of", "alone", *(f"beside {kind}" for kind in GREEDY), "ratios", f"aim: below {AIM}")
-    with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name), find_free_port(), ALONE) as server:
-        uvloop.run(_fill(server.port))
-        taken = _measure(server, sizes)
-    taken = {state: {**seconds, ALL: list(itertools.chain(*seconds.values()))} for state, seconds in taken.items()}
-    for asked in taken["alone"]:
-        alone, *beside = (Timing(taken[state][asked], 1).quantile_ms(0.99) for state in ("alone", *GREEDY))
+    with (
+        tempfile.TemporaryDirectory() as name,
+        ServerProcess(Path(name), find_free_port(), SINGLE_PROCESS_SETTINGS) as server,
+    ):
+        uvloop.run(_create_tenants(server.port))
+        latencies = _measure(server, sizes)
+    latencies = {
+        state: {**seconds, ALL: list(itertools.chain(*seconds.values()))} for state, seconds in latencies.items()
+    }
+    for request_kind in latencies["alone"]:
+        alone, *beside = (Timing(latencies[state][request_kind], 1).quantile_ms(0.99) for state in ("alone", *GREEDY))
         ratios = [each / alone for each in beside]
         table.add_row(
-            asked, f"{alone:.1f}", *(f"{each:.1f}" for each in beside), " ".join(f"{ratio:.1f}" for ratio in ratios),
+            request_kind, f"{alone:.1f}", *(f"{each:.1f}" for each in beside), " ".join(f"{ratio:.1f}" for ratio in ratios),
             "met" if max(ratios) < AIM else "missed",
         )  # fmt: skip
     Console().print(table)
     return 0
 
 
-def _measure(server: ServerProcess, sizes: Sizes) -> Mapping[str, Mapping[str, list[float]]]:
+def _measure(server: ServerProcess, sizes: RunSizes) -> Mapping[str, Mapping[str, list[float]]]:
     """Return the seconds that requests took, by state and kind."""
-    taken: dict[str, dict[str, list[float]]] = {state: defaultdict(list) for state in ("alone", *GREEDY)}
-    requests = modest(Conversations(SEED))
+    latencies: dict[str, dict[str, list[float]]] = {state: defaultdict(list) for state in ("alone", *GREEDY)}
+    requests = measured_requests(ConversationGenerator(SEED))
     for _ in range(sizes.turns):
-        for state, seconds in taken.items():
+        for state, seconds in latencies.items():
             wait_idle(server, seconds_max=REST_S_MAX)
             with ExitStack() as stack:
                 if state != "alone":
-                    stack.callback(_end, _begin(state, server.port))
+                    stack.callback(_stop_greedy_tenant, _start_greedy_tenant(state, server.port))
                     time.sleep(SETTLE_S)
-                uvloop.run(_ask(server.port, requests, seconds, sizes.requests))
-    return taken
+                uvloop.run(_time_requests(server.port, requests, seconds, sizes.requests))
+    return latencies
 
 
-def _begin(kind: str, port: int) -> "subprocess.Popen[str]":
+def _start_greedy_tenant(kind: str, port: int) -> "subprocess.Popen[str]":
     """Start the process of the greedy tenant; return when it has prepared its requests."""
     command = [sys.executable, "-m", "benchmarks.speed.bench_neighbours", "--greedy", kind, str(port)]
     greedy = subprocess.Popen(command, cwd=PROJECT, stdout=subprocess.PIPE, text=True)
@@ -158,34 +171,34 @@ def _begin(kind: str, port: int) -> "subprocess.Popen[str]":
     return greedy
 
 
-def _end(greedy: "subprocess.Popen[str]") -> None:
+def _stop_greedy_tenant(greedy: "subprocess.Popen[str]") -> None:
     greedy.kill()
     greedy.wait()
 
 
-async def _ask(
+async def _time_requests(
     port: int, requests: Iterator[tuple[str, bytes]], seconds: Mapping[str, list[float]], count: int
 ) -> None:
-    async with Connection.to(port) as connection:
+    async with HttpConnection.connect(port) as connection:
         for kind, request in itertools.islice(requests, count):
             started_s = time.perf_counter()
-            answer = await connection.ask(request)
+            response = await connection.send(request)
             took_s = time.perf_counter() - started_s
-            assert answer.status < 300, answer  # noqa: PLR2004 - successful
+            assert response.status < 300, response  # noqa: PLR2004 - successful
             seconds[kind].append(took_s)
             await asyncio.sleep(max(0, PACE_S - took_s))
 
 
-async def _take_all(port: int, make: Callable[[Long], bytes]) -> None:
+async def _flood_node(port: int, make: Callable[[LongTextGenerator], bytes]) -> None:
     """Send without a pause on all connections, until ended."""
-    long = Long()
-    bodies = itertools.cycle([make(long) for _ in range(BODIES)])
+    long_texts = LongTextGenerator()
+    bodies = itertools.cycle([make(long_texts) for _ in range(BODIES)])
     print("ready", flush=True)
 
     async def send() -> None:
-        async with Connection.to(port) as connection:
+        async with HttpConnection.connect(port) as connection:
             while True:
-                if (await connection.ask(next(bodies))).status >= 400:  # noqa: PLR2004 - refused
+                if (await connection.send(next(bodies))).status >= 400:  # noqa: PLR2004 - refused
                     await asyncio.sleep(REFUSED_S)
 
     async with asyncio.TaskGroup() as tasks:
@@ -193,21 +206,21 @@ async def _take_all(port: int, make: Callable[[Long], bytes]) -> None:
             tasks.create_task(send())
 
 
-async def _fill(port: int) -> None:
+async def _create_tenants(port: int) -> None:
     """Make both tenants, with a session each."""
-    messages = list(Conversations(SEED).turns(STORED))
-    async with Connection.to(port) as connection:
+    messages = list(ConversationGenerator(SEED).turns(STORED))
+    async with HttpConnection.connect(port) as connection:
         for tenant in ("greedy", "modest"):
-            made = await connection.ask(build_request("PUT", f"/tenants/{tenant}"))
-            assert made.status == 200, made  # noqa: PLR2004 - OK
+            created = await connection.send(build_request("PUT", f"/tenants/{tenant}"))
+            assert created.status == 200, created  # noqa: PLR2004 - OK
             for start in range(0, STORED, 75):
-                answer = await connection.ask(
-                    _asked(tenant, "POST", "/messages", {"messages": messages[start : start + 75]})
+                response = await connection.send(
+                    _build_tenant_request(tenant, "POST", "/messages", {"messages": messages[start : start + 75]})
                 )
-                assert answer.status < 300, answer  # noqa: PLR2004 - successful
+                assert response.status < 300, response  # noqa: PLR2004 - successful
 
 
-def _asked(tenant: str, method: str, rest: str, body: object = None) -> bytes:
+def _build_tenant_request(tenant: str, method: str, rest: str, body: object = None) -> bytes:
     return build_request(method, session_path("s", rest), body, {"Engram-Tenant": tenant})
 
 

@@ -26,19 +26,19 @@ import msgspec
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram.events import TENANT_DEFAULT, Chunk, Event, MessageAppended, MessageEmbedded, Role, encode
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from engram.observability.metrics import Metrics
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.as_of import AsOfReader, Past
+from engram.recall.as_of import AsOfReader, AsOfServices
 from engram.recall.context.reader import ContextReader, ContextRequest
-from engram.recall.diff import difference
+from engram.recall.diff import diff_session
 from engram.recall.index.persistence import IndexPersister
 from engram.recall.search import Searcher
 from engram.util.clock import SystemClock
@@ -55,7 +55,7 @@ START_MS = 1_700_000_000_000
 MINUTE_MS = 60_000
 
 
-class Committed:
+class CommittedLog:
     """The log, all of which is committed."""
 
     def __init__(self, log: SqliteLog) -> None:
@@ -66,26 +66,26 @@ class Committed:
         return await self._log.read(after, self._log.state.last_index, limit)
 
 
-class Scene(NamedTuple):
+class BenchmarkSetup(NamedTuple):
     """The log, the read models, and what is needed to search them."""
 
     log: SqliteLog
     store: PrimaryStore
     embedder: BuiltinEmbedder
     tokens: TokenCounter
-    queries: Conversations
+    queries: ConversationGenerator
     last_index: int
     """Log index of the last message; the entries after it are new vectors for the messages."""
 
-    def searcher(self) -> Searcher:
+    def create_searcher(self) -> Searcher:
         """Return a searcher that has nothing in memory."""
         return Searcher(self.store, self.embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
 
-    def lookback(self, searcher: Searcher) -> AsOfReader:
+    def create_as_of_reader(self, searcher: Searcher) -> AsOfReader:
         """Return a reader of past states that uses `searcher`."""
         return AsOfReader(
             self.store,
-            Committed(self.log),
+            CommittedLog(self.log),
             searcher,
             self.tokens,
             model=self.embedder.model,
@@ -100,40 +100,40 @@ def main(argv: Sequence[str]) -> int:
     quick = parser.parse_args(argv).quick
     requests = QUICK_REQUESTS if quick else REQUESTS
     results = [line for size in (QUICK_SIZES if quick else SIZES) for line in asyncio.run(_measure(size, requests))]
-    Console().print(_table(results))
+    Console().print(_build_table(results))
     if not quick:
         report = {"at": datetime.now(UTC).isoformat(), "machine": describe_machine(), "results": results}  # noqa: TID251
         (RESULTS / "past.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=1) + b"\n")
     return 0
 
 
-async def _measure(messages: int, requests: int) -> list[Result]:
+async def _measure(messages: int, requests: int) -> list[BenchmarkResult]:
     with tempfile.TemporaryDirectory(dir=".") as folder:
         log = await SqliteLog.open(Path(folder) / "log.db", store_id="bench")
         store = await PrimaryStore.open(Path(folder) / "projections.db")
-        scene = Scene(log, store, BuiltinEmbedder(), TokenCounter(), Conversations(2), 2 * messages)
+        setup = BenchmarkSetup(log, store, BuiltinEmbedder(), TokenCounter(), ConversationGenerator(2), 2 * messages)
         try:
-            await _write(scene, [_said(scene, number) for number in range(2 * messages)])
-            results = await _requests(scene, messages, requests)
-            await _write(scene, [_embedded_again(scene, number) for number in range(0, 2 * messages, 2)])
-            return [*results, await _other_vectors(scene, messages, requests)]
+            await _append_and_apply(setup, [_message_events(setup, number) for number in range(2 * messages)])
+            results = await _measure_requests(setup, messages, requests)
+            await _append_and_apply(setup, [_reembedding_events(setup, number) for number in range(0, 2 * messages, 2)])
+            return [*results, await _measure_after_reembedding(setup, messages, requests)]
         finally:
             await store.close()
             await log.close()
 
 
-async def _write(scene: Scene, payloads: Sequence[Sequence[Event]]) -> None:
-    first = scene.log.state.last_index + 1
+async def _append_and_apply(setup: BenchmarkSetup, payloads: Sequence[Sequence[Event]]) -> None:
+    first = setup.log.state.last_index + 1
     entries = [Entry(term=1, index=index, data=encode(events)) for index, events in enumerate(payloads, first)]
     for start in range(0, len(entries), BATCH_ENTRIES):
         batch = entries[start : start + BATCH_ENTRIES]
         hard_state = HardState(term=1, vote=1, commit=batch[-1].index)
-        await scene.log.append([Append(entries=batch, hard_state=hard_state)])
-        await scene.store.apply(batch)
+        await setup.log.append([AppendRequest(entries=batch, hard_state=hard_state)])
+        await setup.store.apply(batch)
 
 
-def _said(scene: Scene, number: int) -> list[Event]:
-    text = scene.queries.text()
+def _message_events(setup: BenchmarkSetup, number: int) -> list[Event]:
+    text = setup.queries.text()
     session_id = SESSION if number % 2 == 0 else "other"
     at_ms = START_MS + number * MINUTE_MS
     role: Role = "user" if number % 4 < 2 else "assistant"  # noqa: PLR2004 - a question, then its answer
@@ -143,69 +143,69 @@ def _said(scene: Scene, number: int) -> list[Event]:
         message_id=f"m{number}",
         role=role,
         text=text,
-        tokens=scene.tokens.count(text),
+        tokens=setup.tokens.count(text),
     )
-    return [message, _vectors(scene, session_id, number, text, at_ms)]
+    return [message, _embedding_event(setup, session_id, number, text, at_ms)]
 
 
-def _embedded_again(scene: Scene, number: int) -> list[Event]:
-    at_ms = START_MS + (scene.last_index + number) * MINUTE_MS
-    return [_vectors(scene, SESSION, number, scene.queries.text(), at_ms, source_index=number + 1)]
+def _reembedding_events(setup: BenchmarkSetup, number: int) -> list[Event]:
+    at_ms = START_MS + (setup.last_index + number) * MINUTE_MS
+    return [_embedding_event(setup, SESSION, number, setup.queries.text(), at_ms, source_index=number + 1)]
 
 
-def _vectors(
-    scene: Scene, session_id: str, number: int, text: str, at_ms: int, source_index: int = 0
+def _embedding_event(
+    setup: BenchmarkSetup, session_id: str, number: int, text: str, at_ms: int, source_index: int = 0
 ) -> MessageEmbedded:
-    [vector] = scene.embedder.embed([text])
+    [vector] = setup.embedder.embed([text])
     return MessageEmbedded(
         session_id=session_id,
         at_ms=at_ms,
         message_id=f"m{number}",
         source_index=source_index,
-        model=scene.embedder.model,
-        dimension=scene.embedder.dimension,
+        model=setup.embedder.model,
+        dimension=setup.embedder.dimension,
         chunks=[Chunk(start=0, end=len(text), vector=vector.astype("<f2").tobytes())],
     )
 
 
-async def _requests(scene: Scene, messages: int, requests: int) -> list[Result]:
-    searcher = scene.searcher()
-    lookback = scene.lookback(searcher)
-    await IndexPersister(scene.store, searcher.indexes, SystemClock()).seal_due()
-    present = ContextReader(scene.store, searcher, scene.tokens, short_term_count=SHORT_TERM_COUNT)
+async def _measure_requests(setup: BenchmarkSetup, messages: int, requests: int) -> list[BenchmarkResult]:
+    searcher = setup.create_searcher()
+    as_of_reader = setup.create_as_of_reader(searcher)
+    await IndexPersister(setup.store, searcher.indexes, SystemClock()).persist_due_sessions()
+    present = ContextReader(setup.store, searcher, setup.tokens, short_term_count=SHORT_TERM_COUNT)
 
     async def now(_: int) -> None:
-        await _read(present, scene, START_MS)
+        await _read_context(present, setup, START_MS)
 
     async def then(index: int) -> None:
-        past = lookback.at(index)
-        await _read(past.contexts, scene, await past.at_ms())
+        past = as_of_reader.services_at(index)
+        await _read_context(past.context_reader, setup, await past.at_ms())
 
     async def by_time(index: int) -> None:
-        await then(await lookback.index_at(START_MS + index * MINUTE_MS))
+        await then(await as_of_reader.log_index_at(START_MS + index * MINUTE_MS))
 
     async def cold(index: int) -> None:
-        fresh = scene.searcher()
-        past = scene.lookback(fresh).at(index)
-        await _read(past.contexts, scene, await past.at_ms())
+        fresh = setup.create_searcher()
+        past = setup.create_as_of_reader(fresh).services_at(index)
+        await _read_context(past.context_reader, setup, await past.at_ms())
         fresh.close()
 
     async def session(index: int) -> None:
-        past = lookback.at(index)
+        past = as_of_reader.services_at(index)
         row = await past.reads.session(SESSION, TENANT_DEFAULT)
         assert row is not None, "it was there from the first entry on"
-        await past.reads.whole_session(row)
+        await past.reads.session_with_past_counts(row)
 
     async def page(index: int) -> None:
-        await _page(lookback.at(index))
+        await _read_message_page(as_of_reader.services_at(index))
 
     async def differ(index: int) -> None:
-        before, after = lookback.at(index), lookback.at(scene.last_index)
-        await difference(
-            scene.store, Committed(scene.log), before.reads, after.reads, session_id=SESSION, tenant="default"
+        before, after = as_of_reader.services_at(index), as_of_reader.services_at(setup.last_index)
+        await diff_session(
+            setup.store, CommittedLog(setup.log), before.reads, after.reads, session_id=SESSION, tenant="default"
         )
 
-    asked: dict[str, Callable[[int], Awaitable[None]]] = {
+    cases: dict[str, Callable[[int], Awaitable[None]]] = {
         "context of now": now,
         "context as of an index": then,
         "context as of a time": by_time,
@@ -214,46 +214,46 @@ async def _requests(scene: Scene, messages: int, requests: int) -> list[Result]:
         "last 50 messages as of an index": page,
         "difference up to now": differ,
     }
-    results = [await _timed(question, ask, scene, messages, requests) for question, ask in asked.items()]
+    results = [await _time_requests(question, send, setup, messages, requests) for question, send in cases.items()]
     searcher.close()
     return results
 
 
-async def _other_vectors(scene: Scene, messages: int, requests: int) -> Result:
-    searcher = scene.searcher()
-    lookback = scene.lookback(searcher)
+async def _measure_after_reembedding(setup: BenchmarkSetup, messages: int, requests: int) -> BenchmarkResult:
+    searcher = setup.create_searcher()
+    as_of_reader = setup.create_as_of_reader(searcher)
 
     async def then(index: int) -> None:
-        past = lookback.at(index)
-        await _read(past.contexts, scene, await past.at_ms())
+        past = as_of_reader.services_at(index)
+        await _read_context(past.context_reader, setup, await past.at_ms())
 
-    result = await _timed("context as of an index, other vectors", then, scene, messages, requests)
+    result = await _time_requests("context as of an index, other vectors", then, setup, messages, requests)
     searcher.close()
     return result
 
 
-async def _timed(
-    question: str, ask: Callable[[int], Awaitable[None]], scene: Scene, messages: int, requests: int
-) -> Result:
-    places = cycle(range(scene.last_index // 10, scene.last_index + 1, scene.last_index // 10))
-    await ask(scene.last_index)
+async def _time_requests(
+    question: str, send: Callable[[int], Awaitable[None]], setup: BenchmarkSetup, messages: int, requests: int
+) -> BenchmarkResult:
+    indexes = cycle(range(setup.last_index // 10, setup.last_index + 1, setup.last_index // 10))
+    await send(setup.last_index)
     latencies_s: list[float] = []
     started_s = perf_counter()
     for _ in range(requests):
-        asked_s = perf_counter()
-        await ask(next(places))
-        latencies_s.append(perf_counter() - asked_s)
-    return summarize(question, f"{messages:,} messages", Timing(latencies_s, perf_counter() - started_s))
+        sent_s = perf_counter()
+        await send(next(indexes))
+        latencies_s.append(perf_counter() - sent_s)
+    return summarize_timing(question, f"{messages:,} messages", Timing(latencies_s, perf_counter() - started_s))
 
 
-async def _read(contexts: ContextReader, scene: Scene, now_ms: int) -> None:
+async def _read_context(contexts: ContextReader, setup: BenchmarkSetup, now_ms: int) -> None:
     await contexts.read(
         ContextRequest(
             SESSION,
             max_tokens=8000,
             similarity_threshold=None,
             long_term_top_k=10,
-            query=scene.queries.text(),
+            query=setup.queries.text(),
             now_ms=now_ms,
             scope="session",
             format="text",
@@ -262,13 +262,13 @@ async def _read(contexts: ContextReader, scene: Scene, now_ms: int) -> None:
     )
 
 
-async def _page(past: Past) -> None:
+async def _read_message_page(past: AsOfServices) -> None:
     row = await past.reads.session(SESSION, TENANT_DEFAULT)
     assert row is not None, "it was there from the first entry on"
     await past.reads.messages(row.session_key, limit=50, descending=True)
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table("question", "case", "p50 ms", "p95 ms", "p99 ms")
     for result in results:
         numbers = (result.p50_ms, result.p95_ms, result.p99_ms)

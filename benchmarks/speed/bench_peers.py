@@ -20,7 +20,7 @@ import msgspec
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram import __version__
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -32,7 +32,7 @@ NOTES, QUERIES = 1_000, 500
 QUICK_NOTES, QUICK_QUERIES = 50, 25
 
 
-class Measured(msgspec.Struct, kw_only=True):
+class StoreResult(msgspec.Struct, kw_only=True):
     """The results of `speed/peer_stores.py` for one store."""
 
     name: str
@@ -47,7 +47,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -63,23 +63,25 @@ def main(arguments: Sequence[str]) -> int:
     machine = describe_machine()
     with tempfile.TemporaryDirectory() as name, ServerProcess(Path(name) / "node", find_free_port()) as node:
         stores = _measure(node, Path(name), options.notes or notes, queries)
-    Console().print(_table(stores))
+    Console().print(_build_table(stores))
     if not options.quick:
-        results = [summarize(what, each.name, getattr(each, what)) for what in ("add", "search") for each in stores]
+        results = [
+            summarize_timing(what, each.name, getattr(each, what)) for what in ("add", "search") for each in stores
+        ]
         report = Report(version=__version__, machine=machine, results=results)
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "peers.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
     return 0
 
 
-def _measure(node: ServerProcess, folder: Path, notes: int, queries: int) -> list[Measured]:
+def _measure(node: ServerProcess, folder: Path, notes: int, queries: int) -> list[StoreResult]:
     environ = {**os.environ, "MEM0_TELEMETRY": "False", "MEM0_DIR": str(folder / "mem0")}
     command = [str(PYTHON), "-m", "benchmarks.speed.peer_stores", str(node.port), str(folder), str(notes), str(queries)]
     done = subprocess.run(command, cwd=PROJECT, env=environ, stdout=subprocess.PIPE, check=True)
-    return msgspec.json.decode(done.stdout, type=list[Measured])
+    return msgspec.json.decode(done.stdout, type=list[StoreResult])
 
 
-def _table(stores: Sequence[Measured]) -> Table:
+def _build_table(stores: Sequence[StoreResult]) -> Table:
     about = "p50 / p99. Ratios of p50, add and search: engram to this one; an interface of another store to that store"
     table = Table("", "add ms", "search ms", "on disk", "ratios", title=about)
     by_name = {each.name: each for each in stores}

@@ -17,9 +17,9 @@ from rich.console import Console
 from rich.table import Table
 
 from engram.inference.pretrained import cross_encoder
-from engram.inference.pretrained.cross_encoder import pair_model
-from engram.inference.pretrained.sentence_model import MINILM, sentence_model
-from engram.recall.ranking.rerank import HITS, PASSAGE_BYTES
+from engram.inference.pretrained.cross_encoder import get_cross_encoder
+from engram.inference.pretrained.sentence_model import MINILM, get_sentence_model
+from engram.recall.ranking.rerank import PASSAGE_BYTES, RERANKED_HITS
 
 TEXTS = {
     "a short message": "I moved to Hamburg last May, and Ada came along.",
@@ -34,28 +34,28 @@ def main(arguments: Sequence[str]) -> int:
     """Measure, and print a table."""
     if arguments[:1] == ["--reranker"]:
         return _measure_reranker(*arguments[1:])
-    (place,) = arguments or [MINILM]
+    (location,) = arguments or [MINILM]
     before_mb, started_s = _resident_mb(), process_time()
-    model = sentence_model(place)
-    table = Table("what", "bytes", "ms", title=f"{place}, called {model.name}")
+    model = get_sentence_model(location)
+    table = Table("what", "bytes", "ms", title=f"{location}, called {model.name}")
     table.add_row("load", "", f"{1000 * (process_time() - started_s):.0f}")
     for name, text in TEXTS.items():
         table.add_row(f"embed {name}", str(len(text)), f"{_median_ms(lambda text=text: model.embed([text])):.0f}")  # type: ignore[misc]
     query = "Where did we have dinner?"
-    table.add_row("read a query", str(len(query)), f"{_median_ms(lambda: model.read(query)):.0f}")
+    table.add_row("read a query", str(len(query)), f"{_median_ms(lambda: model.encode_query(query)):.0f}")
     Console().print(table, f"{_resident_mb() - before_mb:.0f} MB of memory")
     return 0
 
 
-def _measure_reranker(place: str = cross_encoder.MINILM) -> int:
+def _measure_reranker(location: str = cross_encoder.MINILM) -> int:
     before_mb, started_s = _resident_mb(), process_time()
-    model = pair_model(place)
-    table = Table("what", "ms", title=place)
+    model = get_cross_encoder(location)
+    table = Table("what", "ms", title=location)
     table.add_row("load", f"{1000 * (process_time() - started_s):.0f}")
     for text in TEXTS.values():
-        hits = [text[:PASSAGE_BYTES]] * HITS
+        hits = [text[:PASSAGE_BYTES]] * RERANKED_HITS
         took_ms = _median_ms(lambda hits=hits: model.logits("Where did we have dinner?", hits))  # type: ignore[misc]
-        table.add_row(f"read {HITS} hits of {len(hits[0])} bytes", f"{took_ms:.0f}")
+        table.add_row(f"read {RERANKED_HITS} hits of {len(hits[0])} bytes", f"{took_ms:.0f}")
     Console().print(table, f"{_resident_mb() - before_mb:.0f} MB of memory")
     return 0
 

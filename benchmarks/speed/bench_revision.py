@@ -23,11 +23,11 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from benchmarks.measurement.cpu_time import processor_s, wait_idle
+from benchmarks.measurement.cpu_time import cpu_time_s, wait_idle
 from benchmarks.measurement.http_connection import build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
-from benchmarks.speed.workloads import drive
-from engram.inference.builtin import TOKENIZER, VECTORS
+from benchmarks.measurement.random_conversations import ConversationGenerator
+from benchmarks.speed.workloads import send_concurrently
+from engram.inference.builtin import TOKENIZER_FILE, VECTORS_FILE
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 SEED = 20260601
@@ -38,15 +38,15 @@ TURN_REQUESTS = 50
 """Requests that one server gets before the other one gets the same: they take a fraction of a second."""
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """How many rounds, and how many requests of a kind in each."""
 
     rounds: int
     requests: int
 
 
-FULL = Sizes(rounds=5, requests=600)
-QUICK = Sizes(rounds=1, requests=40)
+FULL = RunSizes(rounds=5, requests=600)
+QUICK = RunSizes(rounds=1, requests=40)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -62,13 +62,13 @@ def main(arguments: Sequence[str]) -> int:
     with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
         folder = Path(name)
         source = check_out(options.against, folder / "source")
-        here = stack.enter_context(ServerProcess(folder / "here", find_free_port()))
-        there = stack.enter_context(ServerProcess(folder / "there", find_free_port(), {"PYTHONPATH": str(source)}))
+        current = stack.enter_context(ServerProcess(folder / "here", find_free_port()))
+        baseline = stack.enter_context(ServerProcess(folder / "there", find_free_port(), {"PYTHONPATH": str(source)}))
         rounds = [
-            _compare(here, there, number, sizes.requests)
+            _compare_servers(current, baseline, number, sizes.requests)
             for number in track(range(sizes.rounds), "rounds", console=Console(stderr=True), transient=True)
         ]
-    console.print(_table(options.against, rounds))
+    console.print(_build_table(options.against, rounds))
     return 0
 
 
@@ -77,82 +77,84 @@ def check_out(revision: str, folder: Path) -> Path:
     folder.mkdir()
     archive = subprocess.run(["git", "archive", revision, "engram"], cwd=PROJECT, check=True, capture_output=True)
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
-    if not (folder / "engram/inference" / VECTORS.name).exists():
-        _lend_vectors(folder / "wordllama")
+    if not (folder / "engram/inference" / VECTORS_FILE.name).exists():
+        _create_wordllama_stub(folder / "wordllama")
     return folder
 
 
-def _lend_vectors(package: Path) -> None:
+def _create_wordllama_stub(package: Path) -> None:
     """Make a substitute for the package from which earlier revisions load the built-in embedder's files, which are the same."""
     for folder, name, file in (
-        ("weights", "l2_supercat_256.safetensors", VECTORS),
-        ("tokenizers", "l2_supercat_tokenizer_config.json", TOKENIZER),
+        ("weights", "l2_supercat_256.safetensors", VECTORS_FILE),
+        ("tokenizers", "l2_supercat_tokenizer_config.json", TOKENIZER_FILE),
     ):
         (package / folder).mkdir(parents=True)
         (package / folder / name).symlink_to(file)
     (package / "__init__.py").touch()
 
 
-class Costs(NamedTuple):
+class RequestCosts(NamedTuple):
     """Processor time of one request, in microseconds: of this checkout, and of the other revision."""
 
-    here_us: float
-    there_us: float
+    current_us: float
+    baseline_us: float
 
 
-def _compare(here: ServerProcess, there: ServerProcess, number: int, requests: int) -> dict[str, Costs]:
+def _compare_servers(
+    current: ServerProcess, baseline: ServerProcess, number: int, requests: int
+) -> dict[str, RequestCosts]:
     """Send both servers the same requests in turn; which one goes first alternates."""
-    costs: dict[str, Costs] = {}
-    for question, group in _groups(number, requests):
-        for server in (here, there):
+    costs: dict[str, RequestCosts] = {}
+    for question, group in _build_request_groups(number, requests):
+        for server in (current, baseline):
             wait_idle(server)
-        spent_us = dict.fromkeys((here.port, there.port), 0.0)
+        spent_us = dict.fromkeys((current.port, baseline.port), 0.0)
         for turn, start in enumerate(range(0, len(group), TURN_REQUESTS)):
-            for server in (here, there) if (turn + number) % 2 == 0 else (there, here):
-                spent_us[server.port] += _cost_us(server, group[start : start + TURN_REQUESTS])
-        costs[question] = Costs(spent_us[here.port] / len(group), spent_us[there.port] / len(group))
+            for server in (current, baseline) if (turn + number) % 2 == 0 else (baseline, current):
+                spent_us[server.port] += _measure_requests_us(server, group[start : start + TURN_REQUESTS])
+        costs[question] = RequestCosts(spent_us[current.port] / len(group), spent_us[baseline.port] / len(group))
     return costs
 
 
-def _groups(number: int, requests: int) -> list[tuple[str, Sequence[bytes]]]:
+def _build_request_groups(number: int, requests: int) -> list[tuple[str, Sequence[bytes]]]:
     """Return the requests of a round, each group under its question; the batches of a hundred fill the session that is read afterwards."""
-    said = Conversations(SEED + number)
+    generator = ConversationGenerator(SEED + number)
     session = f"read-{number}"
-    turns = list(said.turns(STORED))
-    asked = [said.query() for _ in range(requests)]
+    turns = list(generator.turns(STORED))
+    queries = [generator.query() for _ in range(requests)]
     return [
         ("/health", [build_request("GET", "/health")] * 4 * requests),
-        ("write", [build_request("POST", session_path(f"write-{number}", "/messages"), t) for t in said.turns(requests)]),
+        ("write", [build_request("POST", session_path(f"write-{number}", "/messages"), t) for t in generator.turns(requests)]),
         ("write of a hundred", [build_request("POST", session_path(session, "/messages"), {"messages": turns[at : at + 100]}) for at in range(0, STORED, 100)]),
-        ("search", [build_request("POST", session_path(session, "/search"), {"query": query, "top_k": 10}) for query in asked]),
-        ("context", [build_request("GET", session_path(session, f"/context?max_tokens=4000&query={_quoted(query)}")) for query in asked]),
+        ("search", [build_request("POST", session_path(session, "/search"), {"query": query, "top_k": 10}) for query in queries]),
+        ("context", [build_request("GET", session_path(session, f"/context?max_tokens=4000&query={_quote_query(query)}")) for query in queries]),
         ("context without a query", [build_request("GET", session_path(session, "/context?max_tokens=4000"))] * requests),
     ]  # fmt: skip
 
 
-def _quoted(query: str) -> str:
+def _quote_query(query: str) -> str:
     return query.replace(" ", "%20").replace("?", "%3F")
 
 
-def _cost_us(server: ServerProcess, requests: Sequence[bytes]) -> float:
-    before_s = processor_s(server.pid)
-    uvloop.run(_drive(server.port, requests))
-    return (processor_s(server.pid) - before_s) * 1e6
+def _measure_requests_us(server: ServerProcess, requests: Sequence[bytes]) -> float:
+    before_s = cpu_time_s(server.pid)
+    uvloop.run(_send_all(server.port, requests))
+    return (cpu_time_s(server.pid) - before_s) * 1e6
 
 
-async def _drive(port: int, requests: Sequence[bytes]) -> None:
-    await drive(port, [requests], lambda _: None)
+async def _send_all(port: int, requests: Sequence[bytes]) -> None:
+    await send_concurrently(port, [requests], lambda _: None)
 
 
-def _table(revision: str, rounds: Sequence[dict[str, Costs]]) -> Table:
+def _build_table(revision: str, rounds: Sequence[dict[str, RequestCosts]]) -> Table:
     table = Table("a request", "us of processor", f"{revision}", "ratio", "lowest", "highest")
     for question in rounds[0]:
-        here, there = zip(*(costs[question] for costs in rounds), strict=True)
-        ratios = [mine / other for mine, other in zip(here, there, strict=True)]
+        current, baseline = zip(*(costs[question] for costs in rounds), strict=True)
+        ratios = [mine / other for mine, other in zip(current, baseline, strict=True)]
         table.add_row(
             question,
-            f"{statistics.median(here):.0f}",
-            f"{statistics.median(there):.0f}",
+            f"{statistics.median(current):.0f}",
+            f"{statistics.median(baseline):.0f}",
             *(f"{value:.2f}" for value in (statistics.median(ratios), min(ratios), max(ratios))),
         )
     return table

@@ -49,8 +49,8 @@ TEXTS = (
     "Could you remind me on Thursday that the library closes early, and that two books are overdue?",
     "We tried the lentil soup with lemon; next time less cumin, and bread from the place at the corner.",
 )
-THINGS = ("violin", "canoe", "telescope", "greenhouse", "tractor", "parrot", "camera", "sculpture", "tent", "piano")
-PLACES = ("Oslo", "Porto", "Kyoto", "Quito", "Leeds", "Turin", "Dakar", "Perth", "Sofia", "Lima")
+PURCHASES = ("violin", "canoe", "telescope", "greenhouse", "tractor", "parrot", "camera", "sculpture", "tent", "piano")
+CITIES = ("Oslo", "Porto", "Kyoto", "Quito", "Leeds", "Turin", "Dakar", "Perth", "Sofia", "Lima")
 PEOPLE = (
     "Aino", "Bruno", "Chidi", "Dalia", "Emeka", "Farah", "Goran", "Hanna", "Ivo", "Jaya",
     "Kofi", "Lena", "Mateo", "Nadia", "Otto", "Paula", "Qasim", "Rosa", "Stefan", "Tova",
@@ -59,7 +59,7 @@ NOISE = 0.15
 """Standard deviation of the noise in each number of a vector, so that messages with the same words have different vectors."""
 
 
-class Size(NamedTuple):
+class ScopeSize(NamedTuple):
     """What is searched."""
 
     sessions: int
@@ -74,12 +74,12 @@ class Size(NamedTuple):
         return self.sessions * self.each
 
 
-SIZES = (Size(400, 500, 50_000), Size(1_200, 500, SCOPE_ROWS_MAX))
-QUICK_SIZES = (Size(40, 100, 1_000),)
-WAYS = ("all", "latest", "nearest")
+SIZES = (ScopeSize(400, 500, 50_000), ScopeSize(1_200, 500, SCOPE_ROWS_MAX))
+QUICK_SIZES = (ScopeSize(40, 100, 1_000),)
+STRATEGIES = ("all", "latest", "nearest")
 
 
-class Line(msgspec.Struct, kw_only=True):
+class StrategyResult(msgspec.Struct, kw_only=True):
     """One way of searching."""
 
     way: str
@@ -101,12 +101,12 @@ def main(arguments: Sequence[str]) -> int:
     """Measure, show a table, and keep the results of a full run."""
     parser = argparse.ArgumentParser(prog="bench_wide", description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--quick", action="store_true", help="once, small, and keep nothing")
-    parser.add_argument("--child", nargs=5, metavar=("FOLDER", "WAY", *Size._fields), help=argparse.SUPPRESS)
+    parser.add_argument("--child", nargs=5, metavar=("FOLDER", "WAY", *ScopeSize._fields), help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
     searches = QUICK_SEARCHES if options.quick else SEARCHES
     if options.child:
         folder, way, *numbers = options.child
-        line = asyncio.run(_search(Path(folder), way, Size(*map(int, numbers)), searches))
+        line = asyncio.run(_measure_strategy(Path(folder), way, ScopeSize(*map(int, numbers)), searches))
         sys.stdout.buffer.write(msgspec.json.encode(line))
         return 0
     lines = [line for size in (QUICK_SIZES if options.quick else SIZES) for line in _measure(size, quick=options.quick)]
@@ -116,62 +116,66 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _measure(size: Size, *, quick: bool) -> Sequence[Line]:
+def _measure(size: ScopeSize, *, quick: bool) -> Sequence[StrategyResult]:
     with tempfile.TemporaryDirectory(dir=".") as name:
-        asyncio.run(_fill(Path(name), size))
-        lines = [asyncio.run(_in_child(name, way, size, quick=quick)) for way in WAYS]
-    Console().print(_table(lines))
+        asyncio.run(_fill_stores(Path(name), size))
+        lines = [asyncio.run(_measure_in_subprocess(name, way, size, quick=quick)) for way in STRATEGIES]
+    Console().print(_build_table(lines))
     return lines
 
 
-def _lance(folder: Path, embedder: BuiltinEmbedder) -> LanceStore:
+def _open_lance_store(folder: Path, embedder: BuiltinEmbedder) -> LanceStore:
     return LanceStore(str(folder / "lance"), model=embedder.model, dimension=embedder.dimension)
 
 
-def _needle(number: int) -> tuple[str, str]:
+def _make_needle(number: int) -> tuple[str, str]:
     """Return a message that only one session has, and a query that paraphrases it."""
-    number, thing = divmod(number, len(THINGS))
-    number, place = divmod(number, len(PLACES))
+    number, purchase = divmod(number, len(PURCHASES))
+    number, city = divmod(number, len(CITIES))
     assert number < len(PEOPLE), "there are no more needles"
     return (
-        f"I bought a {THINGS[thing]} in {PLACES[place]} from {PEOPLE[number]}, a retired teacher.",
-        f"What did the {PLACES[place]} purchase of a {THINGS[thing]} involve, the one from {PEOPLE[number]}?",
+        f"I bought a {PURCHASES[purchase]} in {CITIES[city]} from {PEOPLE[number]}, a retired teacher.",
+        f"What did the {CITIES[city]} purchase of a {PURCHASES[purchase]} involve, the one from {PEOPLE[number]}?",
     )
 
 
-async def _fill(folder: Path, size: Size) -> None:
+async def _fill_stores(folder: Path, size: ScopeSize) -> None:
     sessions, messages, _ = size
     embedder, rng = BuiltinEmbedder(), np.random.default_rng(1)
     store = await PrimaryStore.open(folder / "projections.db")
-    spoken = embedder.embed(TEXTS)
+    base_vectors = embedder.embed(TEXTS)
     for number in range(sessions):
         name = f"session-{number}"
-        made = create_session(
+        session_events = create_session(
             tenant=TENANT_DEFAULT, session_id=name, agent_id=None, user_id="ann", metadata={}, at_ms=AT_MS + number
         )
-        texts = [f"{TEXTS[place % len(TEXTS)]} That was number {place}." for place in range(messages)]
-        numbers = spoken[np.arange(messages) % len(TEXTS)] + NOISE * rng.normal(size=(messages, embedder.dimension))
-        texts[messages // 2] = _needle(number)[0]
+        texts = [f"{TEXTS[position % len(TEXTS)]} That was number {position}." for position in range(messages)]
+        numbers = base_vectors[np.arange(messages) % len(TEXTS)] + NOISE * rng.normal(
+            size=(messages, embedder.dimension)
+        )
+        texts[messages // 2] = _make_needle(number)[0]
         numbers[messages // 2] = embedder.embed([texts[messages // 2]])[0]
         numbers /= np.linalg.norm(numbers, axis=1, keepdims=True)
         first = store.applied_index + 1
-        events = [made, _said(name, texts, numbers.astype("<f2"), embedder)]
-        await store.apply([Entry(term=1, index=first + place, data=encode(each)) for place, each in enumerate(events)])
+        events = [session_events, _message_events(name, texts, numbers.astype("<f2"), embedder)]
+        await store.apply(
+            [Entry(term=1, index=first + position, data=encode(each)) for position, each in enumerate(events)]
+        )
     searcher = Searcher(store, embedder, cache_bytes_max=CACHE_BYTES, metrics=Metrics(version="0"))
-    sealer = IndexPersister(store, searcher.indexes, SystemClock(), rests=0)
-    while await sealer.seal_due():
+    sealer = IndexPersister(store, searcher.indexes, SystemClock(), pause_factor=0)
+    while await sealer.persist_due_sessions():
         pass
     searcher.close()
-    lance = _lance(folder, embedder)
+    lance = _open_lance_store(folder, embedder)
     await rebuild(lance, store, lambda _: None)
     await lance.stop()
     await store.close()
 
 
-def _said(name: str, texts: Sequence[str], numbers: np.ndarray, embedder: BuiltinEmbedder) -> Sequence[Event]:
+def _message_events(name: str, texts: Sequence[str], numbers: np.ndarray, embedder: BuiltinEmbedder) -> Sequence[Event]:
     drafts = [
-        MessageDraft(f"m{place}", "assistant" if place % 2 else "user", text, None, None, {}, tokens=28)
-        for place, text in enumerate(texts)
+        MessageDraft(f"m{position}", "assistant" if position % 2 else "user", text, None, None, {}, tokens=28)
+        for position, text in enumerate(texts)
     ]
     vectors = [
         Vectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])
@@ -180,19 +184,19 @@ def _said(name: str, texts: Sequence[str], numbers: np.ndarray, embedder: Builti
     return append_messages(tenant=TENANT_DEFAULT, session_id=name, drafts=drafts, vectors=vectors, at_ms=AT_MS)
 
 
-async def _in_child(folder: str, way: str, size: Size, *, quick: bool) -> Line:
+async def _measure_in_subprocess(folder: str, way: str, size: ScopeSize, *, quick: bool) -> StrategyResult:
     child = ["--child", folder, way, *map(str, size), *(["--quick"] if quick else [])]
     command = [sys.executable, "-m", "benchmarks.speed.bench_wide", *child]
     process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
     out, _ = await process.communicate()
-    return msgspec.json.decode(out, type=Line)
+    return msgspec.json.decode(out, type=StrategyResult)
 
 
-async def _search(folder: Path, way: str, size: Size, searches: int) -> Line:
+async def _measure_strategy(folder: Path, way: str, size: ScopeSize, searches: int) -> StrategyResult:
     embedder = BuiltinEmbedder()
     store = await PrimaryStore.open(folder / "projections.db")
     feed = LanceFeed(
-        _lance(folder, embedder),
+        _open_lance_store(folder, embedder),
         store,
         clock=SystemClock(),
         observer=Metrics(version="test"),
@@ -211,47 +215,47 @@ async def _search(folder: Path, way: str, size: Size, searches: int) -> Line:
             metrics=Metrics(version="0"),
             scope_rows_max=size.messages if way == "all" else size.bound,
         )
-        base_mib = _rss_mib()
-        latencies_s, found, last = await _ask(store, searcher, size.sessions, searches)
+        base_mib = _peak_rss_mib()
+        latencies_s, hit_rate, last = await _search_needles(store, searcher, size.sessions, searches)
         task.cancel()
     searcher.close()
     await store.close()
-    return Line(
+    return StrategyResult(
         way=way,
         messages=size.messages,
         bound=size.bound,
         first_ms=1000 * latencies_s[0],
         p50_ms=1000 * statistics.median(latencies_s[1:]),
         p95_ms=1000 * float(np.quantile(latencies_s[1:], 0.95)),
-        rss_mib=_rss_mib(),
+        rss_mib=_peak_rss_mib(),
         base_rss_mib=base_mib,
         left_out=last.sessions_left_out,
-        found=found,
+        found=hit_rate,
     )
 
 
-async def _ask(
+async def _search_needles(
     store: PrimaryStore, searcher: Searcher, sessions: int, searches: int
 ) -> tuple[list[float], float, SearchResult]:
     latencies_s: list[float] = []
     results: list[tuple[str, SearchResult]] = []
     for number in range(searches + 1):
-        said, asked = _needle(number * sessions // (searches + 1))
+        needle, query = _make_needle(number * sessions // (searches + 1))
         started_s = perf_counter()
-        scope = await store.scope("default", user_id="ann")
-        results.append((said, await searcher.search(scope, SearchRequest(asked, top_k=10, now_ms=AT_MS))))
+        scope = await store.owner_sessions("default", user_id="ann")
+        results.append((needle, await searcher.search(scope, SearchRequest(query, top_k=10, now_ms=AT_MS))))
         latencies_s.append(perf_counter() - started_s)
-    found = sum(any(hit.message.text == said for hit in result.hits) for said, result in results)
-    return latencies_s, found / len(results), results[-1][1]
+    hit_count = sum(any(hit.message.text == needle for hit in result.hits) for needle, result in results)
+    return latencies_s, hit_count / len(results), results[-1][1]
 
 
-def _rss_mib() -> int:
+def _peak_rss_mib() -> int:
     """Return the most that this process had. `getrusage` would count what its parent had when it was started."""
     [line] = [line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmHWM:")]
     return int(line.split()[1]) // 1024
 
 
-def _table(lines: Sequence[Line]) -> Table:
+def _build_table(lines: Sequence[StrategyResult]) -> Table:
     table = Table(title=f"searching {lines[0].messages:,} messages of one user, {lines[0].bound:,} at a time")
     for column in (
         "searched",

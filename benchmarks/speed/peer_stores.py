@@ -28,22 +28,22 @@ from mem0 import Memory
 
 import engram_client
 import engram_client.mem0
-from benchmarks.measurement.http_connection import Connection, build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, build_request, session_path
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import Timing
 from engram.inference.builtin import BuiltinEmbedder
 from engram_client.langgraph import EngramStore
 
 SEED = 20260501
-TURN = 25
+TURN_REQUESTS = 25
 """Requests to one store before the next one's turn, so that changes in the machine's speed affect all equally."""
 
-FOUND = 10
+TOP_K = 10
 WARM_UP = 5
 FULL_SYNCHRONOUS = 2
 
 
-class Measured(msgspec.Struct, kw_only=True):
+class StoreResult(msgspec.Struct, kw_only=True):
     """One store."""
 
     name: str
@@ -55,7 +55,7 @@ class Measured(msgspec.Struct, kw_only=True):
     """The store whose interface it has."""
 
 
-class Store(Protocol):
+class NoteStore(Protocol):
     """Keeps notes and finds them."""
 
     name: str
@@ -71,7 +71,7 @@ class Store(Protocol):
         """Return the ten best notes, best first."""
 
 
-class Engram:
+class EngramHttpStore:
     """A node on this machine."""
 
     name = "engram, over HTTP"
@@ -79,7 +79,7 @@ class Engram:
 
     def __init__(self, port: int) -> None:
         self._loop = asyncio.new_event_loop()
-        self._connection = self._loop.run_until_complete(Connection.open(port))
+        self._connection = self._loop.run_until_complete(HttpConnection.open(port))
 
     def is_durable(self) -> bool:
         """Every write is."""
@@ -87,21 +87,21 @@ class Engram:
 
     def add(self, note: str) -> None:
         """Write a message."""
-        self._ask("/messages", {"role": "user", "content": note})
+        self._post("/messages", {"role": "user", "content": note})
 
     def search(self, query: str) -> Sequence[str]:
         """Search the session."""
-        answer = msgspec.json.decode(self._ask("/search", {"query": query, "top_k": FOUND}))
-        return [hit["text"] for hit in answer["results"]]
+        response = msgspec.json.decode(self._post("/search", {"query": query, "top_k": TOP_K}))
+        return [hit["text"] for hit in response["results"]]
 
-    def _ask(self, path: str, body: object) -> bytes:
+    def _post(self, path: str, body: object) -> bytes:
         request = build_request("POST", session_path("notes", path), body)
-        answer = self._loop.run_until_complete(self._connection.ask(request))
-        assert answer.status in {200, 204}, answer.body
-        return answer.body
+        response = self._loop.run_until_complete(self._connection.send(request))
+        assert response.status in {200, 204}, response.body
+        return response.body
 
 
-class LangGraph:
+class LangGraphSqliteStore:
     """LangGraph's store in a file of SQLite."""
 
     name = "LangGraph SqliteStore"
@@ -122,7 +122,7 @@ class LangGraph:
 
     def is_durable(self) -> bool:
         """Ask its connection."""
-        return _flushes(self._store.conn)
+        return _is_synchronous_full(self._store.conn)
 
     def add(self, note: str) -> None:
         """Put a value under a key of its own."""
@@ -131,14 +131,14 @@ class LangGraph:
 
     def search(self, query: str) -> Sequence[str]:
         """Search by vector."""
-        return [item.value["text"] for item in self._store.search(("notes",), query=query, limit=FOUND)]
+        return [item.value["text"] for item in self._store.search(("notes",), query=query, limit=TOP_K)]
 
 
-class LangGraphOnEngram(LangGraph):
+class LangGraphOnEngram(LangGraphSqliteStore):
     """The same program with a node."""
 
     name = "EngramStore"
-    stands_for = LangGraph.name
+    stands_for = LangGraphSqliteStore.name
 
     def __init__(self, client: engram_client.Engram) -> None:
         self._store = EngramStore(client, index={"fields": ["text"]})
@@ -149,7 +149,7 @@ class LangGraphOnEngram(LangGraph):
         return True
 
 
-class Mem0:
+class Mem0LocalStore:
     """mem0 with a folder of its own; the API keys are dummies for clients that it creates, but never uses."""
 
     name = "mem0"
@@ -166,11 +166,11 @@ class Mem0:
                 "embedder": unused,
             }
         )
-        self.memory.embedding_model = _ForMem0(embedder)
+        self.memory.embedding_model = _Mem0EmbedderAdapter(embedder)
 
     def is_durable(self) -> bool:
         """Ask one of its two connections: both have SQLite's own settings."""
-        return _flushes(self.memory.db.connection)
+        return _is_synchronous_full(self.memory.db.connection)
 
     def add(self, note: str) -> None:
         """Keep it as it is."""
@@ -178,15 +178,15 @@ class Mem0:
 
     def search(self, query: str) -> Sequence[str]:
         """Search the user's memories, with its own threshold."""
-        found = self.memory.search(query, filters={"user_id": "notes"}, top_k=FOUND)
-        return [hit["memory"] for hit in found["results"]]
+        response = self.memory.search(query, filters={"user_id": "notes"}, top_k=TOP_K)
+        return [hit["memory"] for hit in response["results"]]
 
 
-class Mem0OnEngram(Mem0):
+class Mem0OnEngram(Mem0LocalStore):
     """The same program with a node."""
 
     name = "engram_client.mem0"
-    stands_for = Mem0.name
+    stands_for = Mem0LocalStore.name
 
     def __init__(self, client: engram_client.Engram) -> None:
         self.memory = engram_client.mem0.Memory(client=client)
@@ -196,7 +196,7 @@ class Mem0OnEngram(Mem0):
         return True
 
 
-class _ForMem0:
+class _Mem0EmbedderAdapter:
     """The embedder with the method that mem0 calls."""
 
     def __init__(self, embedder: BuiltinEmbedder) -> None:
@@ -210,47 +210,47 @@ def main(port: str, folder: str, notes: str, queries: str) -> None:
     """Measure, and write the results to standard output as JSON."""
     embedder = BuiltinEmbedder()
     with engram_client.Engram(f"http://127.0.0.1:{port}") as client:
-        stores: list[Store] = [
-            Engram(int(port)),
-            LangGraph(Path(folder), embedder),
-            Mem0(Path(folder), embedder),
+        stores: list[NoteStore] = [
+            EngramHttpStore(int(port)),
+            LangGraphSqliteStore(Path(folder), embedder),
+            Mem0LocalStore(Path(folder), embedder),
             LangGraphOnEngram(client),
             Mem0OnEngram(client),
         ]
         sys.stdout.buffer.write(msgspec.json.encode(measure(stores, int(notes), int(queries))))
 
 
-def measure(stores: Sequence[Store], notes: int, queries: int) -> list[Measured]:
+def measure(stores: Sequence[NoteStore], notes: int, queries: int) -> list[StoreResult]:
     """Let each store add the same `notes` and answer the same `queries`, in turns."""
-    said = Conversations(SEED)
-    texts, asked = [said.text() for _ in range(notes)], [said.query() for _ in range(queries)]
+    generator = ConversationGenerator(SEED)
+    texts, query_texts = [generator.text() for _ in range(notes)], [generator.query() for _ in range(queries)]
     for store in stores:
         for number in range(WARM_UP):
-            store.add(f"{said.text()} {number}")
-            store.search(said.query())
-    added = _take_turns([store.add for store in stores], texts)
-    searched = _take_turns([store.search for store in stores], asked)
+            store.add(f"{generator.text()} {number}")
+            store.search(generator.query())
+    added = _time_interleaved([store.add for store in stores], texts)
+    searched = _time_interleaved([store.search for store in stores], query_texts)
     for store in stores:
         assert store.search(texts[0])[0] == texts[0], f"{store.name} does not find what it was given"
     return [
-        Measured(name=store.name, is_durable=store.is_durable(), add=add, search=search, stands_for=store.stands_for)
+        StoreResult(name=store.name, is_durable=store.is_durable(), add=add, search=search, stands_for=store.stands_for)
         for store, add, search in zip(stores, added, searched, strict=True)
     ]
 
 
-def _take_turns(calls: Sequence[Callable[[str], object]], texts: Sequence[str]) -> list[Timing]:
+def _time_interleaved(calls: Sequence[Callable[[str], object]], texts: Sequence[str]) -> list[Timing]:
     latencies_s: list[list[float]] = [[] for _ in calls]
-    for turn, start in enumerate(range(0, len(texts), TURN)):
-        for place in range(len(calls)):
-            which = (place + turn) % len(calls)
-            for text in texts[start : start + TURN]:
+    for turn, start in enumerate(range(0, len(texts), TURN_REQUESTS)):
+        for position in range(len(calls)):
+            which = (position + turn) % len(calls)
+            for text in texts[start : start + TURN_REQUESTS]:
                 started_s = time.perf_counter()
                 calls[which](text)
                 latencies_s[which].append(time.perf_counter() - started_s)
     return [Timing(each, sum(each)) for each in latencies_s]
 
 
-def _flushes(connection: Any) -> bool:
+def _is_synchronous_full(connection: Any) -> bool:
     """Return whether SQLite flushes a transaction to the disk before it says that it is committed."""
     return bool(connection.execute("PRAGMA synchronous").fetchone()[0] >= FULL_SYNCHRONOUS)
 

@@ -5,11 +5,11 @@ import importlib.util
 from collections.abc import Sequence
 from pathlib import Path
 
-from benchmarks.measurement.comparison import OURS, THEIRS, Compared
-from benchmarks.measurement.timing import Result
+from benchmarks.measurement.comparison import OURS, THEIRS, MetricComparison
+from benchmarks.measurement.timing import BenchmarkResult
 
 
-def draw(results: Sequence[Result], path: Path) -> str:
+def plot_latencies(results: Sequence[BenchmarkResult], path: Path) -> str:
     """Draw the latencies of `results` into `path`; return the addition to the line that says what was written."""
     if importlib.util.find_spec("matplotlib") is None:
         return ""
@@ -30,22 +30,22 @@ def draw(results: Sequence[Result], path: Path) -> str:
     return f" and {path.name}"
 
 
-def draw_comparison(comparison: Sequence[Compared], path: Path) -> str:
+def plot_comparison(comparison: Sequence[MetricComparison], path: Path) -> str:
     """Draw both systems' rates and latencies into `path`; return the addition to the line that says what was written."""
     if importlib.util.find_spec("matplotlib") is None:
         return ""
-    shown = {"per s": 10.0, "p50 ms": 0.1, "p99 ms": 0.1}  # and where the bars begin: a logarithm has no zero
+    axis_starts = {"per s": 10.0, "p50 ms": 0.1, "p99 ms": 0.1}  # and where the bars begin: a logarithm has no zero
     figure = importlib.import_module("matplotlib.figure").Figure(figsize=(14, 6), layout="constrained")
-    for axes, (unit, lowest) in zip(figure.subplots(1, len(shown)), shown.items(), strict=True):
+    for axes, (unit, lowest) in zip(figure.subplots(1, len(axis_starts)), axis_starts.items(), strict=True):
         lines = [line for line in comparison if line.unit == unit]
-        places = range(len(lines))
+        positions = range(len(lines))
         for offset, name, values in (
             (-0.2, OURS, [line.ours for line in lines]),
             (0.2, THEIRS, [line.theirs or 0 for line in lines]),
         ):
-            bars = axes.barh([place + offset for place in places], values, height=0.4, label=name)
+            bars = axes.barh([position + offset for position in positions], values, height=0.4, label=name)
             axes.bar_label(bars, fmt="%.3g", padding=2, fontsize=7)
-        axes.set_yticks(places, [f"{line.question}:\n{line.case}" for line in lines], fontsize=7)
+        axes.set_yticks(positions, [f"{line.question}:\n{line.case}" for line in lines], fontsize=7)
         axes.invert_yaxis()
         axes.set_xscale("log")
         axes.set_xlim(lowest, 3 * max([lowest, *(value for line in lines for value in (line.ours, line.theirs or 0))]))

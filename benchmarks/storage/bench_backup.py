@@ -25,20 +25,20 @@ BATCH = 250
 TEXT = "the coffee machine is on the third floor, behind the meeting room, and it takes no coins, says number"
 
 
-async def fill(http: aiohttp.ClientSession, messages: int) -> None:
+async def fill_node(http: aiohttp.ClientSession, messages: int) -> None:
     """Write so many messages, in batches, to a hundred sessions."""
     for start in range(0, messages, BATCH):
         batch = [{"role": "user", "content": f"{TEXT} {n}", "id": f"m{n}"} for n in range(start, start + BATCH)]
-        async with http.post(f"/sessions/s{start // BATCH % 100}/messages", json={"messages": batch}) as answer:
-            answer.raise_for_status()
+        async with http.post(f"/sessions/s{start // BATCH % 100}/messages", json={"messages": batch}) as response:
+            response.raise_for_status()
 
 
 async def download(http: aiohttp.ClientSession, path: str, file: Path | None) -> tuple[float, int]:
     """Take a copy; return the seconds and bytes that it took."""
     started_s, size_bytes = time.perf_counter(), 0
     parts: list[bytes] = []
-    async with http.get(path) as answer:
-        async for part in answer.content.iter_any():
+    async with http.get(path) as response:
+        async for part in response.content.iter_any():
             size_bytes += len(part)
             parts.append(part)
     took_s = time.perf_counter() - started_s
@@ -53,13 +53,13 @@ async def write_until(http: aiohttp.ClientSession, done: asyncio.Event, least: i
     while not done.is_set() or len(took_ms) < least:
         started_s = time.perf_counter()
         message = {"role": "user", "content": TEXT}
-        async with http.post("/sessions/busy/messages", json=message) as answer:
-            answer.raise_for_status()
+        async with http.post("/sessions/busy/messages", json=message) as response:
+            response.raise_for_status()
         took_ms.append((time.perf_counter() - started_s) * 1000)
     return took_ms
 
 
-def told(name: str, took_ms: Sequence[float]) -> None:
+def print_write_latencies(name: str, took_ms: Sequence[float]) -> None:
     """Print percentiles of writes."""
     cuts = quantiles(took_ms, n=100)
     print(f"writes {name}: {len(took_ms)}, p50 {cuts[49]:.1f} ms, p99 {cuts[98]:.1f} ms, max {max(took_ms):.1f} ms")
@@ -70,8 +70,8 @@ async def measure(server: ServerProcess, folder: Path, messages: int) -> None:
     done = asyncio.Event()
     done.set()
     async with aiohttp.ClientSession(server.url, timeout=aiohttp.ClientTimeout(total=None)) as http:
-        await fill(http, messages)
-        told("alone", await write_until(http, done, least=200))
+        await fill_node(http, messages)
+        print_write_latencies("alone", await write_until(http, done, least=200))
         for path, name in (("/backup", "a.backup"), ("/export", "a.jsonl")):
             before_bytes = server.rss_bytes()
             took_s, size_bytes = await download(http, path, folder / name)
@@ -85,10 +85,10 @@ async def measure(server: ServerProcess, folder: Path, messages: int) -> None:
                 writes = group.create_task(write_until(http, done, least=20))
                 took_s, _ = await download(http, path, None)
                 done.set()
-            told(f"while {path} takes {took_s:.1f} s", writes.result())
+            print_write_latencies(f"while {path} takes {took_s:.1f} s", writes.result())
 
 
-def command(*argv: str, cwd: Path) -> float:
+def time_command(*argv: str, cwd: Path) -> float:
     """Run a command; return the seconds it took."""
     started_s = time.perf_counter()
     environ = {**os.environ, "PYTHONPATH": str(PROJECT)}
@@ -106,7 +106,7 @@ def main() -> None:
         with ServerProcess(folder / "node", find_free_port()) as server:
             asyncio.run(measure(server, folder, messages))
         for verb, file in (("restore", "a.backup"), ("import", "a.jsonl")):
-            took_s = command(verb, file, "--data-dir", str(folder / verb), cwd=folder)
+            took_s = time_command(verb, file, "--data-dir", str(folder / verb), cwd=folder)
             print(f"{verb}: {messages / took_s:,.0f} messages/s, start of the process included")
 
 

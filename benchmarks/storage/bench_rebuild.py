@@ -23,7 +23,7 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, describe_machine
+from benchmarks.measurement.timing import BenchmarkResult, describe_machine
 from benchmarks.storage import generate_log
 from engram import __version__
 from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
@@ -41,7 +41,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -51,43 +51,43 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--only", choices=AIMS_PER_S, help="one of them; the read models first in any case")
     options = parser.parse_args(arguments)
     messages = MESSAGES_QUICK if options.quick else MESSAGES
-    wanted = [target for target in AIMS_PER_S if options.only in {None, target} or target == "projections"]
+    targets = [target for target in AIMS_PER_S if options.only in {None, target} or target == "projections"]
     console = Console()
-    if "redis" in wanted and not HAS_REDIS:
+    if "redis" in targets and not HAS_REDIS:
         console.print(f"SKIP: rebuild redis: {NO_REDIS}", style="bold red")
-        wanted.remove("redis")
+        targets.remove("redis")
     with tempfile.TemporaryDirectory() as name, Progress(console=console) as progress:
-        task = progress.add_task("making a log", total=len(wanted) + 1)
+        task = progress.add_task("making a log", total=len(targets) + 1)
         folder = Path(name)
-        asyncio.run(generate_log.make(folder / "data", messages))
+        asyncio.run(generate_log.write_synthetic_log(folder / "data", messages))
         results = []
-        for target in wanted:
+        for target in targets:
             progress.update(task, advance=1, description=f"rebuilding {target}")
-            results.append(_rebuild(folder, target, messages))
+            results.append(_measure_rebuild(folder, target, messages))
         progress.update(task, advance=1)
-    console.print(_table(results))
-    if not options.quick and len(wanted) == len(AIMS_PER_S):
+    console.print(_build_table(results))
+    if not options.quick and len(targets) == len(AIMS_PER_S):
         report = Report(version=__version__, machine=describe_machine(), results=results)
         RESULTS.mkdir(exist_ok=True)
         (RESULTS / "rebuild.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
     return 0
 
 
-def _rebuild(folder: Path, target: str, messages: int) -> Result:
-    with _settings(folder, target) as settings:
+def _measure_rebuild(folder: Path, target: str, messages: int) -> BenchmarkResult:
+    with _rebuild_settings(folder, target) as settings:
         command = [sys.executable, "-m", "engram", "rebuild", target]
         environ = {"PATH": os.environ["PATH"], "HOME": str(folder), "PYTHONPATH": str(PROJECT), **settings}
-        with (folder / "told").open("w+") as told:
-            before_s, started_s, peak_kb = _cpu_s(), time.perf_counter(), 0
-            process = subprocess.Popen(command, cwd=folder, env=environ, stderr=told)
+        with (folder / "told").open("w+") as stderr_file:
+            before_s, started_s, peak_kb = _children_cpu_time_s(), time.perf_counter(), 0
+            process = subprocess.Popen(command, cwd=folder, env=environ, stderr=stderr_file)
             while process.poll() is None:
                 peak_kb = max(peak_kb, _peak_kb(process.pid))
                 time.sleep(POLL_S)
             run_s = time.perf_counter() - started_s
-            assert process.returncode == 0, Path(told.name).read_text()
-    return Result(
+            assert process.returncode == 0, Path(stderr_file.name).read_text()
+    return BenchmarkResult(
         question=f"rebuild {target}",
-        case=f"{messages} messages, {_cpu_s() - before_s:.1f} s of CPU",
+        case=f"{messages} messages, {_children_cpu_time_s() - before_s:.1f} s of CPU",
         requests=1,
         per_s=round(messages / run_s, 1),
         value=round(peak_kb / 1024),
@@ -95,7 +95,7 @@ def _rebuild(folder: Path, target: str, messages: int) -> Result:
     )
 
 
-def _cpu_s() -> float:
+def _children_cpu_time_s() -> float:
     """Return the processor time of all child processes that have ended."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
@@ -114,7 +114,7 @@ def _peak_kb(pid: int) -> int:
 
 
 @contextmanager
-def _settings(folder: Path, target: str) -> Iterator[Mapping[str, str]]:
+def _rebuild_settings(folder: Path, target: str) -> Iterator[Mapping[str, str]]:
     settings = {"ENGRAM_DATA_DIR": str(folder / "data")}
     if target != "redis":
         yield settings
@@ -123,7 +123,7 @@ def _settings(folder: Path, target: str) -> Iterator[Mapping[str, str]]:
         yield {**settings, "REDIS_URL": server.url, "SHORT_TERM_COUNT": str(generate_log.SESSION_MESSAGES)}
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table(title="Rebuilding from the log")
     for heading in ("what", "case", "messages/s", "aim", "memory"):
         table.add_column(heading, justify="left" if heading in {"what", "case"} else "right")

@@ -21,7 +21,7 @@ import uvloop
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measurement.timing import Result, Timing, describe_machine, summarize
+from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram import __version__
 from engram.events import Chunk, Event, MessageAppended, MessageEmbedded, encode
 from engram.projections.primary.store import PrimaryStore
@@ -40,19 +40,19 @@ BATCH = 500
 READY_S = 60.0
 
 
-class Sizes(NamedTuple):
+class RunSizes(NamedTuple):
     """The sizes of a run."""
 
     messages: int
     sessions: int
     """Sessions of the node that gets the requests."""
-    said: int
+    session_messages: int
     """Messages in each session."""
     requests: int
 
 
-FULL = Sizes(messages=100_000, sessions=200, said=30, requests=1_000)
-QUICK = Sizes(messages=2_400, sessions=5, said=30, requests=40)
+FULL = RunSizes(messages=100_000, sessions=200, session_messages=30, requests=1_000)
+QUICK = RunSizes(messages=2_400, sessions=5, session_messages=30, requests=40)
 
 
 class Report(msgspec.Struct, kw_only=True):
@@ -60,7 +60,7 @@ class Report(msgspec.Struct, kw_only=True):
 
     version: str
     machine: dict[str, str]
-    results: list[Result]
+    results: list[BenchmarkResult]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -74,8 +74,8 @@ def main(arguments: Sequence[str]) -> int:
     sizes = QUICK if options.quick else FULL
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        results = [*_fills(folder, sizes), *_requests(folder, sizes)]
-    Console().print(_table(results))
+        results = [*_measure_rebuilds(folder, sizes), *_measure_requests(folder, sizes)]
+    Console().print(_build_table(results))
     if not options.quick:
         report = Report(version=__version__, machine=describe_machine(), results=results)
         RESULTS.mkdir(exist_ok=True)
@@ -83,19 +83,19 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _fills(folder: Path, sizes: Sizes) -> list[Result]:
+def _measure_rebuilds(folder: Path, sizes: RunSizes) -> list[BenchmarkResult]:
     """Measure how fast a key space is written: sessions that fit into their windows, and long ones."""
-    results: list[Result] = []
+    results: list[BenchmarkResult] = []
     for each in (WINDOW, 10 * WINDOW):
         with RedisServer(folder / f"fill-{each}" / "redis", find_free_port()) as server:
-            made = _fill(folder / f"fill-{each}", server.url, messages=sizes.messages, each=each)
-            results.append(uvloop.run(made))
+            measurement = _measure_rebuild(folder / f"fill-{each}", server.url, messages=sizes.messages, each=each)
+            results.append(uvloop.run(measurement))
     return results
 
 
-async def _fill(folder: Path, url: str, *, messages: int, each: int) -> Result:
+async def _measure_rebuild(folder: Path, url: str, *, messages: int, each: int) -> BenchmarkResult:
     primary = await PrimaryStore.open(folder / "projections.db")
-    await _fold(primary, messages=messages, each=each)
+    await _populate_primary(primary, messages=messages, each=each)
     redis = open_redis(url, node_id=1, window=WINDOW)
     before_kb = _rss_kb()
     started_s = time.perf_counter()
@@ -104,7 +104,7 @@ async def _fill(folder: Path, url: str, *, messages: int, each: int) -> Result:
     grown_mb = max(0, _rss_kb() - before_kb) / 1024
     await redis.close()
     await primary.close()
-    return Result(
+    return BenchmarkResult(
         question=f"rebuild of {messages} messages, {each} a session",
         case=f"{written} of them are kept in Redis",
         per_s=round(messages / run_s, 1),
@@ -113,7 +113,7 @@ async def _fill(folder: Path, url: str, *, messages: int, each: int) -> Result:
     )
 
 
-async def _fold(primary: PrimaryStore, *, messages: int, each: int) -> None:
+async def _populate_primary(primary: PrimaryStore, *, messages: int, each: int) -> None:
     vector = Chunk(start=0, end=10, vector=bytes(512))
     entries: list[Entry] = []
     for number in range(messages):
@@ -145,15 +145,15 @@ def _rss_kb() -> int:
     return next(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmRSS"))
 
 
-class _Client:
+class _NodeClient:
     """One connection that is kept open, and the sessions to ask for in turn."""
 
-    def __init__(self, node: ServerProcess, sizes: Sizes) -> None:
+    def __init__(self, node: ServerProcess, sizes: RunSizes) -> None:
         self._connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=30)
         self._sizes = sizes
         self._turn = 0
 
-    def ask(self, method: str, path: str, body: object = None) -> bytes:
+    def request(self, method: str, path: str, body: object = None) -> bytes:
         """Send a request, and return the body of the answer.
 
         Raises:
@@ -161,58 +161,60 @@ class _Client:
         """
         data = None if body is None else json.dumps(body)
         self._connection.request(method, path, data, {"Content-Type": "application/json"})
-        answer = self._connection.getresponse()
-        content = answer.read()
-        assert answer.status in {200, 204}, f"{method} {path}: {answer.status} {content!r}"
+        response = self._connection.getresponse()
+        content = response.read()
+        assert response.status in {200, 204}, f"{method} {path}: {response.status} {content!r}"
         return content
 
     def write_all(self) -> None:
         """Write every session."""
         for number in range(self._sizes.sessions):
-            messages = [{"role": "user", "content": f"{TEXT} {n}"} for n in range(self._sizes.said)]
-            self.ask("POST", f"/sessions/s{number}/messages", {"messages": messages})
-            self.ask("PUT", f"/sessions/s{number}/core-memory", {"fact": f"fact of {number}"})
+            messages = [{"role": "user", "content": f"{TEXT} {n}"} for n in range(self._sizes.session_messages)]
+            self.request("POST", f"/sessions/s{number}/messages", {"messages": messages})
+            self.request("PUT", f"/sessions/s{number}/core-memory", {"fact": f"fact of {number}"})
 
-    def context(self) -> None:
+    def get_next_context(self) -> None:
         """Ask for the context of the next session, without a search, so that the time is that of the reads."""
         self._turn = (self._turn + 1) % self._sizes.sessions
-        self.ask("GET", f"/sessions/s{self._turn}/context?long_term_top_k=0")
+        self.request("GET", f"/sessions/s{self._turn}/context?long_term_top_k=0")
 
-    def core(self) -> None:
+    def get_next_core_memory(self) -> None:
         """Ask for the core memory of the next session."""
         self._turn = (self._turn + 1) % self._sizes.sessions
-        self.ask("GET", f"/sessions/s{self._turn}/core-memory")
+        self.request("GET", f"/sessions/s{self._turn}/core-memory")
 
     def wait_current(self) -> None:
         """Wait until Redis answers for all sessions."""
         ends_s = time.perf_counter() + READY_S
         while time.perf_counter() < ends_s:
-            told = json.loads(self.ask("GET", "/ready"))["dependencies"]
-            if any(each["name"] == "redis" and each["detail"].startswith(("current", "not used")) for each in told):
+            dependencies = json.loads(self.request("GET", "/ready"))["dependencies"]
+            if any(
+                each["name"] == "redis" and each["detail"].startswith(("current", "not used")) for each in dependencies
+            ):
                 return
         raise AssertionError("Redis did not become current")
 
 
-def _requests(folder: Path, sizes: Sizes) -> list[Result]:
-    results: list[Result] = []
+def _measure_requests(folder: Path, sizes: RunSizes) -> list[BenchmarkResult]:
+    results: list[BenchmarkResult] = []
     with ServerProcess(folder / "alone", find_free_port()) as node:
-        client = _Client(node, sizes)
+        client = _NodeClient(node, sizes)
         client.write_all()
-        results += _both("without Redis", client, sizes)
+        results += _time_both_routes("without Redis", client, sizes)
     server = RedisServer(folder / "redis", find_free_port(), appendonly=True)
     with server, ServerProcess(folder / "node", find_free_port(), {"REDIS_URL": server.url}) as node:
-        client = _Client(node, sizes)
+        client = _NodeClient(node, sizes)
         client.write_all()
-        for case, befall, undo in _misfortunes(server):
+        for case, inject_fault, undo in _fault_scenarios(server):
             client.wait_current()
-            client.context()
-            befall()
-            results += _both(case, client, sizes)
+            client.get_next_context()
+            inject_fault()
+            results += _time_both_routes(case, client, sizes)
             undo()
     return results
 
 
-def _misfortunes(server: RedisServer) -> list[tuple[str, Callable[[], None], Callable[[], None]]]:
+def _fault_scenarios(server: RedisServer) -> list[tuple[str, Callable[[], None], Callable[[], None]]]:
     def nothing() -> None:
         pass
 
@@ -225,31 +227,31 @@ def _misfortunes(server: RedisServer) -> list[tuple[str, Callable[[], None], Cal
     ]
 
 
-def _both(case: str, client: _Client, sizes: Sizes) -> list[Result]:
+def _time_both_routes(case: str, client: _NodeClient, sizes: RunSizes) -> list[BenchmarkResult]:
     return [
-        _timed("GET context", case, client.context, sizes.requests),
-        _timed("GET core-memory", case, client.core, sizes.requests),
+        _time_requests("GET context", case, client.get_next_context, sizes.requests),
+        _time_requests("GET core-memory", case, client.get_next_core_memory, sizes.requests),
     ]
 
 
-def _timed(question: str, case: str, request: Callable[[], None], count: int) -> Result:
+def _time_requests(question: str, case: str, request: Callable[[], None], count: int) -> BenchmarkResult:
     latencies_s: list[float] = []
     for _ in range(count):
         started_s = time.perf_counter()
         request()
         latencies_s.append(time.perf_counter() - started_s)
-    result = summarize(question, case, Timing(latencies_s, sum(latencies_s)))
+    result = summarize_timing(question, case, Timing(latencies_s, sum(latencies_s)))
     return msgspec.structs.replace(result, value=round(1000 * max(latencies_s), 1), unit="ms at most")
 
 
-def _table(results: Sequence[Result]) -> Table:
+def _build_table(results: Sequence[BenchmarkResult]) -> Table:
     table = Table(title="Redis")
     for heading in ("what", "case", "a second", "p50 ms", "p99 ms", "besides"):
         table.add_column(heading, justify="left" if heading in {"what", "case"} else "right")
     for each in results:
         numbers = (each.per_s, each.p50_ms, each.p99_ms)
-        shown = ["" if number is None else f"{number:,.2f}" for number in numbers]
-        table.add_row(each.question, each.case, *shown, f"{each.value} {each.unit}")
+        cells = ["" if number is None else f"{number:,.2f}" for number in numbers]
+        table.add_row(each.question, each.case, *cells, f"{each.value} {each.unit}")
     return table
 
 

@@ -11,7 +11,7 @@ from engram.commands import MessageDraft, Vectors, append_messages
 from engram.events import TENANT_DEFAULT, Chunk, encode
 from engram.inference.builtin import BuiltinEmbedder
 from engram.log.consensus.types import Entry, EntryKind
-from engram.log.disk.restore import make_log
+from engram.log.disk.restore import create_log_file
 
 SESSION_MESSAGES = 100
 BATCH = 500
@@ -24,15 +24,15 @@ TEXTS = (
 )
 
 
-async def make(folder: Path, messages: int) -> None:
+async def write_synthetic_log(folder: Path, messages: int) -> None:
     """Make the log in a data folder that does not exist yet."""
     log = folder / "raft" / "engram.db"
     await asyncio.to_thread(log.parent.mkdir, parents=True)
-    async with aclosing(_entries(messages)) as entries:
-        await make_log(log, entries, node_id=1)
+    async with aclosing(_generate_entries(messages)) as entries:
+        await create_log_file(log, entries, node_id=1)
 
 
-async def _entries(messages: int) -> AsyncGenerator[Sequence[Entry]]:
+async def _generate_entries(messages: int) -> AsyncGenerator[Sequence[Entry]]:
     embedder = BuiltinEmbedder()
     rng = np.random.default_rng(1)
     for start in range(0, messages, BATCH):
@@ -40,10 +40,10 @@ async def _entries(messages: int) -> AsyncGenerator[Sequence[Entry]]:
         directions = rng.normal(size=(len(numbers), embedder.dimension))
         directions /= np.linalg.norm(directions, axis=1, keepdims=True)
         vectors = directions.astype("<f2")
-        yield [_entry(number, embedder, row.tobytes()) for number, row in zip(numbers, vectors, strict=True)]
+        yield [_build_entry(number, embedder, row.tobytes()) for number, row in zip(numbers, vectors, strict=True)]
 
 
-def _entry(number: int, embedder: BuiltinEmbedder, vector: bytes) -> Entry:
+def _build_entry(number: int, embedder: BuiltinEmbedder, vector: bytes) -> Entry:
     text = f"{TEXTS[number % len(TEXTS)]} That was number {number}."
     role = "assistant" if number % 2 else "user"
     draft = MessageDraft(f"message-{number}", role, text, None, None, {}, tokens=28)

@@ -21,9 +21,9 @@ from anthropic.types.beta import (
 from pydantic import ValidationError
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import refuse_twin
+from engram_client.client_checks import check_client_type
 from engram_client.errors import RequestError
-from engram_client.memory_tool_files import Files, RefusedError, Steps
+from engram_client.memory_tool_files import FileCommandError, MemoryFileSystem, OperationSteps
 from engram_client.synchronous.client import Engram
 
 NAMESPACE = ("memories",)
@@ -45,44 +45,44 @@ class EngramMemoryTool(BetaAbstractMemoryTool):
     ) -> None:
         """`namespace`: one for each user, such as `("memories", "ann")`. With `user_id` it is forgotten with that user."""
         super().__init__(cache_control=cache_control)
-        refuse_twin(Engram, client)
+        check_client_type(Engram, client)
         self._documents = client.documents(*namespace, user_id=user_id, agent_id=agent_id)
-        self._files = Files(self._documents.namespace)
+        self._files = MemoryFileSystem(self._documents.namespace)
 
     def execute(self, command: BetaMemoryTool20250818Command) -> Any:
         """Validate a command and run it."""
-        return super().execute(_checked(command))
+        return super().execute(_validate_command(command))
 
     def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
-        return self._do(self._files.view(command.path, command.view_range))
+        return self._run_steps(self._files.view(command.path, command.view_range))
 
     def create(self, command: BetaMemoryTool20250818CreateCommand) -> str:
-        return self._do(self._files.create(command.path, command.file_text))
+        return self._run_steps(self._files.create(command.path, command.file_text))
 
     def str_replace(self, command: BetaMemoryTool20250818StrReplaceCommand) -> str:
-        return self._do(self._files.replace(command.path, command.old_str, command.new_str))
+        return self._run_steps(self._files.replace(command.path, command.old_str, command.new_str))
 
     def insert(self, command: BetaMemoryTool20250818InsertCommand) -> str:
-        return self._do(self._files.insert(command.path, command.insert_line, command.insert_text))
+        return self._run_steps(self._files.insert(command.path, command.insert_line, command.insert_text))
 
     def delete(self, command: BetaMemoryTool20250818DeleteCommand) -> str:
-        return self._do(self._files.delete(command.path))
+        return self._run_steps(self._files.delete(command.path))
 
     def rename(self, command: BetaMemoryTool20250818RenameCommand) -> str:
-        return self._do(self._files.rename(command.old_path, command.new_path))
+        return self._run_steps(self._files.rename(command.old_path, command.new_path))
 
     def clear_all_memory(self) -> str:
         """Delete all files."""
-        return self._do(self._files.clear())
+        return self._run_steps(self._files.clear())
 
-    def _do(self, steps: Steps[str]) -> str:
-        with _refusing():
+    def _run_steps(self, steps: OperationSteps[str]) -> str:
+        with _convert_to_tool_errors():
             try:
                 operations = next(steps)
                 while True:
                     operations = steps.send(self._documents.batch(operations))
-            except StopIteration as done:
-                return str(done.value)
+            except StopIteration as stop:
+                return str(stop.value)
 
 
 class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
@@ -99,68 +99,72 @@ class AsyncEngramMemoryTool(BetaAsyncAbstractMemoryTool):
     ) -> None:
         """`namespace`: one for each user, such as `("memories", "ann")`. With `user_id` it is forgotten with that user."""
         super().__init__(cache_control=cache_control)
-        refuse_twin(AsyncEngram, client)
+        check_client_type(AsyncEngram, client)
         self._documents = client.documents(*namespace, user_id=user_id, agent_id=agent_id)
-        self._files = Files(self._documents.namespace)
+        self._files = MemoryFileSystem(self._documents.namespace)
 
     async def execute(self, command: BetaMemoryTool20250818Command) -> Any:
         """Validate a command and run it."""
-        return await super().execute(_checked(command))
+        return await super().execute(_validate_command(command))
 
     async def view(self, command: BetaMemoryTool20250818ViewCommand) -> str:
-        return await self._do(self._files.view(command.path, command.view_range))
+        return await self._run_steps(self._files.view(command.path, command.view_range))
 
     async def create(self, command: BetaMemoryTool20250818CreateCommand) -> str:
-        return await self._do(self._files.create(command.path, command.file_text))
+        return await self._run_steps(self._files.create(command.path, command.file_text))
 
     async def str_replace(self, command: BetaMemoryTool20250818StrReplaceCommand) -> str:
-        return await self._do(self._files.replace(command.path, command.old_str, command.new_str))
+        return await self._run_steps(self._files.replace(command.path, command.old_str, command.new_str))
 
     async def insert(self, command: BetaMemoryTool20250818InsertCommand) -> str:
-        return await self._do(self._files.insert(command.path, command.insert_line, command.insert_text))
+        return await self._run_steps(self._files.insert(command.path, command.insert_line, command.insert_text))
 
     async def delete(self, command: BetaMemoryTool20250818DeleteCommand) -> str:
-        return await self._do(self._files.delete(command.path))
+        return await self._run_steps(self._files.delete(command.path))
 
     async def rename(self, command: BetaMemoryTool20250818RenameCommand) -> str:
-        return await self._do(self._files.rename(command.old_path, command.new_path))
+        return await self._run_steps(self._files.rename(command.old_path, command.new_path))
 
     async def clear_all_memory(self) -> str:
         """Delete all files."""
-        return await self._do(self._files.clear())
+        return await self._run_steps(self._files.clear())
 
-    async def _do(self, steps: Steps[str]) -> str:
-        with _refusing():
+    async def _run_steps(self, steps: OperationSteps[str]) -> str:
+        with _convert_to_tool_errors():
             try:
                 operations = next(steps)
                 while True:
                     operations = steps.send(await self._documents.batch(operations))
-            except StopIteration as done:
-                return str(done.value)
+            except StopIteration as stop:
+                return str(stop.value)
 
 
-def _checked(command: BetaMemoryTool20250818Command) -> BetaMemoryTool20250818Command:
+def _validate_command(command: BetaMemoryTool20250818Command) -> BetaMemoryTool20250818Command:
     """Check that a command has all its arguments, with the right types: the library does not validate what the model sends."""
-    kind = type(command)
-    given = {name: value for name in kind.model_fields if (value := getattr(command, name, None)) is not None}
-    if given.get("command") not in get_args(kind.model_fields["command"].annotation):
-        raise ToolError(f"command is {given.get('command')!r:.200}; it takes one of {', '.join(COMMANDS)}")
-    missing = [name for name, field in kind.model_fields.items() if field.is_required() and name not in given]
+    command_type = type(command)
+    arguments = {
+        name: value for name in command_type.model_fields if (value := getattr(command, name, None)) is not None
+    }
+    if arguments.get("command") not in get_args(command_type.model_fields["command"].annotation):
+        raise ToolError(f"command is {arguments.get('command')!r:.200}; it takes one of {', '.join(COMMANDS)}")
+    missing = [
+        name for name, field in command_type.model_fields.items() if field.is_required() and name not in arguments
+    ]
     if missing:
         raise ToolError(f"{command.command} takes {' and '.join(missing)}, too")
     try:
-        return kind.model_validate(given)
+        return command_type.model_validate(arguments)
     except ValidationError as error:
         [first, *_] = error.errors()
         raise ToolError(f"{first['loc'][0]} is {first['input']!r:.200}: {first['msg']}") from None
 
 
 @contextmanager
-def _refusing() -> Iterator[None]:
+def _convert_to_tool_errors() -> Iterator[None]:
     """Convert errors to `ToolError`, whose message the library passes to the model."""
     try:
         yield
-    except RefusedError as error:
+    except FileCommandError as error:
         raise ToolError(str(error)) from None
     except RequestError as error:
         raise ToolError(f"memory: {error.detail}") from error

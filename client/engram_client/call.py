@@ -13,18 +13,18 @@ import msgspec
 from engram_client.errors import InvalidError
 
 T = TypeVar("T")
-L = TypeVar("L", bound="_List")
+L = TypeVar("L", bound="_PagedResponse")
 
-Value = str | int | float | bool | datetime | None
+QueryValue = str | int | float | bool | datetime | None
 
 AsOf = int | datetime | str | None
 """The past state to read, as a log index or a time; None: the current state."""
 
-QUESTION_BYTES_MAX: Final = 4_000
+QUERY_BYTES_MAX: Final = 4_000
 """Length of a percent-encoded query. Nodes accept request lines of up to 8 190 bytes, which contain ids, too."""
 
 
-def _plain(value: object) -> object:
+def _to_builtin_type(value: object) -> object:
     """Convert a subclass to its built-in type for JSON: libraries have their own text and number types, such as LangChain's `message.text`."""
     for kind in (str, int, float):
         if isinstance(value, kind):
@@ -34,7 +34,7 @@ def _plain(value: object) -> object:
     raise TypeError(f"{value!r:.200} has type {type(value).__name__}, which cannot be encoded as JSON")
 
 
-_encoder = msgspec.json.Encoder(enc_hook=_plain)
+_encoder = msgspec.json.Encoder(enc_hook=_to_builtin_type)
 
 
 class Route(NamedTuple):
@@ -48,60 +48,64 @@ class Route(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Call(Generic[T]):
+class ApiCall(Generic[T]):
     """A request that can be retried, on any node, and takes effect once."""
 
     route: Route
-    read: Callable[[httpx2.Response], T]
+    read_response: Callable[[httpx2.Response], T]
     """Converts a successful response to the result."""
-    inside: Sequence[str] = ()
+    path_params: Sequence[str] = ()
     """The ids in the path."""
-    query: Mapping[str, Value] = field(default_factory=dict)
+    query: Mapping[str, QueryValue] = field(default_factory=dict)
     """Parameters; those that are None are left out."""
     owner: Mapping[str, str] = field(default_factory=dict)
     """`user_id` and `agent_id` that the session or namespace in the path must have."""
     body: bytes | None = None
     headers: dict[str, str] = field(default_factory=dict)
-    written: Sequence[str] = ()
+    written_ids: Sequence[str] = ()
     """The ids of what it writes."""
     is_repeatable: bool = True
     """False: it is retried only as long as no node can have processed it."""
     is_stream: bool = False
     """The response is streamed: the caller reads the body in chunks."""
-    silence_s: float | None = None
+    read_timeout_s: float | None = None
     """Read timeout; None: that of the attempt."""
 
     @property
     def target(self) -> str:
         """Path and query."""
-        path = self.route.path.format(*map(_segment, self.inside)) if self.inside else self.route.path
-        said = [
-            (name, _written(value)) for name, value in (*self.query.items(), *self.owner.items()) if value is not None
+        path = (
+            self.route.path.format(*map(_quote_path_segment, self.path_params)) if self.path_params else self.route.path
+        )
+        params = [
+            (name, _format_query_value(value))
+            for name, value in (*self.query.items(), *self.owner.items())
+            if value is not None
         ]
-        return f"{path}?{urlencode(said)}" if said else path
+        return f"{path}?{urlencode(params)}" if params else path
 
 
-def brief(question: str | None) -> str | None:
-    """Cut a query to `QUESTION_BYTES_MAX`, so that it fits into the request line: its beginning usually names the subject."""
-    written = quote_plus(question or "")
-    if len(written) <= QUESTION_BYTES_MAX:
-        return question
-    return unquote_plus(re.sub(r"%.?$", "", written[:QUESTION_BYTES_MAX]), errors="ignore")
+def truncate_query(query: str | None) -> str | None:
+    """Cut a query to `QUERY_BYTES_MAX`, so that it fits into the request line: its beginning usually names the subject."""
+    encoded = quote_plus(query or "")
+    if len(encoded) <= QUERY_BYTES_MAX:
+        return query
+    return unquote_plus(re.sub(r"%.?$", "", encoded[:QUERY_BYTES_MAX]), errors="ignore")
 
 
-def _segment(identifier: str) -> str:
+def _quote_path_segment(identifier: str) -> str:
     """Return an id as a percent-encoded path segment, `.` and `..` too: unencoded they would change the path."""
-    identifier = identifier_of("id", identifier)
+    identifier = check_identifier("id", identifier)
     return identifier.replace(".", "%2E") if identifier in {".", ".."} else quote(identifier, safe="")
 
 
-def _written(value: Value) -> str:
+def _format_query_value(value: QueryValue) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
-    return when(value) if isinstance(value, datetime) else str(value)
+    return format_time(value) if isinstance(value, datetime) else str(value)
 
 
-def identifier_of(argument: str, value: object) -> str:
+def check_identifier(argument: str, value: object) -> str:
     """Validate and return an id that was passed as `argument`.
 
     Raises:
@@ -112,7 +116,7 @@ def identifier_of(argument: str, value: object) -> str:
     return value
 
 
-def when(time: datetime, argument: str = "at") -> str:
+def format_time(time: datetime, argument: str = "at") -> str:
     """Return a time that was given as `argument` in ISO 8601. A time without a zone is in that of this machine.
 
     Raises:
@@ -123,23 +127,23 @@ def when(time: datetime, argument: str = "at") -> str:
     return (time if time.tzinfo else time.astimezone()).isoformat()
 
 
-def encode(body: object) -> bytes:
+def encode_json(body: object) -> bytes:
     """Return a body as JSON."""
     return _encoder.encode(body)
 
 
-def reader(answer: type[T]) -> Callable[[httpx2.Response], T]:
+def make_json_reader(response_type: type[T]) -> Callable[[httpx2.Response], T]:
     """Return a function that decodes a JSON response as `response_type`."""
-    decode: Callable[[bytes], Any] = msgspec.json.Decoder(answer).decode
+    decode: Callable[[bytes], Any] = msgspec.json.Decoder(response_type).decode
     return lambda response: decode(response.content)
 
 
-def as_it_is(response: httpx2.Response) -> httpx2.Response:
+def raw_response(response: httpx2.Response) -> httpx2.Response:
     """Return the response itself, for a caller that streams the body."""
     return response
 
 
-def nothing(_response: httpx2.Response) -> None:
+def ignore_response(_response: httpx2.Response) -> None:
     """Ignore the response, for calls that only succeed or fail."""
 
 
@@ -152,17 +156,17 @@ class Page(Generic[T]):
     """Leads to the next page; None: this is the last."""
 
 
-class _List(Protocol):
+class _PagedResponse(Protocol):
     @property
     def next_cursor(self) -> str | None: ...
 
 
-def page_reader(answer: type[L], items: Callable[[L], list[T]]) -> Callable[[httpx2.Response], Page[T]]:
+def make_page_reader(response_type: type[L], get_items: Callable[[L], list[T]]) -> Callable[[httpx2.Response], Page[T]]:
     """Return a function that decodes a JSON response as `response_type`, and returns it as a page."""
-    read = reader(answer)
+    read = make_json_reader(response_type)
 
     def read_page(response: httpx2.Response) -> Page[T]:
-        said = read(response)
-        return Page(items(said), said.next_cursor)
+        body = read(response)
+        return Page(get_items(body), body.next_cursor)
 
     return read_page

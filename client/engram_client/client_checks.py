@@ -12,32 +12,32 @@ from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.session import Session
 
 
-class _Twin(NamedTuple):
-    kind: type
-    takes: str
+class _Counterpart(NamedTuple):
+    wrong_type: type
+    description: str
 
 
-_TWINS: Final[Mapping[type, _Twin]] = {
-    AsyncEngram: _Twin(Engram, "an AsyncEngram, not an Engram"),
-    Engram: _Twin(AsyncEngram, "an Engram, not an AsyncEngram"),
-    Documents: _Twin(AsyncDocuments, "documents of an Engram, not of an AsyncEngram"),
-    AsyncSession: _Twin(Session, "a session of an AsyncEngram, not of an Engram"),
-    Session: _Twin(AsyncSession, "a session of an Engram, not of an AsyncEngram"),
+_COUNTERPARTS: Final[Mapping[type, _Counterpart]] = {
+    AsyncEngram: _Counterpart(Engram, "an AsyncEngram, not an Engram"),
+    Engram: _Counterpart(AsyncEngram, "an Engram, not an AsyncEngram"),
+    Documents: _Counterpart(AsyncDocuments, "documents of an Engram, not of an AsyncEngram"),
+    AsyncSession: _Counterpart(Session, "a session of an AsyncEngram, not of an Engram"),
+    Session: _Counterpart(AsyncSession, "a session of an Engram, not of an AsyncEngram"),
 }
 
 
-def refuse_twin(wanted: type, given: object) -> None:
+def check_client_type(expected_type: type, client: object) -> None:
     """Reject a synchronous client or session where `expected_type` is asynchronous, and the reverse.
 
     Raises:
         TypeError: `client` is of the other kind: its calls could not be awaited, or would never be.
     """
-    twin = _TWINS[wanted]
-    if isinstance(given, twin.kind):
-        raise TypeError(f"this takes {twin.takes}")
+    counterpart = _COUNTERPARTS[expected_type]
+    if isinstance(client, counterpart.wrong_type):
+        raise TypeError(f"this takes {counterpart.description}")
 
 
-def synchronous(client: Engram | AsyncEngram, adapter: object) -> Engram:
+def to_sync_client(client: Engram | AsyncEngram, adapter: object) -> Engram:
     """Return `client`, or a synchronous one for the same nodes, which is closed when `adapter` is no longer used.
 
     Raises:
@@ -45,14 +45,14 @@ def synchronous(client: Engram | AsyncEngram, adapter: object) -> Engram:
     """
     if isinstance(client, Engram):
         return client
-    if client._options is None:  # noqa: SLF001 - of this package
+    if client._constructor_options is None:  # noqa: SLF001 - of this package
         raise TypeError("this takes an Engram, or an AsyncEngram without `http`: it needs connections for threads")
-    twin = Engram(**client._options)  # noqa: SLF001
-    twin._exchange.local = client._exchange.local  # noqa: SLF001
-    weakref.finalize(adapter, _close, twin)
-    return twin
+    sync_client = Engram(**client._constructor_options)  # noqa: SLF001
+    sync_client._transport.local_node = client._transport.local_node  # noqa: SLF001
+    weakref.finalize(adapter, _close_sync_client, sync_client)
+    return sync_client
 
 
-def _close(twin: Engram) -> None:
-    twin._exchange.local = None  # noqa: SLF001 - the original client stops that node
-    twin.close()
+def _close_sync_client(sync_client: Engram) -> None:
+    sync_client._transport.local_node = None  # noqa: SLF001 - the original client stops that node
+    sync_client.close()

@@ -10,31 +10,31 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def async_home() -> tuple[int, AbstractEventLoop]:
+def async_connection_owner() -> tuple[int, AbstractEventLoop]:
     """Return what connections are bound to: this process and its event loop. No other can use them."""
     return os.getpid(), asyncio.get_running_loop()
 
 
-def home() -> int:
+def connection_owner() -> int:
     """Return what connections are bound to: this process. After a fork they still belong to the parent."""
     return os.getpid()
 
 
-async def async_aside(work: Callable[[], T]) -> T:
+async def async_run_blocking(work: Callable[[], T]) -> T:
     """Run `work`, which blocks, in a thread, and return its result."""
     return await asyncio.to_thread(work)
 
 
-def aside(work: Callable[[], T]) -> T:
+def run_blocking(work: Callable[[], T]) -> T:
     """Run `work`, which blocks, and return its result."""
     return work()
 
 
-async def async_pause(seconds: float) -> None:
+async def async_sleep(seconds: float) -> None:
     """Wait."""
     await asyncio.sleep(seconds)
 
 
-def pause(seconds: float) -> None:
+def sleep(seconds: float) -> None:
     """Wait."""
     time.sleep(seconds)

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from engram_client.call import encode
+from engram_client.call import encode_json
 from engram_client.errors import InvalidError
 
 T = TypeVar("T")
@@ -22,21 +22,21 @@ PART_LINES: Final = 512
 PART_BYTES: Final = 1024 * 1024
 """A part ends after so many lines or bytes, whichever comes first."""
 
-BEGINNING: Final = b'{"format":"engram-export"'
+HEADER_PREFIX: Final = b'{"format":"engram-export"'
 
 
-class Part(NamedTuple):
+class ExportPart(NamedTuple):
     """Some of the lines, with a header line and an end line of their own."""
 
     first_line: int
     data: bytes
 
 
-class _Head(msgspec.Struct):
+class _HeaderLine(msgspec.Struct):
     after: int
 
 
-class _Line(msgspec.Struct):
+class _EntryLine(msgspec.Struct):
     """An entry, or the end."""
 
     index: int
@@ -45,91 +45,93 @@ class _Line(msgspec.Struct):
     sha256: str = ""
 
 
-_decode_head = msgspec.json.Decoder(_Head).decode
-_decode = msgspec.json.Decoder(_Line).decode
+_decode_header = msgspec.json.Decoder(_HeaderLine).decode
+_decode_entry = msgspec.json.Decoder(_EntryLine).decode
 _decode_events = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
-class Cutter:
+class ExportSplitter:
     """Consumes an export in chunks of any size, and produces parts."""
 
     def __init__(self) -> None:
-        self._rest = b""
-        self._head = b""
-        self._number = self._index = 0
-        self._whole = hashlib.sha256()
+        self._partial_line = b""
+        self._header = b""
+        self._line_number = self._index = 0
+        self._export_sha256 = hashlib.sha256()
         self._has_ended = False
-        self._begin(2)
+        self._start_part(2)
 
-    def feed(self, data: bytes) -> Iterator[Part]:
+    def feed(self, data: bytes) -> Iterator[ExportPart]:
         """Yield the parts that are complete with `data`.
 
         Raises:
             InvalidError: This is not an export, or it is damaged.
         """
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
-            self._take(line.rstrip(b"\r"))
-            if self._entries >= PART_LINES or len(self._data) >= PART_BYTES:
-                yield self._cut()
+            self._add_line(line.rstrip(b"\r"))
+            if self._entry_count >= PART_LINES or len(self._part_data) >= PART_BYTES:
+                yield self._finish_part()
 
-    def finish(self) -> Part:
+    def finish(self) -> ExportPart:
         """Return the last part, when all bytes were fed.
 
         Raises:
             InvalidError: The end of the export is missing.
         """
-        if self._rest:
-            self._take(self._rest)
+        if self._partial_line:
+            self._add_line(self._partial_line)
         if not self._has_ended:
-            raise InvalidError(f"the export ends too early, after line {self._number}: it was cut off")
-        return self._cut()
+            raise InvalidError(f"the export ends too early, after line {self._line_number}: it was cut off")
+        return self._finish_part()
 
-    def _begin(self, first_line: int) -> None:
+    def _start_part(self, first_line: int) -> None:
         self._first_line = first_line
-        self._data = bytearray(self._head)
-        self._sha256 = hashlib.sha256(self._head)
-        self._entries = self._events = 0
+        self._part_data = bytearray(self._header)
+        self._part_sha256 = hashlib.sha256(self._header)
+        self._entry_count = self._event_count = 0
 
-    def _take(self, line: bytes) -> None:
-        self._number += 1
-        if not self._head:
-            if not line.startswith(BEGINNING):
+    def _add_line(self, line: bytes) -> None:
+        self._line_number += 1
+        if not self._header:
+            if not line.startswith(HEADER_PREFIX):
                 raise InvalidError(f"this is no export of engram: it begins with {line[:40]!r}")
-            self._head = line + b"\n"
-            self._index = self._read(_decode_head, line).after
-            self._whole.update(self._head)
-            self._begin(2)
+            self._header = line + b"\n"
+            self._index = self._decode_line(_decode_header, line).after
+            self._export_sha256.update(self._header)
+            self._start_part(2)
         elif not line:
-            self._data += b"\n"
+            self._part_data += b"\n"
         else:
-            self._take_entry(line)
+            self._add_entry(line)
 
-    def _take_entry(self, line: bytes) -> None:
-        said = self._read(_decode, line)
-        if said.end:
-            if said.sha256 != self._whole.hexdigest():
-                raise InvalidError(f"line {self._number} of the export has another SHA-256 than the lines before it")
+    def _add_entry(self, line: bytes) -> None:
+        entry = self._decode_line(_decode_entry, line)
+        if entry.end:
+            if entry.sha256 != self._export_sha256.hexdigest():
+                raise InvalidError(
+                    f"line {self._line_number} of the export has another SHA-256 than the lines before it"
+                )
             self._has_ended = True
             return
-        self._index = said.index
-        self._whole.update(line + b"\n")
-        self._sha256.update(line + b"\n")
-        self._data += line + b"\n"
-        self._entries += 1
-        self._events += len(self._read(_decode_events, said.events))
+        self._index = entry.index
+        self._export_sha256.update(line + b"\n")
+        self._part_sha256.update(line + b"\n")
+        self._part_data += line + b"\n"
+        self._entry_count += 1
+        self._event_count += len(self._decode_line(_decode_events, entry.events))
 
-    def _read(self, decode: Callable[[bytes | msgspec.Raw], T], data: bytes | msgspec.Raw) -> T:
+    def _decode_line(self, decode: Callable[[bytes | msgspec.Raw], T], data: bytes | msgspec.Raw) -> T:
         try:
             return decode(data)
         except msgspec.MsgspecError as error:
-            raise InvalidError(f"line {self._number} of the export cannot be read: {error}") from None
+            raise InvalidError(f"line {self._line_number} of the export cannot be read: {error}") from None
 
-    def _cut(self) -> Part:
+    def _finish_part(self) -> ExportPart:
         end = {
-            "end": True, "index": self._index, "entries": self._entries, "events": self._events,
-            "sha256": self._sha256.hexdigest(),
+            "end": True, "index": self._index, "entries": self._entry_count, "events": self._event_count,
+            "sha256": self._part_sha256.hexdigest(),
         }  # fmt: skip
-        part = Part(self._first_line, bytes(self._data) + encode(end) + b"\n")
-        self._begin(self._number + 1)
+        part = ExportPart(self._first_line, bytes(self._part_data) + encode_json(end) + b"\n")
+        self._start_part(self._line_number + 1)
         return part

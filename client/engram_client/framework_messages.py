@@ -8,36 +8,42 @@ for contexts.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from engram_client.call import encode
-from engram_client.tool_calls import Acts, acts_of
+from engram_client.call import encode_json
+from engram_client.tool_calls import ToolActivity, extract_tool_activity
 from engram_client.wire import MessageView, Role
 
-KEPT_BYTES_MAX: Final = 2 * 1024 * 1024 - 4096
+ORIGINAL_BYTES_MAX: Final = 2 * 1024 * 1024 - 4096
 """Size of the JSON that a node keeps of a message, less some room for the other fields."""
 
 
-def carry(kind: str, value: Mapping[str, Any], *, role: Role, text: str) -> Mapping[str, Any]:
+def wrap_framework_message(framework: str, value: Mapping[str, Any], *, role: Role, text: str) -> Mapping[str, Any]:
     """Wrap a message of `framework` in an engram message. One without text is stored too, but is not searchable."""
-    said = _said(acts_of(kind, value, text), role)
-    if said and len(encode(value)) + len(encode(said)) > KEPT_BYTES_MAX:
-        said = {}  # the message itself is more important; contexts then show only its text
-    return {"role": role, "content": text if text.strip() else None, **said, kind: value, "data": {"carries": kind}}
+    tool_fields = _build_tool_fields(extract_tool_activity(framework, value, text), role)
+    if tool_fields and len(encode_json(value)) + len(encode_json(tool_fields)) > ORIGINAL_BYTES_MAX:
+        tool_fields = {}  # the message itself is more important; contexts then show only its text
+    return {
+        "role": role,
+        "content": text if text.strip() else None,
+        **tool_fields,
+        framework: value,
+        "data": {"carries": framework},
+    }
 
 
-def _said(acts: Acts, role: Role) -> Mapping[str, Any]:
+def _build_tool_fields(activity: ToolActivity, role: Role) -> Mapping[str, Any]:
     """Return the fields for a message's tool calls and results, in the format of the chat APIs."""
-    if acts.calls:
-        return {"tool_calls": acts.calls}
-    if not acts.results:
+    if activity.calls:
+        return {"tool_calls": activity.calls}
+    if not activity.results:
         return {}
-    if len(acts.results) == 1 and role == "tool":
-        [(call_id, text)] = acts.results
+    if len(activity.results) == 1 and role == "tool":
+        [(call_id, text)] = activity.results
         return {"tool_call_id": call_id, "content": text}
-    results = [{"type": "tool_result", "tool_use_id": call_id, "content": text} for call_id, text in acts.results]
-    words = [{"type": "text", "text": acts.said}] if acts.said.strip() else []
-    return {"content": [*results, *words]}
+    results = [{"type": "tool_result", "tool_use_id": call_id, "content": text} for call_id, text in activity.results]
+    text_blocks = [{"type": "text", "text": activity.user_text}] if activity.user_text.strip() else []
+    return {"content": [*results, *text_blocks]}
 
 
-def carried(kind: str, message: MessageView) -> Any:
+def unwrap_framework_message(framework: str, message: MessageView) -> Any:
     """Return the framework's message; None if another program wrote this one, which then has only a role and a text."""
-    return (message.original or {}).get(kind)
+    return (message.original or {}).get(framework)

@@ -17,24 +17,24 @@ from google.genai.types import Content, Part
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.client_checks import refuse_twin
+from engram_client.client_checks import check_client_type
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text
 from engram_client.wire import Item, MessageView, Role
 
-HITS: Final = 10
+SEARCH_TOP_K: Final = 10
 CONTEXT_TOKENS: Final = 1_000_000
 EXCERPT_CHARACTERS: Final = 300
 """Longest excerpt of a message in the sections of a context that was requested with `explain`."""
 
-INVOCATION: Final = "invocation_id"
+INVOCATION_KEY: Final = "invocation_id"
 """Metadata key of a message's invocation id: a rewind names the first invocation that it undoes."""
 
-PIECE: Final = "#piece"
+PIECE_MARKER: Final = "#piece"
 """In the ids of the further pieces of a long text, after the id of the event."""
 
-KEPT: Final = frozenset({"message_conflict", "message_deleted"})
+IGNORED_CONFLICTS: Final = frozenset({"message_conflict", "message_deleted"})
 """Conflicts that are ignored: sessions are added repeatedly, and an event that was stored with another text, or erased, stays so."""
 
 
@@ -42,14 +42,14 @@ class EngramMemoryService(BaseMemoryService):
     """Stores the app's name as `agent_id`, and its user as `user_id`. `custom_metadata` is not kept."""
 
     def __init__(self, client: AsyncEngram) -> None:
-        refuse_twin(AsyncEngram, client)
+        check_client_type(AsyncEngram, client)
         self._client = client
 
     async def add_session_to_memory(self, session: Session) -> None:
         """Add the messages of a session, and erase those that a rewind undid; other stored messages are not changed."""
-        place = await self._session(session.app_name, session.user_id, session.id)
-        stored = await _stored(place, session.events)
-        await _add(place, stored, session.events)
+        engram_session = await self._resolve_session(session.app_name, session.user_id, session.id)
+        stored = await _load_events_if_rewound(engram_session, session.events)
+        await _apply_events(engram_session, stored, session.events)
 
     async def add_events_to_memory(
         self,
@@ -61,9 +61,9 @@ class EngramMemoryService(BaseMemoryService):
         custom_metadata: Mapping[str, object] | None = None,  # noqa: ARG002 - required by the base class
     ) -> None:
         """Add the messages of some events; a rewind among them also erases messages that were added before."""
-        place = await self._session(app_name, user_id, session_id)
-        stored = await _stored(place, events)
-        await _add(place, stored, [*stored, *events])
+        engram_session = await self._resolve_session(app_name, user_id, session_id)
+        stored = await _load_events_if_rewound(engram_session, events)
+        await _apply_events(engram_session, stored, [*stored, *events])
 
     async def add_memory(
         self,
@@ -75,23 +75,28 @@ class EngramMemoryService(BaseMemoryService):
     ) -> None:
         """Add texts that came from no session."""
         messages = [
-            _message(entry.id, text, _role(entry.content, entry.author), entry.author, entry.timestamp)
+            _build_message(entry.id, text, _infer_role(entry.content, entry.author), entry.author, entry.timestamp)
             for entry in memories
-            if (text := _text(entry.content))
+            if (text := _extract_text(entry.content))
         ]
-        pieces = [piece for message in messages for piece in _pieces(message)]
-        await _write(await self._session(app_name, user_id, None), pieces)
+        pieces = [piece for message in messages for piece in _split_message(message)]
+        await _add_ignoring_conflicts(await self._resolve_session(app_name, user_id, None), pieces)
 
     async def search_memory(self, *, app_name: str, user_id: str, query: str) -> SearchMemoryResponse:
         """Return the messages between the user and this app that match a query best, best first."""
         if not query.strip():
             return SearchMemoryResponse()
         context = await self._client.context(
-            query, user_id=user_id, agent_id=app_name, max_tokens=CONTEXT_TOKENS, long_term_top_k=HITS, explain=True
+            query,
+            user_id=user_id,
+            agent_id=app_name,
+            max_tokens=CONTEXT_TOKENS,
+            long_term_top_k=SEARCH_TOP_K,
+            explain=True,
         )
-        found = [item for section in context.sections if section.name == "memories" for item in section.items]
-        found.sort(key=lambda item: item.score or 0, reverse=True)
-        return SearchMemoryResponse(memories=[await self._entry(item) for item in found])
+        items = [item for section in context.sections if section.name == "memories" for item in section.items]
+        items.sort(key=lambda item: item.score or 0, reverse=True)
+        return SearchMemoryResponse(memories=[await self._to_memory_entry(item) for item in items])
 
     async def delete_memory(self, *, app_name: str, user_id: str, memory_id: str | None = None) -> None:
         """Erase a message that `search_memory` found, if it is of this user and app; adding its session again does not restore it."""
@@ -99,23 +104,23 @@ class EngramMemoryService(BaseMemoryService):
         if not message_id:
             return
         session = self._client.session(unquote(session_id))
-        if await _is_of(session, app_name, user_id):
+        if await _is_owned_by(session, app_name, user_id):
             await session.forget(message_id)
 
-    async def _session(self, app_name: str, user_id: str, session_id: str | None) -> AsyncSession:
+    async def _resolve_session(self, app_name: str, user_id: str, session_id: str | None) -> AsyncSession:
         """Return the engram session for an ADK session, whose id is unique only within one user and app.
 
         Its id is a hash that reveals neither, because engram keeps the ids of erased sessions. Version 0.1.0 used both names in plain
         text; sessions that it made are still used.
         """
         parts = ["adk", app_name, user_id, *([session_id] if session_id else [])]
-        earlier = self._client.session(":".join(parts), user_id=user_id, agent_id=app_name)
-        if await _is_of(earlier, app_name, user_id):
-            return earlier
+        legacy_session = self._client.session(":".join(parts), user_id=user_id, agent_id=app_name)
+        if await _is_owned_by(legacy_session, app_name, user_id):
+            return legacy_session
         name = f"adk-{sha256(repr(parts).encode()).hexdigest()[:32]}"
         return self._client.session(name, user_id=user_id, agent_id=app_name)
 
-    async def _entry(self, item: Item) -> MemoryEntry:
+    async def _to_memory_entry(self, item: Item) -> MemoryEntry:
         text = item.excerpt or ""
         if item.left_out_tokens or len(text) >= EXCERPT_CHARACTERS:
             text = (await self._client.session(item.session_id).message(item.id)).content
@@ -127,7 +132,7 @@ class EngramMemoryService(BaseMemoryService):
         )
 
 
-async def _is_of(session: AsyncSession, app_name: str, user_id: str) -> bool:
+async def _is_owned_by(session: AsyncSession, app_name: str, user_id: str) -> bool:
     """Return whether the session exists and belongs to this user and app."""
     try:
         owner = await session.view()
@@ -136,76 +141,78 @@ async def _is_of(session: AsyncSession, app_name: str, user_id: str) -> bool:
     return (owner.agent_id, owner.user_id) == (app_name, user_id)
 
 
-async def _stored(session: AsyncSession, events: Sequence[Event]) -> list[Event]:
+async def _load_events_if_rewound(session: AsyncSession, events: Sequence[Event]) -> list[Event]:
     """Return the stored events of a session, without their texts, if there is a rewind among `events`; else nothing."""
     if not any(event.actions and event.actions.rewind_before_invocation_id for event in events):
         return []
-    return [_event(message) async for message in session.messages()]
+    return [_to_event(message) async for message in session.messages()]
 
 
-async def _add(session: AsyncSession, stored: Sequence[Event], events: Sequence[Event]) -> None:
+async def _apply_events(session: AsyncSession, stored: Sequence[Event], events: Sequence[Event]) -> None:
     """Add the messages of `events`, except those that a rewind among them undoes; these are erased if they are `stored`."""
     active = get_active_events([*events])
-    gone = {event.id for event in events} - {event.id for event in active}
+    undone_ids = {event.id for event in events} - {event.id for event in active}
     for event in stored:
-        if event.id.partition(PIECE)[0] in gone:
+        if event.id.partition(PIECE_MARKER)[0] in undone_ids:
             await session.forget(event.id)
     messages = [
-        _message(event.id, text, _role(event.content, event.author), event.author, event.timestamp, event.invocation_id)
+        _build_message(
+            event.id, text, _infer_role(event.content, event.author), event.author, event.timestamp, event.invocation_id
+        )
         for event in active
-        if not event.partial and (text := _text(event.content))
+        if not event.partial and (text := _extract_text(event.content))
     ]
-    await _write(session, [piece for message in messages for piece in _pieces(message)])
+    await _add_ignoring_conflicts(session, [piece for message in messages for piece in _split_message(message)])
 
 
-async def _write(session: AsyncSession, messages: Sequence[Mapping[str, Any]]) -> None:
+async def _add_ignoring_conflicts(session: AsyncSession, messages: Sequence[Mapping[str, Any]]) -> None:
     """Add messages, skipping those with a conflict in `IGNORED_CONFLICTS`; a rejected batch is bisected to find them."""
     try:
         await session.add_all(messages)
     except ConflictError as error:
-        if error.code not in KEPT:
+        if error.code not in IGNORED_CONFLICTS:
             raise
         half = len(messages) // 2
-        for some in (messages[:half], messages[half:]) if half else ():
-            await _write(session, some)
+        for half_batch in (messages[:half], messages[half:]) if half else ():
+            await _add_ignoring_conflicts(session, half_batch)
 
 
-def _pieces(message: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+def _split_message(message: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
     """Yield a message; in pieces if its text is over a node's limit."""
     if len(message["content"].encode()) <= MESSAGE_BYTES_MAX:
         yield message
         return
     for number, text in enumerate(filter(str.strip, split_text(message["content"], MESSAGE_PIECE_CHARACTERS))):
-        yield {**message, "id": message["id"] + (f"{PIECE}{number}" if number else ""), "content": text}
+        yield {**message, "id": message["id"] + (f"{PIECE_MARKER}{number}" if number else ""), "content": text}
 
 
-def _event(message: MessageView) -> Event:
-    invocation = (message.metadata or {}).get(INVOCATION)
+def _to_event(message: MessageView) -> Event:
+    invocation = (message.metadata or {}).get(INVOCATION_KEY)
     return Event(id=message.id, author=message.role, invocation_id=str(invocation or ""))
 
 
-def _message(
+def _build_message(
     message_id: str | None,
     text: str,
     role: Role,
     author: str | None,
-    said_at: float | str | None,
+    timestamp: float | str | None,
     invocation_id: str | None = None,
 ) -> Mapping[str, Any]:
-    at = datetime.fromtimestamp(said_at, UTC).isoformat() if isinstance(said_at, float) else said_at
-    metadata = {INVOCATION: invocation_id} if invocation_id else None
+    at = datetime.fromtimestamp(timestamp, UTC).isoformat() if isinstance(timestamp, float) else timestamp
+    metadata = {INVOCATION_KEY: invocation_id} if invocation_id else None
     message = {
         "id": message_id or new_id(), "role": role, "content": text, "name": author, "timestamp": at, "metadata": metadata
     }  # fmt: skip
     return {key: value for key, value in message.items() if value is not None}
 
 
-def _text(content: Content | None) -> str:
+def _extract_text(content: Content | None) -> str:
     """Return the text, without thoughts and tool calls."""
     parts = (content.parts or []) if content else []
     return "\n".join(part.text for part in parts if part.text and part.text.strip() and not part.thought)
 
 
-def _role(content: Content | None, author: str | None) -> Role:
+def _infer_role(content: Content | None, author: str | None) -> Role:
     """Return the role. Programs may leave it out in content whose author is `user`."""
     return "user" if author == "user" or (content and content.role == "user") else "assistant"

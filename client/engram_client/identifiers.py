@@ -6,7 +6,7 @@ from typing import Final
 
 from engram_client.clock import unix_ms
 
-_MADE: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_UUID_PATTERN: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 def new_id() -> str:
@@ -18,6 +18,6 @@ def new_id() -> str:
     return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
 
-def is_new_id(text: str) -> bool:
+def is_generated_id(text: str) -> bool:
     """Return whether a text has the form of an id from `new_id`."""
-    return _MADE.fullmatch(text) is not None
+    return _UUID_PATTERN.fullmatch(text) is not None

@@ -6,12 +6,12 @@ from typing import Final
 from langchain_core.chat_history import BaseChatMessageHistory
 from langchain_core.messages import BaseMessage, convert_to_messages, message_to_dict, messages_from_dict
 
-from engram_client.chat_history import Entry, History, Json, to_messages
-from engram_client.client_checks import refuse_twin
+from engram_client.chat_history import ChatHistory, HistoryEntry, Json, to_engram_messages
+from engram_client.client_checks import check_client_type
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role
 
-KIND: Final = "langchain"
+FRAMEWORK: Final = "langchain"
 
 ROLES: Final[dict[str, Role]] = {"human": "user", "system": "system", "tool": "tool", "function": "tool"}
 """The role for each of LangChain's message types; all others are `assistant`."""
@@ -22,34 +22,36 @@ class EngramChatMessageHistory(BaseChatMessageHistory):
 
     def __init__(self, session: Session) -> None:
         super().__init__()
-        refuse_twin(Session, session)
+        check_client_type(Session, session)
         self.session = session
 
     @property
     def messages(self) -> list[BaseMessage]:  # type: ignore[override]
         """The history, oldest first. Assign to it to trim or summarize it: what is taken out stays searchable."""
-        return list(map(_read, History(KIND, self.session.messages()).entries))
+        return list(map(_decode_entry, ChatHistory(FRAMEWORK, self.session.messages()).entries))
 
     @messages.setter
     def messages(self, messages: Sequence[BaseMessage]) -> None:
-        self.session.add_all(History(KIND, self.session.messages()).replace(messages, _read, _write))
+        self.session.add_all(
+            ChatHistory(FRAMEWORK, self.session.messages()).plan_replacement(messages, _decode_entry, _encode_message)
+        )
 
     def add_messages(self, messages: Sequence[BaseMessage]) -> None:
         """Add messages, in order."""
-        self.session.add_all(each for message in messages for each in _write(message))
+        self.session.add_all(each for message in messages for each in _encode_message(message))
 
     def clear(self) -> None:
         """Erase all messages, also from searches; pinned facts stay."""
         self.session.clear()
 
 
-def _write(message: BaseMessage) -> list[Json]:
-    return to_messages(
-        KIND, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text)
+def _encode_message(message: BaseMessage) -> list[Json]:
+    return to_engram_messages(
+        FRAMEWORK, message_to_dict(message), role=ROLES.get(message.type, "assistant"), text=str(message.text)
     )
 
 
-def _read(entry: Entry) -> BaseMessage:
+def _decode_entry(entry: HistoryEntry) -> BaseMessage:
     message, value = entry
     if value is not None:
         return messages_from_dict([value])[0]

@@ -31,9 +31,9 @@ from langgraph.store.base import (
 )
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import synchronous
+from engram_client.client_checks import to_sync_client
 from engram_client.clock import unix_ms
-from engram_client.document_batches import READS, checked, field_path, pages
+from engram_client.document_batches import READ_OPS, check_results, field_path, search_page_ranges
 from engram_client.errors import DeniedError
 from engram_client.synchronous.client import Engram
 from engram_client.wire import DocumentHitView, DocumentView, OpResult
@@ -46,7 +46,7 @@ LABELS_MAX: Final = 16
 REFRESH_SHARE: Final = 0.1
 """A read refreshes an item's TTL only after this share of it has passed; otherwise every read would be a write."""
 
-WHOLE: Final = ["$"]
+WHOLE_VALUE_INDEX: Final = ["$"]
 """LangGraph's default index. It maps to the node's default, all texts with their field names, which searches better than their JSON."""
 
 OPERATORS: Final = frozenset({"$eq", "$ne", "$gt", "$gte", "$lt", "$lte"})
@@ -73,15 +73,15 @@ class EngramStore(BaseStore):
         `user_of` returns the user that a namespace belongs to, such as `lambda namespace: namespace[1]`: its items are then
         forgotten with that user. A namespace that is too short for it has no user.
         """
-        client = synchronous(client, self)
+        client = to_sync_client(client, self)
         if index is not None and ("embed" in index or "dims" in index):
             warnings.warn("the node embeds the items: `embed` and `dims` of the index have no effect", stacklevel=2)
         self.ttl_config = ttl
         self._client = client
         self._documents = client.documents()
-        self._fields = (index or {}).get("fields") or None
+        self._index_fields = (index or {}).get("fields") or None
         self._threads = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="engram-store")
-        self._writing: dict[tuple[tuple[str, ...], str], Future[list[Result]]] = {}
+        self._pending_writes: dict[tuple[tuple[str, ...], str], Future[list[Result]]] = {}
         """By namespace and key: the last asynchronous batch that writes an item, until it is done."""
         self._lock = threading.RLock()
         self._user_of = user_of or (lambda _namespace: None)
@@ -93,111 +93,117 @@ class EngramStore(BaseStore):
             RequestError: The node rejected one of them; those in other namespaces may have taken effect.
         """
         ops = list(ops)
-        asked = [self._asked(op) for op in ops]
-        if len(ops) == 1 and all(each.keys() <= READS for each in asked[0]):
-            results = [list(self._read(asked[0]))]
+        node_ops = [self._to_node_operations(op) for op in ops]
+        if len(ops) == 1 and all(each.keys() <= READ_OPS for each in node_ops[0]):
+            results = [list(self._run_read(node_ops[0]))]
         else:
-            done = iter(checked(self._documents.batch([each for several in asked for each in several])))
-            results = [list(islice(done, len(several))) for several in asked]
-        self._refresh(ops, results)
-        return [_result(op, said) for op, said in zip(ops, results, strict=True)]
+            flat_results = iter(check_results(self._documents.batch([each for group in node_ops for each in group])))
+            results = [list(islice(flat_results, len(group))) for group in node_ops]
+        self._refresh_ttls(ops, results)
+        return [_convert_result(op, op_results) for op, op_results in zip(ops, results, strict=True)]
 
     async def abatch(self, ops: Iterable[Op]) -> list[Result]:
         """Do what `batch` does, in a thread. Writes to one item take effect in the order of the calls."""
         ops = list(ops)
         items = {(tuple(op.namespace), op.key) for op in ops if isinstance(op, PutOp)}
         with self._lock:
-            before = {self._writing[item] for item in items if item in self._writing}
-            done = self._threads.submit(self._batch_after, before, ops)
-            self._writing |= dict.fromkeys(items, done)
-            done.add_done_callback(lambda _: self._written(items, done))
-        return await asyncio.wrap_future(done)
+            earlier_writes = {self._pending_writes[item] for item in items if item in self._pending_writes}
+            future = self._threads.submit(self._batch_after, earlier_writes, ops)
+            self._pending_writes |= dict.fromkeys(items, future)
+            future.add_done_callback(lambda _: self._clear_pending_writes(items, future))
+        return await asyncio.wrap_future(future)
 
-    def _batch_after(self, before: Iterable[Future[list[Result]]], ops: Sequence[Op]) -> list[Result]:
-        wait(before)  # they were submitted earlier, so none of them waits for a free thread
+    def _batch_after(self, earlier_writes: Iterable[Future[list[Result]]], ops: Sequence[Op]) -> list[Result]:
+        wait(earlier_writes)  # they were submitted earlier, so none of them waits for a free thread
         return self.batch(ops)
 
-    def _written(self, items: Iterable[tuple[tuple[str, ...], str]], done: Future[list[Result]]) -> None:
+    def _clear_pending_writes(self, items: Iterable[tuple[tuple[str, ...], str]], future: Future[list[Result]]) -> None:
         with self._lock:
             for item in items:
-                if self._writing.get(item) is done:
-                    del self._writing[item]
+                if self._pending_writes.get(item) is future:
+                    del self._pending_writes[item]
 
-    def _read(self, parts: Sequence[Mapping[str, Any]]) -> Iterator[OpResult]:
+    def _run_read(self, parts: Sequence[Mapping[str, Any]]) -> Iterator[OpResult]:
         """Yield the results of one read, page by page. Its own route, unlike a batch, needs neither the leader nor a key that writes."""
         for part in parts:
-            [(kind, asked)] = part.items()
+            [(kind, arguments)] = part.items()
             if kind == "get":
-                yield OpResult(document=self._client.documents(*asked["namespace"]).get(asked["key"]))
+                yield OpResult(document=self._client.documents(*arguments["namespace"]).get(arguments["key"]))
                 continue
-            below, limit, offset = self._client.documents(*asked["prefix"]), asked["limit"], asked["offset"]
+            documents, limit, offset = (
+                self._client.documents(*arguments["prefix"]),
+                arguments["limit"],
+                arguments["offset"],
+            )
             if kind == "search":
-                hits = below.search(asked["query"], filter=asked["filter"], top_k=limit, offset=offset).results
+                hits = documents.search(
+                    arguments["query"], filter=arguments["filter"], top_k=limit, offset=offset
+                ).results
                 yield OpResult(results=hits)
                 count = len(hits)
             else:
-                listed = below.namespaces(suffix=asked["suffix"], max_depth=asked["max_depth"])
+                listed = documents.namespaces(suffix=arguments["suffix"], max_depth=arguments["max_depth"])
                 namespaces = [list(labels) for labels in islice(listed, offset, offset + limit)]
                 yield OpResult(namespaces=namespaces)
                 count = len(namespaces)
             if count < limit:
                 return
 
-    def _asked(self, op: Op) -> list[Mapping[str, Any]]:
+    def _to_node_operations(self, op: Op) -> list[Mapping[str, Any]]:
         """Return the operations of the node for one of LangGraph's."""
         validate_op_namespace(op)
         match op:
             case GetOp():
-                return [{"get": _name(op)}] if op.namespace else []
+                return [{"get": _document_address(op)}] if op.namespace else []
             case PutOp(value=None):
-                return [{"delete": _name(op)}]
+                return [{"delete": _document_address(op)}]
             case PutOp():
-                return [{"put": {**_name(op), "value": op.value, **self._kept(op)}}]
+                return [{"put": {**_document_address(op), "value": op.value, **self._put_options(op)}}]
             case SearchOp():
-                wanted = {
+                search = {
                     "prefix": op.namespace_prefix,
                     "query": (op.query or "").strip() or None,
-                    "filter": _filter(op.filter),
+                    "filter": _convert_filter(op.filter),
                 }
-                return [{"search": {**wanted, **page}} for page in pages(op.limit, op.offset)]
+                return [{"search": {**search, **page}} for page in search_page_ranges(op.limit, op.offset)]
             case ListNamespacesOp():
-                paths: dict[str, Any] = {kind: _common(op, kind) for kind in ("prefix", "suffix")}
+                paths: dict[str, Any] = {kind: _merge_match_conditions(op, kind) for kind in ("prefix", "suffix")}
                 if None in paths.values():
                     return []
-                listed = {**paths, "max_depth": op.max_depth and min(op.max_depth, LABELS_MAX)}
-                return [{"namespaces": {**listed, **page}} for page in pages(op.limit, op.offset)]
+                listing = {**paths, "max_depth": op.max_depth and min(op.max_depth, LABELS_MAX)}
+                return [{"namespaces": {**listing, **page}} for page in search_page_ranges(op.limit, op.offset)]
             case _:
                 raise ValueError(f"an operation is {op!r:.200}; it takes those of langgraph.store.base")
 
-    def _kept(self, op: PutOp) -> Mapping[str, Any]:
+    def _put_options(self, op: PutOp) -> Mapping[str, Any]:
         """Return the indexed fields, the TTL and the owner of an item."""
-        fields = self._fields if op.index is None else op.index
+        fields = self._index_fields if op.index is None else op.index
         return {
-            "index": None if fields == WHOLE else fields,
+            "index": None if fields == WHOLE_VALUE_INDEX else fields,
             "expires_in_s": None if op.ttl is None else 60 * op.ttl,
-            "user_id": self._user(op.namespace),
+            "user_id": self._namespace_user(op.namespace),
         }
 
-    def _user(self, namespace: tuple[str, ...]) -> str | None:
+    def _namespace_user(self, namespace: tuple[str, ...]) -> str | None:
         try:
             return self._user_of(namespace)
         except IndexError:
             return None
 
-    def _refresh(self, ops: Sequence[Op], results: Sequence[Sequence[OpResult]]) -> None:
+    def _refresh_ttls(self, ops: Sequence[Op], results: Sequence[Sequence[OpResult]]) -> None:
         """Refresh the TTL of items that were read, unless the same batch writes them."""
         written = {(op.namespace, op.key) for op in ops if isinstance(op, PutOp)}
         now_ms = unix_ms()
         touched = {
-            (tuple(each.namespace), each.key): lasts_s
-            for op, several in zip(ops, results, strict=True)
+            (tuple(each.namespace), each.key): ttl_s
+            for op, op_results in zip(ops, results, strict=True)
             if isinstance(op, GetOp | SearchOp) and op.refresh_ttl
-            for each in _documents(several)
-            if (lasts_s := _lasts_s(each, now_ms)) is not None
+            for each in _result_documents(op_results)
+            if (ttl_s := _ttl_to_refresh_s(each, now_ms)) is not None
         }
         operations = [
-            {"touch": {"namespace": namespace, "key": key, "expires_in_s": lasts_s}}
-            for (namespace, key), lasts_s in touched.items()
+            {"touch": {"namespace": namespace, "key": key, "expires_in_s": ttl_s}}
+            for (namespace, key), ttl_s in touched.items()
             if (namespace, key) not in written
         ]
         try:
@@ -206,23 +212,25 @@ class EngramStore(BaseStore):
             return  # a read-only key cannot refresh TTLs
 
 
-def _name(op: GetOp | PutOp) -> Mapping[str, Any]:
+def _document_address(op: GetOp | PutOp) -> Mapping[str, Any]:
     return {"namespace": op.namespace, "key": str(op.key)}
 
 
-def _filter(conditions: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
+def _convert_filter(conditions: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
     """Convert a LangGraph filter to the node's format."""
-    parts = [_comparison(*each) for each in _comparisons(conditions or {}, ())]
+    parts = [_build_comparison(*each) for each in _flatten_comparisons(conditions or {}, ())]
     return {"and": parts} if parts else None
 
 
-def _comparisons(conditions: Mapping[str, Any], above: Sequence[str]) -> Iterator[tuple[Sequence[str], str, Any]]:
+def _flatten_comparisons(
+    conditions: Mapping[str, Any], parent_fields: Sequence[str]
+) -> Iterator[tuple[Sequence[str], str, Any]]:
     for field, value in conditions.items():
-        fields = (*above, str(field))
+        fields = (*parent_fields, str(field))
         if not isinstance(value, Mapping) or not value:
             yield fields, "eq", value
         elif not any(name.startswith("$") for name in value):
-            yield from _comparisons(value, fields)
+            yield from _flatten_comparisons(value, fields)
         else:
             for name, operand in value.items():
                 if name not in OPERATORS:
@@ -230,7 +238,7 @@ def _comparisons(conditions: Mapping[str, Any], above: Sequence[str]) -> Iterato
                 yield fields, name[1:], operand
 
 
-def _comparison(fields: Sequence[str], operator: str, operand: Any) -> Mapping[str, Any]:
+def _build_comparison(fields: Sequence[str], operator: str, operand: Any) -> Mapping[str, Any]:
     """Return one comparison. A dot is part of a field's name in LangGraph's memory store, and nesting in its SQLite store: both match."""
     if isinstance(operand, float) and not math.isfinite(operand):  # JSON has no such numbers
         return _non_finite_comparison(fields, operator, operand)
@@ -247,71 +255,75 @@ def _non_finite_comparison(fields: Sequence[str], operator: str, operand: float)
     if operator == "ne":
         return {"and": []}
     if operator != "eq" and (operand > 0 if operator.startswith("l") else operand < 0):
-        return _comparison(fields, "lte", sys.float_info.max)  # every number
+        return _build_comparison(fields, "lte", sys.float_info.max)  # every number
     return {"or": []}
 
 
-def _common(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:
+def _merge_match_conditions(op: ListNamespacesOp, kind: str) -> Sequence[str] | None:
     """Merge all prefix conditions, or all suffix conditions, into one list of labels; None if they contradict each other."""
     labels: list[str] = []
     for condition in op.match_conditions or ():
         if condition.match_type == kind:
-            path = _ordered(condition.path, kind)
+            path = _orient_labels(condition.path, kind)
             labels += ["*"] * (len(path) - len(labels))
-            for place, label in enumerate(path):
-                if label != "*" != labels[place] != label:
+            for position, label in enumerate(path):
+                if label != "*" != labels[position] != label:
                     return None
-                labels[place] = labels[place] if label == "*" else label
-    return _ordered(labels, kind)
+                labels[position] = labels[position] if label == "*" else label
+    return _orient_labels(labels, kind)
 
 
-def _ordered(path: NamespacePath | Sequence[str], kind: str) -> Sequence[str]:
+def _orient_labels(path: NamespacePath | Sequence[str], kind: str) -> Sequence[str]:
     """Return the labels in order for a prefix condition, and reversed for a suffix condition."""
     return path if kind == "prefix" else path[::-1]
 
 
-def _documents(results: Iterable[OpResult]) -> Iterator[DocumentView | DocumentHitView]:
+def _result_documents(results: Iterable[OpResult]) -> Iterator[DocumentView | DocumentHitView]:
     for result in results:
         yield from result.results or ()
         if result.document is not None:
             yield result.document
 
 
-def _lasts_s(document: DocumentView | DocumentHitView, now_ms: int) -> float | None:
+def _ttl_to_refresh_s(document: DocumentView | DocumentHitView, now_ms: int) -> float | None:
     """Return an item's TTL if it is due for a refresh, else None."""
     if document.expires_at is None:
         return None
-    ends = _time(document.expires_at)
-    lasts_s = document.ttl_s or (ends - _time(document.updated_at)).total_seconds()  # older nodes have no `ttl_s`
-    left_s = ends.timestamp() - now_ms / 1000
-    return lasts_s if lasts_s > 0 and left_s < (1 - REFRESH_SHARE) * lasts_s else None
+    expires_at = _parse_time(document.expires_at)
+    ttl_s = (
+        document.ttl_s or (expires_at - _parse_time(document.updated_at)).total_seconds()
+    )  # older nodes have no `ttl_s`
+    remaining_s = expires_at.timestamp() - now_ms / 1000
+    return ttl_s if ttl_s > 0 and remaining_s < (1 - REFRESH_SHARE) * ttl_s else None
 
 
-def _result(op: Op, results: Sequence[OpResult]) -> Result:
+def _convert_result(op: Op, results: Sequence[OpResult]) -> Result:
     match op:
         case GetOp():
-            return next((_item(each) for each in _documents(results)), None)
+            return next((_to_item(each) for each in _result_documents(results)), None)
         case SearchOp():
-            return [_found(each) for result in results for each in result.results or ()]
+            return [_to_search_item(each) for result in results for each in result.results or ()]
         case ListNamespacesOp():
             return [tuple(labels) for result in results for labels in result.namespaces or ()]
         case _:
             return None
 
 
-def _item(document: DocumentView | DocumentHitView) -> Item:
+def _to_item(document: DocumentView | DocumentHitView) -> Item:
     return Item(
         value=document.value,
         key=document.key,
         namespace=tuple(document.namespace),
-        created_at=_time(document.created_at),
-        updated_at=_time(document.updated_at),
+        created_at=_parse_time(document.created_at),
+        updated_at=_parse_time(document.updated_at),
     )
 
 
-def _found(hit: DocumentHitView) -> SearchItem:
-    return SearchItem(tuple(hit.namespace), hit.key, hit.value, _time(hit.created_at), _time(hit.updated_at), hit.score)
+def _to_search_item(hit: DocumentHitView) -> SearchItem:
+    return SearchItem(
+        tuple(hit.namespace), hit.key, hit.value, _parse_time(hit.created_at), _parse_time(hit.updated_at), hit.score
+    )
 
 
-def _time(text: str) -> datetime:
+def _parse_time(text: str) -> datetime:
     return datetime.fromisoformat(text).astimezone(UTC)

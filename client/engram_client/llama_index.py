@@ -9,13 +9,13 @@ from llama_index.core.memory import BaseMemory, BaseMemoryBlock
 from pydantic import ConfigDict, Field
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.call import encode
-from engram_client.chat_history import Entry, History, Json, is_plain, to_messages
-from engram_client.framework_messages import carried
+from engram_client.call import encode_json
+from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
+from engram_client.framework_messages import unwrap_framework_message
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role
 
-KIND: Final = "llama_index"
+FRAMEWORK: Final = "llama_index"
 
 ROLES: Final[dict[str, Role]] = {
     "user": "user", "system": "system", "developer": "system", "tool": "tool", "function": "tool"
@@ -26,7 +26,7 @@ ROLES: Final[dict[str, Role]] = {
 MEDIA_TOKENS: Final = {"image": 256, "audio": 256, "video": 256, "document": 2048}
 """Tokens of a block, as LlamaIndex estimates them."""
 
-BYTES_A_TOKEN: Final = 2
+BYTES_PER_TOKEN: Final = 2
 """Estimate for JSON, such as that of tool calls."""
 
 
@@ -73,22 +73,22 @@ class EngramMemory(BaseMemory):
         Raises:
             ValueError: The system prompt alone, of `initial_token_count`, is over the limit.
         """
-        room = self.token_limit - initial_token_count
-        if room < 0:
+        remaining_tokens = self.token_limit - initial_token_count
+        if remaining_tokens < 0:
             raise ValueError("Initial token count exceeds token limit")  # word for word as LlamaIndex says it
-        shown: list[Entry] = []
-        for entry in self._newest_first():
-            room -= _tokens(entry)
-            if room < 0 and shown:
+        included: list[HistoryEntry] = []
+        for entry in self._entries_newest_first():
+            remaining_tokens -= _estimate_tokens(entry)
+            if remaining_tokens < 0 and included:
                 break
-            shown.append(entry)
-        while room < 0 and len(shown) > 1 and shown[-1].message.role in {"assistant", "tool"}:
-            shown.pop()
-        return list(map(_read, reversed(shown)))
+            included.append(entry)
+        while remaining_tokens < 0 and len(included) > 1 and included[-1].message.role in {"assistant", "tool"}:
+            included.pop()
+        return list(map(_decode_entry, reversed(included)))
 
     def get_all(self) -> list[ChatMessage]:
         """Return the whole history, oldest first."""
-        return list(map(_read, History(KIND, self.session.messages()).entries))
+        return list(map(_decode_entry, ChatHistory(FRAMEWORK, self.session.messages()).entries))
 
     def put(self, message: ChatMessage) -> None:
         """Add a message."""
@@ -96,26 +96,28 @@ class EngramMemory(BaseMemory):
 
     def put_messages(self, messages: list[ChatMessage]) -> None:
         """Add messages, in order."""
-        self.session.add_all(each for message in messages for each in _written(message))
+        self.session.add_all(each for message in messages for each in _encode_message(message))
 
     def set(self, messages: list[ChatMessage]) -> None:
         """Replace the history, as agents and chat engines do with a `chat_history`. What is taken out stays searchable."""
-        self.session.add_all(History(KIND, self.session.messages()).replace(messages, _read, _written))
+        self.session.add_all(
+            ChatHistory(FRAMEWORK, self.session.messages()).plan_replacement(messages, _decode_entry, _encode_message)
+        )
 
     def reset(self) -> None:
         """Erase all messages, also from searches; pinned facts stay."""
         self.session.clear()
 
-    def _newest_first(self) -> Iterator[Entry]:
+    def _entries_newest_first(self) -> Iterator[HistoryEntry]:
         """Yield the history backwards, without reading the whole session unless it must be."""
         newer: set[str] = set()
         for message in self.session.messages(order="desc"):
-            if not is_plain(message):
-                entries = History(KIND, self.session.messages()).entries
+            if not is_standalone(message):
+                entries = ChatHistory(FRAMEWORK, self.session.messages()).entries
                 yield from (entry for entry in reversed(entries) if entry.message.id not in newer)
                 return
             newer.add(message.id)
-            yield Entry(message, carried(KIND, message))
+            yield HistoryEntry(message, unwrap_framework_message(FRAMEWORK, message))
 
 
 class EngramMemoryBlock(BaseMemoryBlock[str]):
@@ -126,31 +128,35 @@ class EngramMemoryBlock(BaseMemoryBlock[str]):
     max_tokens: int = 2000
 
     async def _aget(self, messages: list[ChatMessage] | None = None, **_: Any) -> str:
-        said = [message.content for message in messages or () if message.role == "user" and message.content]
-        context = await self.session.context(said[-1] if said else None, max_tokens=self.max_tokens, scope="user")
+        user_texts = [message.content for message in messages or () if message.role == "user" and message.content]
+        context = await self.session.context(
+            user_texts[-1] if user_texts else None, max_tokens=self.max_tokens, scope="user"
+        )
         return context.context
 
     async def _aput(self, messages: Sequence[ChatMessage]) -> None:
-        await self.session.add_all(each for message in messages for each in _written(message))
+        await self.session.add_all(each for message in messages for each in _encode_message(message))
 
 
-def _tokens(entry: Entry) -> int:
+def _estimate_tokens(entry: HistoryEntry) -> int:
     """Return how many tokens a message has: the node counts its text, and the rest is estimated, rather too high."""
-    kept = entry.value or {}
-    others = [block for block in kept.get("blocks") or () if block.get("block_type") != "text"]
-    aside = kept.get("additional_kwargs")
+    original = entry.value or {}
+    others = [block for block in original.get("blocks") or () if block.get("block_type") != "text"]
+    extra_fields = original.get("additional_kwargs")
     return (
         entry.message.tokens
-        + sum(MEDIA_TOKENS.get(block.get("block_type")) or len(encode(block)) // BYTES_A_TOKEN for block in others)
-        + (len(encode(aside)) // BYTES_A_TOKEN if aside else 0)
+        + sum(
+            MEDIA_TOKENS.get(block.get("block_type")) or len(encode_json(block)) // BYTES_PER_TOKEN for block in others
+        )
+        + (len(encode_json(extra_fields)) // BYTES_PER_TOKEN if extra_fields else 0)
     )
 
 
-def _written(message: ChatMessage) -> list[Json]:
+def _encode_message(message: ChatMessage) -> list[Json]:
     role = ROLES.get(message.role.value, "assistant")
-    return to_messages(KIND, message.model_dump(mode="json"), role=role, text=message.content or "")
+    return to_engram_messages(FRAMEWORK, message.model_dump(mode="json"), role=role, text=message.content or "")
 
 
-def _read(entry: Entry) -> ChatMessage:
-    message, kept = entry
-    return ChatMessage(message.content, role=message.role) if kept is None else ChatMessage.model_validate(kept)
+def _decode_entry(entry: HistoryEntry) -> ChatMessage:
+    message, original = entry
+    return ChatMessage(message.content, role=message.role) if original is None else ChatMessage.model_validate(original)

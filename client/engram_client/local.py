@@ -20,20 +20,20 @@ from typing import IO, Final
 from engram_client.clock import monotonic_s
 from engram_client.errors import UnavailableError
 
-ADDRESS: Final = "address"
+ADDRESS_FILE: Final = "address"
 """The file in the data folder to which a node writes its URL."""
 
-GREETING: Final = " serves "
+URL_MARKER: Final = " serves "
 """The text before the URL in the line that a node prints when it serves."""
 
-GIVEN: Final = "SETTINGS_GIVEN"
+SETTING_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
 """The environment variable that lists the names of the given settings, so that the node can report a misspelled one."""
 
 JOIN_S_MAX: Final = 30.0
 """How long a node that has locked the folder may take to write its URL."""
 
 STOP_S_MAX: Final = 15.0
-SHOWN_LINES: Final = 15
+LOG_TAIL_LINES: Final = 15
 
 _log = logging.getLogger("engram_client")
 
@@ -54,16 +54,16 @@ class LocalNode:
                 "a local node needs the package engram-server: pip install . in engram's repository"
             ) from None
         self.url = ""
-        """The node's URL; empty until `open`."""
-        self._settings = {"LOG_LEVEL": "warning", **settings, GIVEN: ",".join(settings)}
+        """The node's URL; empty until `ensure_started`."""
+        self._settings = {"LOG_LEVEL": "warning", **settings, SETTING_NAMES_VARIABLE: ",".join(settings)}
         self._lock = threading.Lock()
-        self._ends: list[weakref.finalize[..., LocalNode]] = []
+        self._finalizers: list[weakref.finalize[..., LocalNode]] = []
         """Finalizers, which run in reverse order in `close`, or at the latest when the program ends."""
         self._folder = folder or Path(tempfile.mkdtemp(prefix="engram-"))
         if folder is None:
-            self._ends.append(weakref.finalize(self, _remove, self._folder, os.getpid()))
+            self._finalizers.append(weakref.finalize(self, _remove_temp_folder, self._folder, os.getpid()))
 
-    def open(self, failed_url: str) -> str:
+    def ensure_started(self, failed_url: str) -> str:
         """Return the node's URL, after `failed_url` did not answer: start the node, unless another thread has done so meanwhile.
 
         Raises:
@@ -76,8 +76,8 @@ class LocalNode:
 
     def close(self) -> None:
         """Stop the node, if it was started here, and wait for its end."""
-        while self._ends:
-            self._ends.pop()()
+        while self._finalizers:
+            self._finalizers.pop()()
 
     def _start_or_join(self) -> str:
         deadline_s = monotonic_s() + JOIN_S_MAX
@@ -86,14 +86,14 @@ class LocalNode:
                 process = self._spawn(log)
                 url = _read_url(process)
                 if url:
-                    self._ends.append(weakref.finalize(self, _stop, process, os.getpid()))
+                    self._finalizers.append(weakref.finalize(self, _stop_process, process, os.getpid()))
                     return url
-                _stop(process, os.getpid())
-                said = _end_of(log)
-            if "is locked" not in said or monotonic_s() > deadline_s:
-                raise UnavailableError(f"the node of {self._folder} did not start:\n{said}")
+                _stop_process(process, os.getpid())
+                log_tail = _read_log_tail(log)
+            if "is locked" not in log_tail or monotonic_s() > deadline_s:
+                raise UnavailableError(f"the node of {self._folder} did not start:\n{log_tail}")
             with contextlib.suppress(FileNotFoundError):  # the other node has not written it yet, or is stopping
-                return (self._folder / ADDRESS).read_text().strip()
+                return (self._folder / ADDRESS_FILE).read_text().strip()
 
     def _spawn(self, log: IO[bytes]) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-P", "-m", "engram", "serve", "--while-stdin", "--host", "127.0.0.1", "--port", "0"]
@@ -111,18 +111,18 @@ def _read_url(process: subprocess.Popen[bytes]) -> str:
     """Return the URL that the node prints; empty if it exits instead."""
     assert process.stdout is not None, "it is a pipe"
     for line in process.stdout:
-        _, greeting, url = line.decode().partition(GREETING)
-        if greeting:
+        _, marker, url = line.decode().partition(URL_MARKER)
+        if marker:
             return url.strip()
     return ""
 
 
-def _end_of(log: IO[bytes]) -> str:
+def _read_log_tail(log: IO[bytes]) -> str:
     log.seek(0)
-    return "\n".join(log.read().decode(errors="replace").splitlines()[-SHOWN_LINES:])
+    return "\n".join(log.read().decode(errors="replace").splitlines()[-LOG_TAIL_LINES:])
 
 
-def _stop(process: subprocess.Popen[bytes], owner_pid: int) -> None:
+def _stop_process(process: subprocess.Popen[bytes], owner_pid: int) -> None:
     """Stop a node by closing its standard input; do nothing in a fork, because the node belongs to the parent process."""
     if os.getpid() != owner_pid:
         return
@@ -138,6 +138,6 @@ def _stop(process: subprocess.Popen[bytes], owner_pid: int) -> None:
     process.stdout.close()
 
 
-def _remove(scratch: Path, owner_pid: int) -> None:
+def _remove_temp_folder(folder: Path, owner_pid: int) -> None:
     if os.getpid() == owner_pid:
-        shutil.rmtree(scratch, ignore_errors=True)
+        shutil.rmtree(folder, ignore_errors=True)

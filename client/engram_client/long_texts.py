@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from engram_client.call import encode
+from engram_client.call import encode_json
 
 DOCUMENT_BYTES_MAX: Final = 256 * 1024
 """A node's limit for the JSON of a document, and for a query."""
@@ -31,7 +31,7 @@ def split_text(text: str, characters_max: int) -> Iterator[str]:
 
 def document_texts(value: Mapping[str, Any], field: str) -> list[str]:
     """Return the text in `field`: whole if the document is within the limit, else in pieces for a document each."""
-    if len(encode(value)) <= DOCUMENT_BYTES_MAX:
+    if len(encode_json(value)) <= DOCUMENT_BYTES_MAX:
         return [value[field]]
     return [piece for piece in split_text(value[field], DOCUMENT_PIECE_CHARACTERS) if piece.strip()]
 

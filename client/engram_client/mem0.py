@@ -8,27 +8,27 @@ from collections.abc import Generator, Mapping
 from typing import Any, Final, Self
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.asynchronous.mem0 import AsyncMemories
-from engram_client.asynchronous.mem0_platform import AsyncPlatform
-from engram_client.client_checks import refuse_twin
+from engram_client.asynchronous.mem0 import AsyncMem0Store
+from engram_client.asynchronous.mem0_platform import AsyncMem0Platform
+from engram_client.client_checks import check_client_type
 from engram_client.synchronous.client import Engram
-from engram_client.synchronous.mem0 import Memories
-from engram_client.synchronous.mem0_platform import Platform
+from engram_client.synchronous.mem0 import Mem0Store
+from engram_client.synchronous.mem0_platform import Mem0Platform
 
 COLLECTION: Final = "mem0"
 
-PLATFORM_KEYS: Final = "m0-"
+PLATFORM_KEY_PREFIX: Final = "m0-"
 """Prefix of the API keys of mem0's platform, which are not valid for a node."""
-PLATFORM: Final = "mem0.ai"
+PLATFORM_DOMAIN: Final = "mem0.ai"
 
 
-class Memory(Memories):
+class Memory(Mem0Store):
     """mem0's `Memory`. The node is that of `client`, else the one that ENGRAM_URL names."""
 
     def __init__(self, config: Any = None, *, client: Engram | None = None) -> None:
-        refuse_twin(Engram, client)
+        check_client_type(Engram, client)
         super().__init__(
-            client or Engram(), _collection(config), owns_client=client is None, has_graph=_has_graph(config)
+            client or Engram(), _collection_name(config), owns_client=client is None, has_graph=_has_graph(config)
         )
 
     @classmethod
@@ -37,13 +37,13 @@ class Memory(Memories):
         return cls(config_dict, client=client)
 
 
-class AsyncMemory(AsyncMemories):
+class AsyncMemory(AsyncMem0Store):
     """mem0's `AsyncMemory`."""
 
     def __init__(self, config: Any = None, *, client: AsyncEngram | None = None) -> None:
-        refuse_twin(AsyncEngram, client)
+        check_client_type(AsyncEngram, client)
         super().__init__(
-            client or AsyncEngram(), _collection(config), owns_client=client is None, has_graph=_has_graph(config)
+            client or AsyncEngram(), _collection_name(config), owns_client=client is None, has_graph=_has_graph(config)
         )
 
     @classmethod
@@ -59,7 +59,7 @@ class AsyncMemory(AsyncMemories):
         return self
 
 
-class MemoryClient(Platform):
+class MemoryClient(Mem0Platform):
     """mem0's `MemoryClient`. Without a `host` of your own the node is that of `client`, or the one that ENGRAM_URL names."""
 
     def __init__(
@@ -71,18 +71,18 @@ class MemoryClient(Platform):
         *,
         client: Engram | None = None,
     ) -> None:
-        refuse_twin(Engram, client)
+        check_client_type(Engram, client)
         super().__init__(
-            Memories(
-                client or Engram(_url(host), key=_key(api_key)),
+            Mem0Store(
+                client or Engram(_node_url(host), key=_node_key(api_key)),
                 COLLECTION,
                 owns_client=client is None,
-                of_platform=True,
+                is_platform=True,
             )
         )
 
 
-class AsyncMemoryClient(AsyncPlatform):
+class AsyncMemoryClient(AsyncMem0Platform):
     """mem0's `AsyncMemoryClient`."""
 
     def __init__(
@@ -94,43 +94,47 @@ class AsyncMemoryClient(AsyncPlatform):
         *,
         client: AsyncEngram | None = None,
     ) -> None:
-        refuse_twin(AsyncEngram, client)
+        check_client_type(AsyncEngram, client)
         super().__init__(
-            AsyncMemories(
-                client or AsyncEngram(_url(host), key=_key(api_key)),
+            AsyncMem0Store(
+                client or AsyncEngram(_node_url(host), key=_node_key(api_key)),
                 COLLECTION,
                 owns_client=client is None,
-                of_platform=True,
+                is_platform=True,
             )
         )
 
 
-def _collection(config: Any) -> str:
+def _collection_name(config: Any) -> str:
     """Return the collection name in a configuration, which separates programs; warn about settings that have no effect."""
-    parts = config if isinstance(config, Mapping) else {name: getattr(config, name) for name in _set(config)}
-    idle = sorted(name for name in ("embedder", "graph_store", "llm", "reranker", "vector_store") if parts.get(name))
-    if idle:
-        warnings.warn(f"{', '.join(idle)}: the node stores and embeds, so this has no effect", stacklevel=4)
+    parts = (
+        config if isinstance(config, Mapping) else {name: getattr(config, name) for name in _configured_fields(config)}
+    )
+    ignored = sorted(name for name in ("embedder", "graph_store", "llm", "reranker", "vector_store") if parts.get(name))
+    if ignored:
+        warnings.warn(f"{', '.join(ignored)}: the node stores and embeds, so this has no effect", stacklevel=4)
     store = parts.get("vector_store") or {}
     settings = store.get("config") if isinstance(store, Mapping) else getattr(store, "config", None)
-    named = (
+    collection_name = (
         settings.get("collection_name") if isinstance(settings, Mapping) else getattr(settings, "collection_name", None)
     )
-    return str(named or COLLECTION).replace(".", "_")
+    return str(collection_name or COLLECTION).replace(".", "_")
 
 
 def _has_graph(config: Any) -> bool:
-    return bool(config.get("graph_store")) if isinstance(config, Mapping) else "graph_store" in _set(config)
+    return (
+        bool(config.get("graph_store")) if isinstance(config, Mapping) else "graph_store" in _configured_fields(config)
+    )
 
 
-def _set(config: Any) -> set[str]:
+def _configured_fields(config: Any) -> set[str]:
     """Return the names of what is set in a configuration that is a model of mem0's."""
     return set() if config is None else set(config.model_fields_set)
 
 
-def _url(host: str | None) -> str | None:
-    return None if host is None or PLATFORM in host else host
+def _node_url(host: str | None) -> str | None:
+    return None if host is None or PLATFORM_DOMAIN in host else host
 
 
-def _key(api_key: str | None) -> str | None:
-    return None if api_key is None or api_key.startswith(PLATFORM_KEYS) else api_key
+def _node_key(api_key: str | None) -> str | None:
+    return None if api_key is None or api_key.startswith(PLATFORM_KEY_PREFIX) else api_key

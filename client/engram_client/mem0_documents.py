@@ -15,33 +15,33 @@ from urllib.parse import unquote
 from uuid import NAMESPACE_OID, uuid5
 
 from engram_client.clock import unix_ms
-from engram_client.identifiers import is_new_id
+from engram_client.identifiers import is_generated_id
 from engram_client.long_texts import document_texts
 from engram_client.wire import DocumentHitView, DocumentView
 
 Payload = Mapping[str, Any]
-Item = dict[str, Any]
+Mem0Item = dict[str, Any]
 
-OWNERS: Final = ("user_id", "agent_id", "run_id")
-APP: Final = "app_id"
+OWNER_FIELDS: Final = ("user_id", "agent_id", "run_id")
+APP_ID_FIELD: Final = "app_id"
 """An owner that only the platform knows; it is kept among the metadata."""
-PIECE: Final = "text_piece"
+PIECE_FIELD: Final = "text_piece"
 """In the metadata of a piece of a long text: its number, from 1."""
-SHOWN: Final = (*OWNERS, "actor_id", "role", "expiration_date")
+TOP_LEVEL_FIELDS: Final = (*OWNER_FIELDS, "actor_id", "role", "expiration_date")
 """Fields that stand beside the metadata of a memory, where it has them."""
-OWN: Final = frozenset({*SHOWN, "data", "hash", "created_at", "updated_at"})
+RESERVED_FIELDS: Final = frozenset({*TOP_LEVEL_FIELDS, "data", "hash", "created_at", "updated_at"})
 
-NOBODY: Final = "%"
+NO_USER_LABEL: Final = "%"
 """Namespace of memories without a user: a user's has `%` only before two digits."""
 
 ID_LENGTH: Final = 36
 
-FOUND, FOUND_OF_FIRST_VERSION = 20, 100
+DEFAULT_LIMIT, DEFAULT_LIMIT_V1 = 20, 100
 
 UNSET: Final[Any] = object()
 
 
-class Place(NamedTuple):
+class MemoryLocation(NamedTuple):
     """Where a memory is."""
 
     label: str
@@ -49,19 +49,19 @@ class Place(NamedTuple):
     key: str
 
 
-def owners_of(**ids: object) -> dict[str, str]:
+def check_owners(**ids: object) -> dict[str, str]:
     """Return the ids that are not None, as strings.
 
     Raises:
         ValueError: All are None, or one contains whitespace.
     """
-    owners = {name: owner_id(name, value) for name, value in ids.items() if value is not None}
+    owners = {name: check_owner_id(name, value) for name, value in ids.items() if value is not None}
     if not owners:
-        raise ValueError(f"At least one of {', '.join(OWNERS)} must be provided.")
+        raise ValueError(f"At least one of {', '.join(OWNER_FIELDS)} must be provided.")
     return owners
 
 
-def owner_id(name: str, value: object) -> str:
+def check_owner_id(name: str, value: object) -> str:
     """Return the id of an owner as a text.
 
     Raises:
@@ -73,40 +73,40 @@ def owner_id(name: str, value: object) -> str:
     return text
 
 
-def label_of(user_id: str | None) -> str:
+def encode_user_label(user_id: str | None) -> str:
     """Return the label of a user's namespace, which has no dots."""
     if user_id is None:
-        return NOBODY
+        return NO_USER_LABEL
     return re.sub(r"[%.*]", lambda sign: f"%{ord(sign[0]):02X}", user_id)
 
 
-def user_of(label: str) -> str | None:
+def decode_user_label(label: str) -> str | None:
     """Return the user that a namespace belongs to."""
-    return None if label == NOBODY else unquote(label)
+    return None if label == NO_USER_LABEL else unquote(label)
 
 
-def id_of(place: Place) -> str:
+def format_memory_id(location: MemoryLocation) -> str:
     """Return the id of a memory, which also encodes its namespace."""
-    if place.label == NOBODY:
-        return place.key
-    return f"{place.key}-{urlsafe_b64encode(place.label.encode()).decode().rstrip('=')}"
+    if location.label == NO_USER_LABEL:
+        return location.key
+    return f"{location.key}-{urlsafe_b64encode(location.label.encode()).decode().rstrip('=')}"
 
 
-def place_of(memory_id: object) -> Place | None:
+def parse_memory_id(memory_id: object) -> MemoryLocation | None:
     """Return the location that a memory id encodes; None if the id is malformed."""
     text = str(memory_id)
     key, label = text[:ID_LENGTH], text[ID_LENGTH + 1 :]
-    if not is_new_id(key):
+    if not is_generated_id(key):
         return None
     if not label:
-        return Place(NOBODY, key) if len(text) == ID_LENGTH else None
+        return MemoryLocation(NO_USER_LABEL, key) if len(text) == ID_LENGTH else None
     try:
-        return Place(urlsafe_b64decode(label + "=" * (-len(label) % 4)).decode(), key)
+        return MemoryLocation(urlsafe_b64decode(label + "=" * (-len(label) % 4)).decode(), key)
     except ValueError:
         return None
 
 
-def payloads_of(messages: object, about: Payload) -> list[Payload]:
+def build_payloads(messages: object, common_fields: Payload) -> list[Payload]:
     """Return a payload for every message that has a text, except system messages.
 
     Raises:
@@ -118,38 +118,45 @@ def payloads_of(messages: object, about: Payload) -> list[Payload]:
         messages = [messages]
     if not isinstance(messages, Sequence):
         raise ValueError(f"messages is {messages!r:.200}; it takes a text, a message or a list of messages")  # noqa: TRY004 - as mem0
-    said = [_said(message) for message in messages]
-    return [piece for each in said if each is not None for piece in _pieces(written({**about, **each}))]
+    parsed = [_parse_message(message) for message in messages]
+    return [
+        piece
+        for each in parsed
+        if each is not None
+        for piece in _split_payload(stamp_payload({**common_fields, **each}))
+    ]
 
 
-def _pieces(payload: Payload) -> Iterator[Payload]:
+def _split_payload(payload: Payload) -> Iterator[Payload]:
     texts = document_texts(payload, "data")
     if texts == [payload["data"]]:
         yield payload
     else:
-        yield from (written({**payload, "data": text, PIECE: number}) for number, text in enumerate(texts, 1))
+        yield from (
+            stamp_payload({**payload, "data": text, PIECE_FIELD: number}) for number, text in enumerate(texts, 1)
+        )
 
 
-def identity_of(payload: Payload) -> str:
+def deduplication_key(payload: Payload) -> str:
     """Return the key by which duplicates are recognized: text, owners and speaker."""
-    return repr([payload.get(name) for name in ("data", PIECE, *OWNERS, APP, "actor_id")])
+    return repr([payload.get(name) for name in ("data", PIECE_FIELD, *OWNER_FIELDS, APP_ID_FIELD, "actor_id")])
 
 
-def derived_key(payload: Payload, attempt: int) -> str:
+def derive_document_key(payload: Payload, attempt: int) -> str:
     """Return a key that is the same for all concurrent writers of this memory, so that only one of them creates it."""
-    return str(uuid5(NAMESPACE_OID, f"{attempt} {identity_of(payload)}"))
+    return str(uuid5(NAMESPACE_OID, f"{attempt} {deduplication_key(payload)}"))
 
 
-def merged(stored: Payload, repeated: Payload) -> Payload:
+def merge_payloads(stored: Payload, repeated: Payload) -> Payload:
     """Merge a repeated memory into the stored one: new metadata overrides old, and the later expiration date wins."""
-    added = {name: value for name, value in repeated.items() if name not in OWN}
+    added = {name: value for name, value in repeated.items() if name not in RESERVED_FIELDS}
     last_days = stored.get("expiration_date"), repeated.get("expiration_date")
     if last_days[0] is not None:
         added["expiration_date"] = None if last_days[1] is None else max(map(str, last_days))
     return {**stored, **added}
 
 
-def _said(message: object) -> Payload | None:
+def _parse_message(message: object) -> Payload | None:
     if isinstance(message, str):
         return {"data": message, "role": "user"}
     if not isinstance(message, Mapping):
@@ -162,14 +169,14 @@ def _said(message: object) -> Payload | None:
     return {"data": content, "role": role, **({"actor_id": name} if name else {})}
 
 
-def written(payload: Payload) -> Payload:
+def stamp_payload(payload: Payload) -> Payload:
     """Return a payload with the hash of its text and its timestamps."""
     now = datetime.fromtimestamp(unix_ms() / 1000, UTC).isoformat()
     digest = hashlib.md5(str(payload["data"]).encode(), usedforsecurity=False).hexdigest()
     return {**payload, "hash": digest, "created_at": payload.get("created_at") or now, "updated_at": now}
 
 
-def metadata_of(metadata: Payload | None) -> Payload:
+def clean_metadata(metadata: Payload | None) -> Payload:
     """Return metadata without owners and text, so that it can neither reassign a memory nor replace it.
 
     Raises:
@@ -177,10 +184,10 @@ def metadata_of(metadata: Payload | None) -> Payload:
     """
     if not isinstance(metadata, Mapping | None):
         raise ValueError(f"metadata is {metadata!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
-    return {name: value for name, value in (metadata or {}).items() if name not in {*OWNERS, "actor_id", "data"}}
+    return {name: value for name, value in (metadata or {}).items() if name not in {*OWNER_FIELDS, "actor_id", "data"}}
 
 
-def time_of(timestamp: object) -> str:
+def normalize_timestamp(timestamp: object) -> str:
     """Return a time in seconds since 1970, or in ISO 8601, as mem0 shows it.
 
     Raises:
@@ -193,15 +200,15 @@ def time_of(timestamp: object) -> str:
             case datetime():
                 return timestamp.replace(tzinfo=timestamp.tzinfo or UTC).astimezone(UTC).isoformat()
             case date():
-                return time_of(datetime.combine(timestamp, time.min))
+                return normalize_timestamp(datetime.combine(timestamp, time.min))
             case str():
-                return time_of(datetime.fromisoformat(timestamp))
+                return normalize_timestamp(datetime.fromisoformat(timestamp))
             case _:
                 pass
     raise ValueError(f"timestamp is {timestamp!r:.200}; it takes seconds since 1970, or a time in ISO 8601")
 
 
-def day_of(expiration_date: object) -> str | None:
+def normalize_expiration_date(expiration_date: object) -> str | None:
     """Return the last day of a memory, as YYYY-MM-DD.
 
     Raises:
@@ -216,19 +223,19 @@ def day_of(expiration_date: object) -> str | None:
             case date():
                 return expiration_date.isoformat()
             case str():
-                return day_of(datetime.fromisoformat(expiration_date))
+                return normalize_expiration_date(datetime.fromisoformat(expiration_date))
             case _:
                 pass
     raise ValueError(f"expiration_date is {expiration_date!r:.200}; it takes a day such as '2026-05-01'")
 
 
-def item_of(document: DocumentView | DocumentHitView, score: float | None = UNSET) -> Item:
+def to_mem0_item(document: DocumentView | DocumentHitView, score: float | None = UNSET) -> Mem0Item:
     """Return a memory as mem0 returns it; with its score, if one is given."""
     payload = document.value
-    metadata = {name: value for name, value in payload.items() if name not in OWN}
+    metadata = {name: value for name, value in payload.items() if name not in RESERVED_FIELDS}
     label = document.namespace[-1]
     item = {
-        "id": id_of(Place(label, document.key)),
+        "id": format_memory_id(MemoryLocation(label, document.key)),
         "memory": payload.get("data", ""),
         "hash": payload.get("hash"),
         "metadata": metadata or None,
@@ -236,18 +243,18 @@ def item_of(document: DocumentView | DocumentHitView, score: float | None = UNSE
         "created_at": payload.get("created_at"),
         "updated_at": payload.get("updated_at"),
     }
-    return item | {name: payload[name] for name in SHOWN if payload.get(name) is not None}
+    return item | {name: payload[name] for name in TOP_LEVEL_FIELDS if payload.get(name) is not None}
 
 
-def platform_item(item: Item) -> Item:
+def to_platform_item(item: Mem0Item) -> Mem0Item:
     """Return a memory with the fields that only the platform has. Its categories are those in its metadata."""
     metadata = item["metadata"] or {}
     categories = metadata.get("categories") or []
-    app = {APP: metadata[APP]} if APP in metadata else {}
+    app = {APP_ID_FIELD: metadata[APP_ID_FIELD]} if APP_ID_FIELD in metadata else {}
     return {**item, "categories": categories if isinstance(categories, list) else [categories], **app}
 
 
-def change_of(memory_id: str, before: DocumentView | None, after: DocumentView) -> Item:
+def build_history_entry(memory_id: str, before: DocumentView | None, after: DocumentView) -> Mem0Item:
     """Return an entry of a memory's history."""
     return {
         "id": str(uuid5(NAMESPACE_OID, f"{memory_id} {after.index}")),
@@ -263,19 +270,19 @@ def change_of(memory_id: str, before: DocumentView | None, after: DocumentView) 
     }
 
 
-def wanted_of(filters: Payload | None, given: Payload) -> Payload:
+def merge_owner_filters(filters: Payload | None, kwargs: Payload) -> Payload:
     """Merge the owners from keyword arguments into the filters; warn about arguments that have no effect."""
     if not isinstance(filters, Mapping | None):
         raise ValueError(f"filters is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
-    idle = sorted(name for name, value in given.items() if name not in OWNERS and value)
-    if idle:
-        warnings.warn(f"{', '.join(idle)}: this has no effect on engram", stacklevel=4)
-    return {**(filters or {}), **{name: given[name] for name in OWNERS if given.get(name) is not None}}
+    ignored = sorted(name for name, value in kwargs.items() if name not in OWNER_FIELDS and value)
+    if ignored:
+        warnings.warn(f"{', '.join(ignored)}: this has no effect on engram", stacklevel=4)
+    return {**(filters or {}), **{name: kwargs[name] for name in OWNER_FIELDS if kwargs.get(name) is not None}}
 
 
-def limit_of(top_k: int | None, limit: int | None, given: Payload) -> int:
+def resolve_limit(top_k: int | None, limit: int | None, kwargs: Payload) -> int:
     """Return the maximum number of results. mem0 1.x, which takes owners as keyword arguments, has a higher default than 2.x."""
-    default = FOUND_OF_FIRST_VERSION if any(given.get(name) is not None for name in OWNERS) else FOUND
+    default = DEFAULT_LIMIT_V1 if any(kwargs.get(name) is not None for name in OWNER_FIELDS) else DEFAULT_LIMIT
     return next(count for count in (limit, top_k, default) if count is not None)
 
 

@@ -12,18 +12,28 @@ from typing import Any, Final, NamedTuple
 
 from engram_client.clock import unix_ms
 from engram_client.document_batches import field_path
-from engram_client.mem0_documents import APP, OWNERS, Payload, Place, day_of, id_of, label_of, owner_id, time_of
+from engram_client.mem0_documents import (
+    APP_ID_FIELD,
+    OWNER_FIELDS,
+    MemoryLocation,
+    Payload,
+    check_owner_id,
+    encode_user_label,
+    format_memory_id,
+    normalize_expiration_date,
+    normalize_timestamp,
+)
 from engram_client.wire import DocumentHitView
 
-ORDERS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
+ORDER_OPERATORS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lte": operator.le
 }  # fmt: skip
-OPERATORS: Final = ("eq", "ne", *ORDERS, "in", "nin", "contains", "icontains")
+OPERATORS: Final = ("eq", "ne", *ORDER_OPERATORS, "in", "nin", "contains", "icontains")
 NEGATIONS: Final = {"ne": "eq", "nin": "in"}
 
-TIMES: Final = ("created_at", "updated_at", "expiration_date")
+TIME_FIELDS: Final = ("created_at", "updated_at", "expiration_date")
 
-NOT_SET_HERE: Final = {
+PLATFORM_ONLY_FIELDS: Final = {
     "categories": "engram assigns none; `add` takes them as metadata={'categories': [...]}",
     "keywords": "for the text it takes contains or icontains",
     "keywords_search": "use `keywords`, or the query of `search`",
@@ -38,7 +48,7 @@ NODE_COMPARISONS_MAX: Final = 60
 NODE_DEPTH_MAX: Final = 4
 
 
-class Condition(NamedTuple):
+class FilterCondition(NamedTuple):
     """A filter, or a part of one."""
 
     matches: Callable[[DocumentHitView], bool]
@@ -51,74 +61,80 @@ class Condition(NamedTuple):
 class MemoryFilter:
     """A validated mem0 filter."""
 
-    def __init__(self, filters: Payload, *, show_expired: bool, of_platform: bool, deletes: bool = False) -> None:
+    def __init__(self, filters: Payload, *, show_expired: bool, is_platform: bool, is_deletion: bool = False) -> None:
         """`is_platform`: `app_id` counts as an owner. `is_deletion`: reject empty conditions, which would widen the deletion.
 
         Raises:
             ValueError: The filter names no owner, or has a field, operator or value that cannot be checked.
         """
-        self._deletes = deletes
+        self._is_deletion = is_deletion
         self.metadata_fields: set[str] = set()
-        """Those of `NOT_SET_HERE` that the filter needs in the metadata."""
+        """Those of `PLATFORM_ONLY_FIELDS` that the filter needs in the metadata."""
         condition = self._parse(filters, 0)
-        owners = (*OWNERS, APP) if of_platform else OWNERS
-        if not _names_owner(filters, owners):
+        owners = (*OWNER_FIELDS, APP_ID_FIELD) if is_platform else OWNER_FIELDS
+        if not _has_owner(filters, owners):
             raise ValueError(
                 f"filters must contain at least one of: {', '.join(owners)}. Example: filters={{'user_id': 'u1'}}"
             )
-        self.label = next(_labels(filters), None)
+        self.label = next(_required_user_labels(filters), None)
         """The only namespace that can have matches; None: any."""
         self.matches = condition.matches
         self.prefilter = condition.prefilter or {}
         if not show_expired:
             today = datetime.fromtimestamp(unix_ms() / 1000, UTC).date().isoformat()
-            lasts = {"or": [{"eq": {"expiration_date": None}}, {"gte": {"expiration_date": today}}]}
-            self.prefilter = {"and": [self.prefilter, lasts]} if self.prefilter else lasts
+            not_expired = {"or": [{"eq": {"expiration_date": None}}, {"gte": {"expiration_date": today}}]}
+            self.prefilter = {"and": [self.prefilter, not_expired]} if self.prefilter else not_expired
 
-    def _parse(self, filters: object, depth: int) -> Condition:
+    def _parse(self, filters: object, depth: int) -> FilterCondition:
         if not isinstance(filters, Mapping):
             raise ValueError(f"a filter is {filters!r:.200}; it takes a dictionary")  # noqa: TRY004 - as mem0
         if depth:
             self._check_not_empty("a filter", filters)
-        return _all_of([self._entry(name, value, depth) for name, value in filters.items()])
+        return _all_of([self._parse_entry(name, value, depth) for name, value in filters.items()])
 
     def _check_not_empty(self, name: str, value: object) -> None:
-        if self._deletes and not value:
+        if self._is_deletion and not value:
             raise ValueError(f"{name} is {value!r}; a deletion takes no empty condition")
 
-    def _entry(self, name: str, value: Any, depth: int) -> Condition:
+    def _parse_entry(self, name: str, value: Any, depth: int) -> FilterCondition:
         if name in {"AND", "OR", "NOT"}:
-            return self._logical(name, [value] if name == "NOT" and isinstance(value, Mapping) else value, depth)
+            return self._parse_logical(name, [value] if name == "NOT" and isinstance(value, Mapping) else value, depth)
         if name == "metadata":
             self._check_not_empty(name, value)
-            return _all_of([_field(key, each) for key, each in _metadata_entries(value)])
-        if name in (*OWNERS, APP) and self._deletes and value in (None, "", {"eq": None}, {"eq": ""}):
+            return _all_of([_field_condition(key, each) for key, each in _metadata_entries(value)])
+        if (
+            name in (*OWNER_FIELDS, APP_ID_FIELD)
+            and self._is_deletion
+            and value in (None, "", {"eq": None}, {"eq": ""})
+        ):
             raise ValueError(f"{name} is {value!r}; a deletion takes an id")
         if name == "memory_ids":
-            return _all_of([_ids(*each) for each in _comparisons(name, value)])
-        if name in NOT_SET_HERE:
-            return _all_of([self._platform_field(name, *each) for each in _comparisons(name, value)])
-        return _field(name, value)
+            return _all_of([_id_condition(*each) for each in _parse_comparisons(name, value)])
+        if name in PLATFORM_ONLY_FIELDS:
+            return _all_of([self._parse_platform_field(name, *each) for each in _parse_comparisons(name, value)])
+        return _field_condition(name, value)
 
-    def _logical(self, name: str, value: object, depth: int) -> Condition:
+    def _parse_logical(self, name: str, value: object, depth: int) -> FilterCondition:
         if not isinstance(value, list | tuple):
             raise ValueError(f"{name} is {value!r:.200}; it takes a list of filters")  # noqa: TRY004 - as mem0
         self._check_not_empty(name, value)
         parts = [self._parse(part, depth + 1) for part in value]
-        condition = _all_of(parts) if name == "AND" else _any_of(parts) if name == "OR" else _not(_any_of(parts))
-        return condition if depth < NODE_DEPTH_MAX else Condition(condition.matches)
+        condition = _all_of(parts) if name == "AND" else _any_of(parts) if name == "OR" else _negate(_any_of(parts))
+        return condition if depth < NODE_DEPTH_MAX else FilterCondition(condition.matches)
 
-    def _platform_field(self, name: str, comparison: str, value: Any) -> Condition:
+    def _parse_platform_field(self, name: str, comparison: str, value: Any) -> FilterCondition:
         """Return the platform's meaning of a field. Programs may have metadata of the same name, which then counts."""
         if name == "categories" and comparison == "contains" and isinstance(value, str):
             comparison = "icontains"
-        in_metadata = _compare(name, comparison, value)
-        built_in: Condition | None = None
+        in_metadata = _comparison_condition(name, comparison, value)
+        built_in: FilterCondition | None = None
         if name == "timestamp":
             with suppress(ValueError):
-                built_in = _compare("created_at", comparison, value)
-        elif (name == "text" and comparison not in ORDERS) or (name == "keywords" and comparison.endswith("contains")):
-            built_in = _compare("data", comparison, value)
+                built_in = _comparison_condition("created_at", comparison, value)
+        elif (name == "text" and comparison not in ORDER_OPERATORS) or (
+            name == "keywords" and comparison.endswith("contains")
+        ):
+            built_in = _comparison_condition("data", comparison, value)
         if built_in is None:
             self.metadata_fields.add(name)
             return in_metadata
@@ -130,19 +146,19 @@ class MemoryFilter:
         )
 
 
-def _names_owner(filters: Payload, owners: Sequence[str]) -> bool:
+def _has_owner(filters: Payload, owners: Sequence[str]) -> bool:
     parts = [part for name in ("AND", "OR") for part in filters.get(name, ())]
-    return any(filters.get(name) is not None for name in owners) or any(_names_owner(part, owners) for part in parts)
+    return any(filters.get(name) is not None for name in owners) or any(_has_owner(part, owners) for part in parts)
 
 
-def _labels(filters: Payload) -> Iterator[str]:
+def _required_user_labels(filters: Payload) -> Iterator[str]:
     """Yield the namespaces of the users that every match must have."""
     if "user_id" in filters:
-        for comparison, value in _comparisons("user_id", filters["user_id"]):
+        for comparison, value in _parse_comparisons("user_id", filters["user_id"]):
             if comparison == "eq" and value is not None:
-                yield label_of(owner_id("user_id", value))
+                yield encode_user_label(check_owner_id("user_id", value))
     for part in filters.get("AND", ()):
-        yield from _labels(part)
+        yield from _required_user_labels(part)
 
 
 def _metadata_entries(metadata: object) -> Iterator[tuple[str, Any]]:
@@ -160,7 +176,7 @@ def _metadata_entries(metadata: object) -> Iterator[tuple[str, Any]]:
             )
 
 
-def _comparisons(name: str, value: Any) -> list[tuple[str, Any]]:
+def _parse_comparisons(name: str, value: Any) -> list[tuple[str, Any]]:
     """Return the operators and operands of a field's condition."""
     if not isinstance(value, Mapping):
         return [("ne", None) if value == "*" else ("in" if isinstance(value, list | tuple | set) else "eq", value)]
@@ -176,35 +192,39 @@ def _comparisons(name: str, value: Any) -> list[tuple[str, Any]]:
     return list(value.items())
 
 
-def _field(name: str, value: Any) -> Condition:
-    return _all_of([_compare(name, *each) for each in _comparisons(name, value)])
+def _field_condition(name: str, value: Any) -> FilterCondition:
+    return _all_of([_comparison_condition(name, *each) for each in _parse_comparisons(name, value)])
 
 
-def _ids(comparison: str, value: Any) -> Condition:
+def _id_condition(comparison: str, value: Any) -> FilterCondition:
     if comparison in NEGATIONS:
-        return _not(_ids(NEGATIONS[comparison], value))
+        return _negate(_id_condition(NEGATIONS[comparison], value))
     if comparison not in {"eq", "in"}:
         raise ValueError(f"memory_ids has the operator {comparison}; it takes a list of ids, or eq, ne, in or nin")
     ids = {str(each) for each in (value if comparison == "in" else [value])}
-    return Condition(lambda hit: id_of(Place(hit.namespace[-1], hit.key)) in ids)
+    return FilterCondition(lambda hit: format_memory_id(MemoryLocation(hit.namespace[-1], hit.key)) in ids)
 
 
-def _compare(name: str, comparison: str, value: Any) -> Condition:
+def _comparison_condition(name: str, comparison: str, value: Any) -> FilterCondition:
     if comparison == "ne" and value is None:
-        return Condition(lambda hit: hit.value.get(name) is not None, {"ne": {field_path(name): None}}, 1)
+        return FilterCondition(lambda hit: hit.value.get(name) is not None, {"ne": {field_path(name): None}}, 1)
     if comparison in NEGATIONS:
-        return _not(_compare(name, NEGATIONS[comparison], value))
-    if comparison in ORDERS:
-        return _ordered(name, comparison, value)
+        return _negate(_comparison_condition(name, NEGATIONS[comparison], value))
+    if comparison in ORDER_OPERATORS:
+        return _range_condition(name, comparison, value)
     if comparison in {"contains", "icontains"}:
-        return _containing(name, comparison, value)
+        return _contains_condition(name, comparison, value)
     values = list(value) if comparison == "in" else [value]
-    if name in TIMES:
-        return _any_of([_among(name, [None]) if each is None else _at_time(name, each) for each in values])
-    return _among(name, [owner_id(name, each) if name in OWNERS and each is not None else each for each in values])
+    if name in TIME_FIELDS:
+        return _any_of(
+            [_in_condition(name, [None]) if each is None else _time_equals_condition(name, each) for each in values]
+        )
+    return _in_condition(
+        name, [check_owner_id(name, each) if name in OWNER_FIELDS and each is not None else each for each in values]
+    )
 
 
-def _among(name: str, values: Sequence[Any]) -> Condition:
+def _in_condition(name: str, values: Sequence[Any]) -> FilterCondition:
     """Return the condition that a field is one of some values; as in mem0's default store, a list fits if one of its items does."""
     values = [each.isoformat() if isinstance(each, date) else each for each in values]
 
@@ -216,17 +236,17 @@ def _among(name: str, values: Sequence[Any]) -> Condition:
         )
 
     if not values or not all(isinstance(each, str | int | float) for each in values):
-        return Condition(matches)
-    paths = [field_path(name)] if name in OWNERS else [field_path(name), f"{field_path(name)}[*]"]
+        return FilterCondition(matches)
+    paths = [field_path(name)] if name in OWNER_FIELDS else [field_path(name), f"{field_path(name)}[*]"]
     parts = [
-        Condition(matches, {"in": {path: values[start : start + NODE_VALUES_MAX]}}, 1)
+        FilterCondition(matches, {"in": {path: values[start : start + NODE_VALUES_MAX]}}, 1)
         for path in paths
         for start in range(0, len(values), NODE_VALUES_MAX)
     ]
     return _any_of(parts)._replace(matches=matches)
 
 
-def _containing(name: str, comparison: str, value: Any) -> Condition:
+def _contains_condition(name: str, comparison: str, value: Any) -> FilterCondition:
     if not isinstance(value, str if comparison == "icontains" else str | int | float):
         raise ValueError(f"{name} is compared with {value!r:.200}; `{comparison}` takes a text")  # noqa: TRY004 - as mem0
 
@@ -238,30 +258,32 @@ def _containing(name: str, comparison: str, value: Any) -> Condition:
         return (isinstance(stored, list) or (isinstance(stored, str) and isinstance(value, str))) and value in stored
 
     paths = [field_path(name), *([f"{field_path(name)}[*]"] if comparison == "icontains" else [])]
-    return _any_of([Condition(matches, {comparison: {path: value}}, 1) for path in paths])._replace(matches=matches)
+    return _any_of([FilterCondition(matches, {comparison: {path: value}}, 1) for path in paths])._replace(
+        matches=matches
+    )
 
 
-def _ordered(name: str, comparison: str, value: Any) -> Condition:
-    bound = _time_bound(name, value) if name in TIMES else _moment(value)
+def _range_condition(name: str, comparison: str, value: Any) -> FilterCondition:
+    bound = _parse_time_bound(name, value) if name in TIME_FIELDS else _try_parse_time(value)
     if bound is not None:
-        return _time_ordered(name, comparison, bound)
+        return _time_range_condition(name, comparison, bound)
     if isinstance(value, bool) or not isinstance(value, str | int | float):
         raise ValueError(f"{name} is compared with {value!r:.200}; `{comparison}` takes a number, a time or a text")  # noqa: TRY004 - as mem0
 
     def matches(hit: DocumentHitView) -> bool:
         stored = hit.value.get(name)
         is_comparable = isinstance(stored, str) if isinstance(value, str) else type(stored) in {int, float}
-        return is_comparable and ORDERS[comparison](stored, value)
+        return is_comparable and ORDER_OPERATORS[comparison](stored, value)
 
-    return Condition(matches, {comparison: {field_path(name): value}}, 1)
+    return FilterCondition(matches, {comparison: {field_path(name): value}}, 1)
 
 
-def _time_ordered(name: str, comparison: str, bound: datetime) -> Condition:
+def _time_range_condition(name: str, comparison: str, bound: datetime) -> FilterCondition:
     def matches(hit: DocumentHitView) -> bool:
         stored = hit.value.get(name)
         with suppress(ValueError):
-            moment = _time_bound(name, stored) if name in TIMES else _moment(stored)
-            return moment is not None and ORDERS[comparison](moment, bound)
+            moment = _parse_time_bound(name, stored) if name in TIME_FIELDS else _try_parse_time(stored)
+            return moment is not None and ORDER_OPERATORS[comparison](moment, bound)
         return False
 
     # The node compares texts, which may have any offset: it can only leave out what is days away.
@@ -269,66 +291,68 @@ def _time_ordered(name: str, comparison: str, bound: datetime) -> Condition:
     try:
         day = (bound + timedelta(days=days)).date().isoformat()
     except OverflowError:
-        return Condition(matches)
-    return Condition(matches, {"not": {excluded: {field_path(name): day}}}, 1)
+        return FilterCondition(matches)
+    return FilterCondition(matches, {"not": {excluded: {field_path(name): day}}}, 1)
 
 
-def _at_time(name: str, value: Any) -> Condition:
+def _time_equals_condition(name: str, value: Any) -> FilterCondition:
     """Return the condition that a time is this one; a day without a time stands for all of that day, in UTC."""
-    start = _time_bound(name, value)
-    end = _time_ordered(name, "lte", last_moment(value) if name != "expiration_date" else start)
-    return _all_of([_time_ordered(name, "gte", start), end])
+    start = _parse_time_bound(name, value)
+    end = _time_range_condition(name, "lte", parse_end_time(value) if name != "expiration_date" else start)
+    return _all_of([_time_range_condition(name, "gte", start), end])
 
 
-def last_moment(value: object) -> datetime:
+def parse_end_time(value: object) -> datetime:
     """Return a time, or the end of a day that has none.
 
     Raises:
         ValueError: It is neither.
     """
-    moment = _time_bound("the time", value)
+    moment = _parse_time_bound("the time", value)
     is_day = type(value) is date or (isinstance(value, str) and len(value) <= len("2026-05-01"))
     return moment.replace(hour=23, minute=59, second=59, microsecond=999_999) if is_day else moment
 
 
-def _time_bound(name: str, value: object) -> datetime:
+def _parse_time_bound(name: str, value: object) -> datetime:
     try:
         is_day = name == "expiration_date" and isinstance(value, str | date)
-        return datetime.fromisoformat(time_of(day_of(value) if is_day else value))
+        return datetime.fromisoformat(normalize_timestamp(normalize_expiration_date(value) if is_day else value))
     except ValueError:
         raise ValueError(f"{name} is compared with {value!r:.200}; it takes a time in ISO 8601") from None
 
 
-def _moment(value: object) -> datetime | None:
+def _try_parse_time(value: object) -> datetime | None:
     """Parse a metadata value as a time; None if it is not one. Numbers and strings of digits are not treated as times."""
     if isinstance(value, date) or (isinstance(value, str) and value[4:5] == "-"):
         with suppress(ValueError):
-            return datetime.fromisoformat(time_of(value))
+            return datetime.fromisoformat(normalize_timestamp(value))
     return None
 
 
-def _all_of(parts: Sequence[Condition]) -> Condition:
+def _all_of(parts: Sequence[FilterCondition]) -> FilterCondition:
     prefilters: list[Payload] = []
     comparisons = 0
     for part in sorted(parts, key=lambda part: part.comparisons):
         if part.prefilter is not None and comparisons + part.comparisons <= NODE_COMPARISONS_MAX:
             prefilters.append(part.prefilter)
             comparisons += part.comparisons
-    return Condition(lambda hit: all(part.matches(hit) for part in parts), _joined("and", prefilters), comparisons)
+    return FilterCondition(
+        lambda hit: all(part.matches(hit) for part in parts), _join_prefilters("and", prefilters), comparisons
+    )
 
 
-def _any_of(parts: Sequence[Condition]) -> Condition:
-    condition = Condition(lambda hit: any(part.matches(hit) for part in parts))
+def _any_of(parts: Sequence[FilterCondition]) -> FilterCondition:
+    condition = FilterCondition(lambda hit: any(part.matches(hit) for part in parts))
     prefilters = [part.prefilter for part in parts if part.prefilter is not None]
     comparisons = sum(part.comparisons for part in parts)
     if len(prefilters) < len(parts) or comparisons > NODE_COMPARISONS_MAX:
         return condition
-    return Condition(condition.matches, _joined("or", prefilters), comparisons)
+    return FilterCondition(condition.matches, _join_prefilters("or", prefilters), comparisons)
 
 
-def _not(part: Condition) -> Condition:
-    return Condition(lambda hit: not part.matches(hit))
+def _negate(part: FilterCondition) -> FilterCondition:
+    return FilterCondition(lambda hit: not part.matches(hit))
 
 
-def _joined(name: str, prefilters: Sequence[Payload]) -> Payload | None:
+def _join_prefilters(name: str, prefilters: Sequence[Payload]) -> Payload | None:
     return {name: prefilters} if len(prefilters) > 1 else next(iter(prefilters), None)

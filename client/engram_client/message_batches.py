@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
 
 import msgspec
 
-from engram_client.call import encode
+from engram_client.call import encode_json
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.wire import NewMessage, Role
@@ -16,66 +16,66 @@ BATCH_BYTES_MAX: Final = 3 * 1024 * 1024
 
 
 @runtime_checkable
-class Answer(Protocol):
+class SdkMessage(Protocol):
     """A message as OpenAI's and Anthropic's SDKs return it: a Pydantic model."""
 
     def model_dump(self, *, mode: str, exclude_unset: bool) -> dict[str, Any]:
         """Return it as the API sent it."""
 
 
-Drafted = NewMessage | Mapping[str, Any] | tuple[Role, str] | Answer
+MessageInput = NewMessage | Mapping[str, Any] | tuple[Role, str] | SdkMessage
 """A message in any accepted form; a mapping may be a message of a chat API."""
 
 
-class Draft(NamedTuple):
+class PreparedMessage(NamedTuple):
     """A message as it is sent."""
 
     message_id: str
-    is_named_here: bool
+    has_generated_id: bool
     """The client generated the id, so nobody else can have written the message."""
-    data: msgspec.Raw
+    encoded: msgspec.Raw
 
 
-def draft(message: Drafted) -> Draft:
+def prepare_message(message: MessageInput) -> PreparedMessage:
     """Return a message with an id.
 
     Raises:
         InvalidError: `message` has none of the accepted forms.
     """
     match message:
-        case NewMessage(content=Mapping() | Answer() as whole):
+        case NewMessage(content=Mapping() | SdkMessage() as whole):
             raise InvalidError(f"content is {whole!r:.200}; it takes a text. `add_all([...])` takes whole messages")
         case NewMessage() | Mapping():
             pass
-        case Answer():
+        case SdkMessage():
             message = message.model_dump(mode="json", exclude_unset=True)
         case (role, content):
             message = NewMessage(role=role, content=content)
         case _:
             raise InvalidError(f"a message is {message!r:.200}; it takes (role, content), a mapping, or a NewMessage")
-    given = message.id if isinstance(message, NewMessage) else message.get("id")
-    message_id = new_id() if given is None else given
-    if given is None:
+    caller_id = message.id if isinstance(message, NewMessage) else message.get("id")
+    message_id = new_id() if caller_id is None else caller_id
+    if caller_id is None:
         message = (
             msgspec.structs.replace(message, id=message_id)
             if isinstance(message, NewMessage)
             else {**message, "id": message_id}
         )
-    return Draft(message_id, given is None, msgspec.Raw(encode(message)))
+    return PreparedMessage(message_id, caller_id is None, msgspec.Raw(encode_json(message)))
 
 
-def batches(messages: Iterable[Drafted]) -> Iterator[list[Draft]]:
+def batch_messages(messages: Iterable[MessageInput]) -> Iterator[list[PreparedMessage]]:
     """Yield the messages in order, as many at a time as one request may have; one that is too large goes alone.
 
     Raises:
         InvalidError: `messages` is a single message, or not iterable.
     """
-    if isinstance(messages, str | bytes | Mapping | NewMessage | Answer) or not isinstance(messages, Iterable):
+    if isinstance(messages, str | bytes | Mapping | NewMessage | SdkMessage) or not isinstance(messages, Iterable):
         raise InvalidError(f"messages is {messages!r:.200}; it takes a list of them: `add_all([...])`")
-    batch: list[Draft] = []
+    batch: list[PreparedMessage] = []
     size_bytes = 0
-    for each in map(draft, messages):
-        size = memoryview(each.data).nbytes
+    for each in map(prepare_message, messages):
+        size = memoryview(each.encoded).nbytes
         if batch and (len(batch) == BATCH_MESSAGES_MAX or size_bytes + size > BATCH_BYTES_MAX):
             yield batch
             batch, size_bytes = [], 0

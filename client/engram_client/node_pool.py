@@ -10,24 +10,24 @@ from engram_client.errors import InvalidError
 LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 
 
-class Nodes:
+class NodePool:
     """The addresses, and which node to read from and which one leads. Threads may share it: each change is one assignment.
 
     Reads stay with one node, chosen at random at first to balance the load; writes go to the last known leader.
     """
 
-    def __init__(self, urls: Sequence[str], dice: random.Random) -> None:
+    def __init__(self, urls: Sequence[str], rng: random.Random) -> None:
         """Raises InvalidError for an invalid URL, or if there is none."""
-        self.urls = tuple(dict.fromkeys(map(checked, urls)))
+        self.urls = tuple(dict.fromkeys(map(check_node_url, urls)))
         if not self.urls:
             raise InvalidError("url is empty; it takes one address of a node, or several")
-        self._reader = self._leader = dice.choice(self.urls)
-        self._has_answered = False
+        self._read_node = self._leader = rng.choice(self.urls)
+        self._has_responded = False
 
     @property
     def may_be_unstarted(self) -> bool:
         """Whether the only node is on this machine, and has never answered."""
-        return not self._has_answered and len(self.urls) == 1 and urlsplit(self.urls[0]).hostname in LOOPBACK
+        return not self._has_responded and len(self.urls) == 1 and urlsplit(self.urls[0]).hostname in LOOPBACK
 
     def __len__(self) -> int:
         return len(self.urls)
@@ -35,37 +35,37 @@ class Nodes:
     def __contains__(self, url: str) -> bool:
         return url in self.urls
 
-    def first(self, *, is_write: bool) -> str:
+    def first_to_try(self, *, is_write: bool) -> str:
         """Return the node to try first."""
-        return self._leader if is_write else self._reader
+        return self._leader if is_write else self._read_node
 
-    def after(self, url: str) -> Sequence[str]:
+    def fallbacks_after(self, url: str) -> Sequence[str]:
         """Return the others, in the order in which they are asked when `url` has failed."""
         urls = self.urls
         if url not in urls:  # another thread has learned meanwhile that the node moved
             return urls
-        place = urls.index(url)
-        return (*urls[place + 1 :], *urls[:place])
+        position = urls.index(url)
+        return (*urls[position + 1 :], *urls[:position])
 
-    def note(self, url: str, *, is_write: bool) -> None:
+    def record_success(self, url: str, *, is_write: bool) -> None:
         """Remember which node answered."""
-        self._has_answered = True
+        self._has_responded = True
         if is_write:
             self._leader = url
         else:
-            self._reader = url
+            self._read_node = url
 
-    def move(self, url: str) -> None:
+    def replace_urls(self, url: str) -> None:
         """Replace all addresses: the one node that was known has moved to `url`."""
         self.urls = (url,)
-        self._reader = self._leader = url
+        self._read_node = self._leader = url
 
-    def learn(self, urls: Iterable[str]) -> None:
+    def add_urls(self, urls: Iterable[str]) -> None:
         """Add the members that a node listed."""
         self.urls = tuple(dict.fromkeys((*self.urls, *urls)))
 
 
-def checked(url: str) -> str:
+def check_node_url(url: str) -> str:
     """Return the URL of a node without a trailing slash.
 
     Raises:
@@ -77,7 +77,7 @@ def checked(url: str) -> str:
     return url.strip().rstrip("/")
 
 
-def origin(location: str) -> str:
+def url_origin(location: str) -> str:
     """Return the scheme, host and port of a URL."""
     parts = urlsplit(location)
     return f"{parts.scheme}://{parts.netloc}"

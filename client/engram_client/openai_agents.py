@@ -13,16 +13,16 @@ from agents.memory import OpenAIResponsesCompactionSession, await_session_mutati
 from agents.memory.session_settings import SessionSettings, coerce_session_settings, resolve_session_limit
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import refuse_twin
+from engram_client.client_checks import check_client_type
 from engram_client.compacted_history import CompactedHistory
 from engram_client.wire import MessageView
 
-ASIDE: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
+RESERVED_FIELDS: Final = frozenset({"id", "name", "timestamp", "metadata", "data"})
 """Fields of an item that have another meaning for a node. They are stored in `data`, together with the fields that are null."""
 
 ROLES: Final = frozenset({"user", "assistant", "system"})
 
-JS_ITEM: Final = "openai_agents_js"
+JS_ITEM_FIELD: Final = "openai_agents_js"
 """The field in which the TypeScript client stores an item."""
 
 
@@ -43,10 +43,10 @@ class EngramSession:
         session_settings: SessionSettings | dict[str, Any] | None = None,
     ) -> None:
         """`session_settings`: with `limit`, how many items a run is given."""
-        refuse_twin(AsyncEngram, client)
+        check_client_type(AsyncEngram, client)
         self.session_id = session_id
         self.memory = client.session(session_id, user_id=user_id, agent_id=agent_id)
-        self._history = CompactedHistory(self.memory, _item, _message)
+        self._history = CompactedHistory(self.memory, _message_to_item, _item_to_message)
         self._is_compacting = False
         self.session_settings: SessionSettings | None = (
             SessionSettings() if session_settings is None else coerce_session_settings(session_settings)
@@ -62,11 +62,11 @@ class EngramSession:
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Add items, in order; those of one request are written together, all or none."""
         if items:
-            await await_session_mutation(self._add(cast("list[Mapping[str, Any]]", items)))
+            await await_session_mutation(self._append_items(cast("list[Mapping[str, Any]]", items)))
 
     async def pop_item(self) -> TResponseInputItem | None:
         """Erase the newest item and return it. Concurrent calls get different items."""
-        return cast("TResponseInputItem | None", await await_session_mutation(self._pop()))
+        return cast("TResponseInputItem | None", await await_session_mutation(self._pop_newest()))
 
     async def clear_session(self) -> None:
         """Erase all items, also those that compaction took out of the history; pinned facts stay."""
@@ -78,14 +78,14 @@ class EngramSession:
         await self._history.replace(cast("list[Mapping[str, Any]]", items))
         return True
 
-    async def _add(self, items: list[Mapping[str, Any]]) -> None:
+    async def _append_items(self, items: list[Mapping[str, Any]]) -> None:
         if self._is_compacting:  # the history is empty, unless clearing it failed
             await self._history.replace([*(entry.item for entry in await self._history.latest()), *items])
             self._is_compacting = False
         else:
-            await self.memory.add_all(map(_message, items))
+            await self.memory.add_all(map(_item_to_message, items))
 
-    async def _pop(self) -> Mapping[str, Any] | None:
+    async def _pop_newest(self) -> Mapping[str, Any] | None:
         while newest := await self._history.latest(1):
             if await self.memory.forget(newest[0].message_id):
                 return newest[0].item
@@ -105,25 +105,29 @@ def _is_called_by_compaction() -> bool:
     return False
 
 
-def _message(item: Mapping[str, Any]) -> Mapping[str, Any]:
+def _item_to_message(item: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the engram message for an item."""
-    aside = {key: value for key, value in item.items() if key in ASIDE or value is None}
-    sent = {key: value for key, value in item.items() if key not in aside}
+    reserved = {key: value for key, value in item.items() if key in RESERVED_FIELDS or value is None}
+    fields = {key: value for key, value in item.items() if key not in reserved}
     if isinstance(name := item.get("name"), str):
-        sent["name"] = name  # of the tool: contexts say which was called
-    if "role" in sent or str(sent.get("type")).endswith(("_call", "_call_output")) or sent.get("type") == "reasoning":
-        return {**sent, "data": {"aside": aside}}
-    return {**sent, "role": "assistant", "data": {"aside": aside, "has_no_role": True}}
+        fields["name"] = name  # of the tool: contexts say which was called
+    if (
+        "role" in fields
+        or str(fields.get("type")).endswith(("_call", "_call_output"))
+        or fields.get("type") == "reasoning"
+    ):
+        return {**fields, "data": {"aside": reserved}}
+    return {**fields, "role": "assistant", "data": {"aside": reserved, "has_no_role": True}}
 
 
-def _item(message: MessageView) -> Mapping[str, Any] | None:
+def _message_to_item(message: MessageView) -> Mapping[str, Any] | None:
     """Return the item for a message; None if it has none, such as a tool's message that another program wrote."""
-    sent = message.original or {"role": message.role, "content": message.content}
+    fields = message.original or {"role": message.role, "content": message.content}
     if not isinstance(message.data, dict) or "aside" not in message.data:
-        if (item := sent.get(JS_ITEM, {})).get("type") == "compaction":  # it stands for all that came before it
+        if (item := fields.get(JS_ITEM_FIELD, {})).get("type") == "compaction":  # it stands for all that came before it
             return {key: item[key] for key in ("type", "id", "encrypted_content") if key in item}
         plain = {"role": message.role, "content": message.content}
         return plain if message.role in ROLES and message.content else None
     if message.data.get("has_no_role"):
-        sent = {key: value for key, value in sent.items() if key != "role"}
-    return {**sent, **message.data["aside"]}
+        fields = {key: value for key, value in fields.items() if key != "role"}
+    return {**fields, **message.data["aside"]}

@@ -3,27 +3,27 @@
 from collections.abc import Mapping
 
 from engram_client import routes
-from engram_client.call import Call, Value, encode, reader
+from engram_client.call import ApiCall, QueryValue, encode_json, make_json_reader
 from engram_client.wire import Context, SearchResults
 
 Owner = Mapping[str, str]
 """`user_id`, `agent_id` or both."""
 
-_context = reader(Context)
-_results = reader(SearchResults)
+_read_context = make_json_reader(Context)
+_read_search_results = make_json_reader(SearchResults)
 
 
-def owner_of(user_id: str | None, agent_id: str | None) -> Owner:
+def build_owner(user_id: str | None, agent_id: str | None) -> Owner:
     """Return the ids that are not None."""
     return {name: value for name, value in (("user_id", user_id), ("agent_id", agent_id)) if value is not None}
 
 
-def search_of(owner: Owner, asked: Mapping[str, object], as_of: Value) -> Call[SearchResults]:
+def build_owner_search_call(owner: Owner, params: Mapping[str, object], as_of: QueryValue) -> ApiCall[SearchResults]:
     """Return the call that searches all sessions of an owner."""
-    body = encode({**asked, **owner})
-    return Call(route=routes.SEARCH_OF_OWNER, read=_results, query={"as_of": as_of}, body=body)
+    body = encode_json({**params, **owner})
+    return ApiCall(route=routes.SEARCH_OF_OWNER, read_response=_read_search_results, query={"as_of": as_of}, body=body)
 
 
-def context_of(owner: Owner, asked: Mapping[str, Value]) -> Call[Context]:
+def build_owner_context_call(owner: Owner, params: Mapping[str, QueryValue]) -> ApiCall[Context]:
     """Return the call for a context from all sessions of an owner."""
-    return Call(route=routes.GET_CONTEXT_OF_OWNER, read=_context, query={**asked, **owner})
+    return ApiCall(route=routes.GET_CONTEXT_OF_OWNER, read_response=_read_context, query={**params, **owner})

@@ -18,21 +18,21 @@ from pydantic_ai.messages import (
 )
 
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.chat_history import Entry, History, Json, is_plain, to_messages
-from engram_client.client_checks import refuse_twin
+from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
+from engram_client.client_checks import check_client_type
 from engram_client.errors import DeniedError
 from engram_client.wire import Role
 
-KIND: Final = "pydantic_ai"
+FRAMEWORK: Final = "pydantic_ai"
 
 
 async def load(session: AsyncSession, *, latest: int | None = None) -> list[ModelMessage]:
     """Return the messages of a session for `message_history`: all, or the newest, oldest first."""
-    refuse_twin(AsyncSession, session)
-    if latest is not None and all(map(is_plain, messages := await session.latest(latest))):
-        return list(map(_read, History(KIND, messages).entries))
-    entries = History(KIND, await session.messages().all()).entries
-    return list(map(_read, entries if latest is None else entries[-latest:]))
+    check_client_type(AsyncSession, session)
+    if latest is not None and all(map(is_standalone, messages := await session.latest(latest))):
+        return list(map(_decode_entry, ChatHistory(FRAMEWORK, messages).entries))
+    entries = ChatHistory(FRAMEWORK, await session.messages().all()).entries
+    return list(map(_decode_entry, entries if latest is None else entries[-latest:]))
 
 
 async def save(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
@@ -42,33 +42,39 @@ async def save(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
     except DeniedError:  # a key that only writes
         existing = []
     # Messages have timestamps, so equal ones are the same, and not something that was said twice.
-    stored = set(map(_json, existing))
-    await session.add_all(each for message in messages if _json(message) not in stored for each in _write(message))
+    stored = set(map(_dump_json, existing))
+    await session.add_all(
+        each for message in messages if _dump_json(message) not in stored for each in _encode_message(message)
+    )
 
 
 async def replace(session: AsyncSession, messages: Sequence[ModelMessage]) -> None:
     """Make `messages` the history: `result.all_messages()` after a history processor. What is taken out stays searchable."""
-    refuse_twin(AsyncSession, session)
-    await session.add_all(History(KIND, await session.messages().all()).replace(messages, _read, _write))
+    check_client_type(AsyncSession, session)
+    await session.add_all(
+        ChatHistory(FRAMEWORK, await session.messages().all()).plan_replacement(
+            messages, _decode_entry, _encode_message
+        )
+    )
 
 
-def _json(message: ModelMessage) -> bytes:
+def _dump_json(message: ModelMessage) -> bytes:
     data: bytes = ModelMessagesTypeAdapter.dump_json([message])
     return data
 
 
-def _write(message: ModelMessage) -> list[Json]:
+def _encode_message(message: ModelMessage) -> list[Json]:
     [value] = ModelMessagesTypeAdapter.dump_python([message], mode="json")
-    return to_messages(KIND, value, role=_role(message), text="\n".join(_texts(message)))
+    return to_engram_messages(FRAMEWORK, value, role=_infer_role(message), text="\n".join(_extract_texts(message)))
 
 
-def _role(message: ModelMessage) -> Role:
+def _infer_role(message: ModelMessage) -> Role:
     if isinstance(message, ModelResponse):
         return "assistant"
     return "user" if any(isinstance(part, UserPromptPart) for part in message.parts) else "tool"
 
 
-def _texts(message: ModelMessage) -> Iterator[str]:
+def _extract_texts(message: ModelMessage) -> Iterator[str]:
     """Yield the texts, without instructions and thoughts."""
     for part in message.parts:
         if isinstance(part, TextPart):
@@ -80,10 +86,10 @@ def _texts(message: ModelMessage) -> Iterator[str]:
             yield from (piece for piece in pieces if isinstance(piece, str))
 
 
-def _read(entry: Entry) -> ModelMessage:
-    message, kept = entry
-    if kept is not None:
-        return ModelMessagesTypeAdapter.validate_python([kept])[0]
+def _decode_entry(entry: HistoryEntry) -> ModelMessage:
+    message, original = entry
+    if original is not None:
+        return ModelMessagesTypeAdapter.validate_python([original])[0]
     if message.role == "assistant":
         return ModelResponse(parts=[TextPart(message.content)])
     return ModelRequest(parts=[UserPromptPart(message.content)])

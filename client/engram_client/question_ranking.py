@@ -18,7 +18,7 @@ EXTRA_HITS: Final = 30
 """Hits to fetch beyond those that are returned: some will be questions."""
 EXTRA_HITS_MAX: Final = 1000
 
-CHARACTERS_MAX: Final = 4000
+QUESTION_CHARACTERS_MAX: Final = 4000
 """A longer text is taken for a statement: it has more in it than a question."""
 
 STATEMENT_WORDS_MIN: Final = 3
@@ -40,15 +40,15 @@ _CLAUSE_END: Final = re.compile(r"(?<=[.!?;,])\s|(?<=[。؟،、।\n])|(?<=[!?,
 _GREEK: Final = re.compile("[\u0391-\u03c9]")
 
 
-def _phrases(*languages: str) -> frozenset[tuple[str, ...]]:
-    return frozenset(tuple(_words(phrase)) for language in languages for phrase in language.split("|"))
+def _parse_phrases(*languages: str) -> frozenset[tuple[str, ...]]:
+    return frozenset(tuple(_split_words(phrase)) for language in languages for phrase in language.split("|"))
 
 
-def _words(text: str) -> list[str]:
+def _split_words(text: str) -> list[str]:
     return _WORD.findall(text.casefold())
 
 
-_OPENINGS: Final = _phrases(
+_LEADING_QUESTION_WORDS: Final = _parse_phrases(
     "what|whats|which|who|whom|whose|where|when|why|how|any idea|anything",
     "wer|wen|wem|wessen|wo|wann|warum|wieso|weshalb|wie|welche|welcher|welches|welchen|welchem|wogegen|worauf|wofür|womit|wovon"
     "|woran|worüber|wohin|woher|was ist|was sind|was bin|was war|was habe|was hab|was kann|was darf|was mag|was soll|was weißt"
@@ -67,7 +67,7 @@ _OPENINGS: Final = _phrases(
 )
 """Question words of languages that put them first, or after a preposition. Words that often begin a statement, too, are left out."""
 
-_ANYWHERE: Final = _phrases(
+_INLINE_QUESTION_WORDS: Final = _parse_phrases(
     "什么|什麼|哪|谁|誰|怎么|怎麼|多少|是否|是不是|有没有|何|どこ|どれ|どの|どんな|なに|なぜ",
     "뭐|뭐야|뭐지|뭐에|무엇|무엇에|무슨|어디|어디에|어디야|언제|누구|왜|어떤|어떻게",
     "neye|neyi|nedir|nerede|nereye|hangi|nasıl|neden|kaç|mı|mıyım|miyim|muyum|apa|apakah|siapa|kapan|mana|berapa|bagaimana",  # noqa: RUF001
@@ -75,10 +75,10 @@ _ANYWHERE: Final = _phrases(
 )
 """Question words of languages that leave them where the answer would be."""
 
-_ENDINGS: Final = ("吗", "嗎", "すか", "のか", "たか", "んか", "っけ", "니까", "나요", "까요", "인가요", "教えて", "教えてください", "알려줘")  # fmt: skip
+_QUESTION_ENDINGS: Final = ("吗", "嗎", "すか", "のか", "たか", "んか", "っけ", "니까", "나요", "까요", "인가요", "教えて", "教えてください", "알려줘")  # fmt: skip
 """Particles that make a sentence a question or a request, whatever its punctuation."""
 
-_REQUESTS: Final = _phrases(
+_REQUEST_PHRASES: Final = _parse_phrases(
     "tell me|remind me what|remind me which|remind me where|remind me who|remind me of|show me|list my|list all|list the"
     "|i wonder|i forgot what|i forget what|i want to know|i d like to know|i would like to know",
     "sag mir|sage mir|nenne mir|nenn mir|zeig mir|dis-moi|dites-moi|rappelle-moi|dime|recuérdame|diga-me|me diga|dimmi|ricordami"
@@ -91,20 +91,20 @@ _AUXILIARIES: Final = frozenset("am is are was were do does did can could should
 _SUBJECTS: Final = frozenset("i we you he she they it my our there".split())  # noqa: SIM905
 
 
-def has_enough(query: str, hits: Sequence[DocumentHitView], field: str, count: int) -> bool:
+def has_enough_statements(query: str, hits: Sequence[DocumentHitView], field: str, count: int) -> bool:
     """Return whether further hits would not change the best `count`, or are not worth fetching."""
     statements = sum(not is_question(str(hit.value.get(field, "")), query) for hit in hits)
     return statements >= count or len(hits) >= count + EXTRA_HITS_MAX
 
 
-def statements_first(query: str, hits: Sequence[DocumentHitView], field: str) -> list[DocumentHitView]:
+def rank_statements_first(query: str, hits: Sequence[DocumentHitView], field: str) -> list[DocumentHitView]:
     """Return hits with the questions after the statements; `field` has their text. No score is higher than the one before it."""
     ranked: list[DocumentHitView] = []
     questions: list[DocumentHitView] = []
     for hit in hits:
         (questions if is_question(str(hit.value.get(field, "")), query) else ranked).append(hit)
-    query_terms = terms(query)
-    informative = [hit for hit in questions if len(terms(str(hit.value[field])) - query_terms) >= NEW_TERMS_MIN]
+    query_terms = extract_terms(query)
+    informative = [hit for hit in questions if len(extract_terms(str(hit.value[field])) - query_terms) >= NEW_TERMS_MIN]
     if ranked and informative:
         questions.remove(informative[0])
         score = QUESTION_WEIGHT * (informative[0].score or 0)
@@ -118,41 +118,47 @@ def statements_first(query: str, hits: Sequence[DocumentHitView], field: str) ->
 
 def is_question(text: str, query: str) -> bool:
     """Return whether a text is only a question, with respect to the query: "I am vegan, what can I cook?" also states a fact."""
-    if len(text) > CHARACTERS_MAX:
+    if len(text) > QUESTION_CHARACTERS_MAX:
         return False
-    asking: list[str] = []
-    telling: list[str] = []
-    for clause in _clauses(text):
-        (asking if _asks(clause) else telling).append(clause)
-    if not asking:
+    question_clauses: list[str] = []
+    other_clauses: list[str] = []
+    for clause in _split_clauses(text):
+        (question_clauses if _is_question_clause(clause) else other_clauses).append(clause)
+    if not question_clauses:
         # A question in a language that is not listed above is still recognized when it is asked with a question mark.
-        return _words(text) == _words(query[:CHARACTERS_MAX]) and any(map(_asks, _clauses(query[:CHARACTERS_MAX])))
-    statements = " ".join(clause for clause in telling if len(_words(clause)) >= STATEMENT_WORDS_MIN)
-    query_terms = terms(query)
-    return not statements or (query_terms.isdisjoint(terms(statements)) and not query_terms.isdisjoint(terms(text)))
+        return _split_words(text) == _split_words(query[:QUESTION_CHARACTERS_MAX]) and any(
+            map(_is_question_clause, _split_clauses(query[:QUESTION_CHARACTERS_MAX]))
+        )
+    statements = " ".join(clause for clause in other_clauses if len(_split_words(clause)) >= STATEMENT_WORDS_MIN)
+    query_terms = extract_terms(query)
+    return not statements or (
+        query_terms.isdisjoint(extract_terms(statements)) and not query_terms.isdisjoint(extract_terms(text))
+    )
 
 
-def terms(text: str) -> set[str]:
+def extract_terms(text: str) -> set[str]:
     """Return the beginnings of the longer words of a text, so that inflected forms match, and its characters of scripts without spaces."""
-    words = _words(unicodedata.normalize("NFKC", text[:CHARACTERS_MAX]))
+    words = _split_words(unicodedata.normalize("NFKC", text[:QUESTION_CHARACTERS_MAX]))
     longer = (word for word in words if len(word) >= STEM_LETTERS or word >= "\u0e01")
-    return {word[:STEM_LETTERS] for word in longer if (word,) not in _OPENINGS}
+    return {word[:STEM_LETTERS] for word in longer if (word,) not in _LEADING_QUESTION_WORDS}
 
 
-def _clauses(text: str) -> Iterator[str]:
+def _split_clauses(text: str) -> Iterator[str]:
     for clause in _CLAUSE_END.split(unicodedata.normalize("NFKC", text)):
         if _WORD.search(clause):
             yield clause.strip()
 
 
-def _asks(clause: str) -> bool:
-    words = _words(clause)
+def _is_question_clause(clause: str) -> bool:
+    words = _split_words(clause)
     end = clause.rstrip("\"')]»”’*_ ")  # noqa: RUF001
     if not _QUESTION_MARKS.isdisjoint(clause[0] + clause[_last_word_start(clause) :]):
         return True
     if end.endswith(";") and _GREEK.search(end):
         return True
-    if end.rstrip("".join(_FULL_STOPS)).endswith(_ENDINGS) or _has(words, _REQUESTS, range(2)):
+    if end.rstrip("".join(_FULL_STOPS)).endswith(_QUESTION_ENDINGS) or _has_phrase_at(
+        words, _REQUEST_PHRASES, range(2)
+    ):
         return True
     first, second, *_ = (*words, "")
     if first in _ENGLISH_QUESTION_WORDS and second in _SUBJECTS:
@@ -163,8 +169,8 @@ def _asks(clause: str) -> bool:
     starts = range(1 if first in _SUBJECTS else 2)
     return (
         (is_inverted and first not in _SUBJECTS)
-        or _has(words, _OPENINGS, starts)
-        or _has(words, _ANYWHERE, range(len(words)))
+        or _has_phrase_at(words, _LEADING_QUESTION_WORDS, starts)
+        or _has_phrase_at(words, _INLINE_QUESTION_WORDS, range(len(words)))
     )
 
 
@@ -173,6 +179,6 @@ def _last_word_start(clause: str) -> int:
     return max(match.start() for match in _WORD.finditer(clause))
 
 
-def _has(words: Sequence[str], phrases: frozenset[tuple[str, ...]], starts: range) -> bool:
+def _has_phrase_at(words: Sequence[str], phrases: frozenset[tuple[str, ...]], starts: range) -> bool:
     """Return whether one of the phrases, of up to six words or characters, begins at one of the positions."""
     return any(tuple(words[start : start + length]) in phrases for start in starts for length in range(1, 7))

@@ -9,51 +9,53 @@ from typing import Any, Final
 
 import httpx2
 
-from engram_client.call import Call
+from engram_client.call import ApiCall
 from engram_client.errors import EngramError, OutcomeUnknownError, UnavailableError
-from engram_client.node_pool import Nodes
-from engram_client.responses import error_of, problem_of
+from engram_client.node_pool import NodePool
+from engram_client.responses import error_from_response, parse_problem
 
-WAIT_S: Final = 0.05
-WAIT_S_MAX: Final = 2.0
+BACKOFF_S: Final = 0.05
+BACKOFF_S_MAX: Final = 2.0
 """The first backoff, and the longest: each is twice the one before, less a random jitter of up to a quarter."""
 
-PATIENCE_S: Final = 10.0
-PATIENCE_S_OF_SEVERAL: Final = 3.0
+ATTEMPT_TIMEOUT_S: Final = 10.0
+CLUSTER_ATTEMPT_TIMEOUT_S: Final = 3.0
 """Timeout of the first attempt, for a single node and for one of several: its machine may be down, or hang. Doubled after each attempt
 without an answer, because some requests take long."""
 
-BYTES_A_S: Final = 250_000
+SLOW_NODE_BYTES_PER_S: Final = 250_000
 """Throughput of a slow node: the timeout grows with the size of the body, whose texts are tokenized and embedded."""
 
 CONNECT_S_MAX: Final = 2.0
 """Connect timeout: a machine that is up accepts a connection at once."""
 
-REFUSED: Final = "Connection refused"
-START: Final = "start a node with `engram serve`"
-UNSTARTED: Final = f"nothing listens there; {START}"
+REFUSED_REASON: Final = "Connection refused"
+START_HINT: Final = "start a node with `engram serve`"
+UNSTARTED_REASON: Final = f"nothing listens there; {START_HINT}"
 
 START_S_MAX: Final = 5.0
 """How long a node on this machine may take to begin to listen; after that it counts as not started."""
 
-_AGAIN: Final = frozenset({408, 429, 502, 503, 504})
-_UNSETTLED: Final = frozenset({502, 504})
+_RETRYABLE_STATUSES: Final = frozenset({408, 429, 502, 503, 504})
+_OUTCOME_UNKNOWN_STATUSES: Final = frozenset({502, 504})
 """Statuses after which the outcome is unknown: the node may have processed the request."""
 
-_LASTING: Final = frozenset({"not_clustered"})
+_PERMANENT_CODES: Final = frozenset({"not_clustered"})
 """Codes of 503 responses that are permanent, so that a retry is useless."""
 
-_OWN_PACE: Final = frozenset({"no_leader", "not_ready"})
+_IGNORE_RETRY_AFTER_CODES: Final = frozenset({"no_leader", "not_ready"})
 """Codes for which `Retry-After` is ignored: it has whole seconds, and these states usually end sooner."""
 
 
-class Trial:
+class RetryState:
     """The retry state of one call, from its first attempt to its result or error."""
 
-    def __init__(self, call: Call[Any], nodes: Nodes, *, now_s: float, timeout_s: float, dice: random.Random) -> None:
-        self.node = nodes.first(is_write=call.route.is_write)
+    def __init__(
+        self, call: ApiCall[Any], nodes: NodePool, *, now_s: float, timeout_s: float, rng: random.Random
+    ) -> None:
+        self.node = nodes.first_to_try(is_write=call.route.is_write)
         """The node to try now."""
-        self.may_be_done = False
+        self.may_have_applied = False
         """An attempt may have taken effect although its answer was lost."""
         self.is_unstarted = nodes.may_be_unstarted
         """The only node is on this machine, and has never answered any call."""
@@ -61,40 +63,45 @@ class Trial:
         self._nodes = nodes
         self._timeout_s = timeout_s
         self._deadline_s = now_s + timeout_s
-        self._starts_until_s = now_s + START_S_MAX
-        self._dice = dice
-        self._patience_s = PATIENCE_S_OF_SEVERAL if len(nodes) > 1 else PATIENCE_S
-        self._patience_s += len(call.body or b"") / BYTES_A_S
-        self._wait_s = WAIT_S
-        self._told_to_wait_s = 0.0
-        self._asked: set[str] = set()
-        self._words: dict[str, str] = {}
-        self._latest: EngramError | None = None
+        self._startup_deadline_s = now_s + START_S_MAX
+        self._rng = rng
+        self._attempt_timeout_s = CLUSTER_ATTEMPT_TIMEOUT_S if len(nodes) > 1 else ATTEMPT_TIMEOUT_S
+        self._attempt_timeout_s += len(call.body or b"") / SLOW_NODE_BYTES_PER_S
+        self._backoff_s = BACKOFF_S
+        self._retry_after_s = 0.0
+        self._tried_nodes: set[str] = set()
+        self._failures_by_node: dict[str, str] = {}
+        self._last_error: EngramError | None = None
 
-    def patience(self, now_s: float) -> httpx2.Timeout:
+    def attempt_timeout(self, now_s: float) -> httpx2.Timeout:
         """Return the timeouts of the next attempt."""
-        left_s = max(0.001, self._deadline_s - now_s)
-        silent_s = min(left_s, self._patience_s) if self._call.is_repeatable else left_s
+        remaining_s = max(0.001, self._deadline_s - now_s)
+        io_timeout_s = min(remaining_s, self._attempt_timeout_s) if self._call.is_repeatable else remaining_s
         return httpx2.Timeout(
-            connect=min(left_s, CONNECT_S_MAX), read=self._call.silence_s or silent_s, write=silent_s, pool=left_s
+            connect=min(remaining_s, CONNECT_S_MAX),
+            read=self._call.read_timeout_s or io_timeout_s,
+            write=io_timeout_s,
+            pool=remaining_s,
         )
 
-    def word_of(self, node: str) -> str:
+    def last_failure(self, node: str) -> str:
         """Return why the last attempt on a node failed."""
-        return self._words[node]
+        return self._failures_by_node[node]
 
-    def miss(self, now_s: float) -> float:
+    def on_connection_refused(self, now_s: float) -> float:
         """Record that `node` refused the connection; return how long to wait before the next attempt.
 
         Raises:
             UnavailableError: The timeout has passed; for a node on this machine that has never answered, it is `START_S_MAX`.
         """
-        wait_s = self.lose(UNSTARTED if self.is_unstarted else REFUSED, was_sent=False, now_s=now_s)
-        if self.is_unstarted and now_s + wait_s >= self._starts_until_s:
-            raise UnavailableError(f"nothing listens at {self.node}; {START}")
+        wait_s = self.on_no_response(
+            UNSTARTED_REASON if self.is_unstarted else REFUSED_REASON, was_sent=False, now_s=now_s
+        )
+        if self.is_unstarted and now_s + wait_s >= self._startup_deadline_s:
+            raise UnavailableError(f"nothing listens at {self.node}; {START_HINT}")
         return wait_s
 
-    def lose(self, reason: str, *, was_sent: bool, now_s: float) -> float:
+    def on_no_response(self, reason: str, *, was_sent: bool, now_s: float) -> float:
         """Record that no answer came, and choose the next `node`; return how long to wait before it is tried.
 
         Raises:
@@ -102,70 +109,78 @@ class Trial:
             OutcomeUnknownError: The same, or the call must not be repeated; it may have been written.
         """
         self.is_unstarted &= not was_sent
-        earlier = self._words.get(self.node, reason)
+        earlier = self._failures_by_node.get(self.node, reason)
         if now_s >= self._deadline_s and earlier != reason:
             # The last attempt has only the time that is left, maybe a millisecond: the one before it tells the cause.
-            self._words[self.node] = f"{earlier}, and then {reason}"
+            self._failures_by_node[self.node] = f"{earlier}, and then {reason}"
         else:
-            self._words[self.node], self._latest = reason, None
-        self._patience_s *= 2
-        return self._go_on(now_s, is_unsettled=was_sent)
+            self._failures_by_node[self.node], self._last_error = reason, None
+        self._attempt_timeout_s *= 2
+        return self._schedule_next_attempt(now_s, is_outcome_unknown=was_sent)
 
-    def refuse(self, response: httpx2.Response, now_s: float) -> float:
+    def on_error_response(self, response: httpx2.Response, now_s: float) -> float:
         """Record an error response, and choose the next `node`; return how long to wait before it is tried.
 
         Raises:
             EngramError: The error is permanent, or the timeout has passed.
         """
         self.is_unstarted = False
-        error = error_of(response)
-        if response.status_code not in _AGAIN or error.code in _LASTING:
+        error = error_from_response(response)
+        if response.status_code not in _RETRYABLE_STATUSES or error.code in _PERMANENT_CODES:
             raise error
-        problem = problem_of(response)
-        self._words[self.node] = f"{response.status_code} {problem.detail if problem else response.reason_phrase}"
-        self._latest = error
-        if error.code not in _OWN_PACE:
-            said = response.headers.get("Retry-After", "")
-            self._told_to_wait_s = max(self._told_to_wait_s, float(said) if said.isdecimal() else 0.0)
-        return self._go_on(now_s, is_unsettled=response.status_code in _UNSETTLED)
+        problem = parse_problem(response)
+        self._failures_by_node[self.node] = (
+            f"{response.status_code} {problem.detail if problem else response.reason_phrase}"
+        )
+        self._last_error = error
+        if error.code not in _IGNORE_RETRY_AFTER_CODES:
+            retry_after = response.headers.get("Retry-After", "")
+            self._retry_after_s = max(self._retry_after_s, float(retry_after) if retry_after.isdecimal() else 0.0)
+        return self._schedule_next_attempt(now_s, is_outcome_unknown=response.status_code in _OUTCOME_UNKNOWN_STATUSES)
 
-    def redirect(self, leader: str, now_s: float) -> float:
+    def on_redirect(self, leader: str, now_s: float) -> float:
         """Follow a redirect to the leader, which becomes `node`; return how long to wait before it is tried.
 
         Raises:
             UnavailableError: The timeout has passed.
             OutcomeUnknownError: The same, and it may have been written.
         """
-        self._words[self.node] = f"says that {leader} leads"
-        if leader in self._asked or leader == self.node:  # it was asked just now, and did not lead or did not answer
-            return self._go_on(now_s, is_unsettled=False)
-        self._asked.add(self.node)
+        self._failures_by_node[self.node] = f"says that {leader} leads"
+        if (
+            leader in self._tried_nodes or leader == self.node
+        ):  # it was asked just now, and did not lead or did not answer
+            return self._schedule_next_attempt(now_s, is_outcome_unknown=False)
+        self._tried_nodes.add(self.node)
         self.node = leader
         return 0.0
 
-    def _go_on(self, now_s: float, *, is_unsettled: bool) -> float:
-        self.may_be_done |= is_unsettled
-        if is_unsettled and not self._call.is_repeatable:
-            raise self._failure("its outcome is unknown")
-        self._asked.add(self.node)
-        others = self._nodes.after(self.node)
-        following = next((url for url in others if url not in self._asked), None)
-        if following is not None and now_s < self._deadline_s:
-            self.node = following
+    def _schedule_next_attempt(self, now_s: float, *, is_outcome_unknown: bool) -> float:
+        self.may_have_applied |= is_outcome_unknown
+        if is_outcome_unknown and not self._call.is_repeatable:
+            raise self._build_final_error("its outcome is unknown")
+        self._tried_nodes.add(self.node)
+        others = self._nodes.fallbacks_after(self.node)
+        next_node = next((url for url in others if url not in self._tried_nodes), None)
+        if next_node is not None and now_s < self._deadline_s:
+            self.node = next_node
             return 0.0
-        wait_s = max(self._told_to_wait_s, self._wait_s * self._dice.uniform(0.75, 1))
+        wait_s = max(self._retry_after_s, self._backoff_s * self._rng.uniform(0.75, 1))
         if now_s + wait_s >= self._deadline_s:
-            raise self._failure(f"no node took it within {self._timeout_s:g} s")
-        self._wait_s, self._told_to_wait_s = min(WAIT_S_MAX, 2 * self._wait_s), 0.0
-        self._asked.clear()
+            raise self._build_final_error(f"no node took it within {self._timeout_s:g} s")
+        self._backoff_s, self._retry_after_s = min(BACKOFF_S_MAX, 2 * self._backoff_s), 0.0
+        self._tried_nodes.clear()
         self.node = others[0] if others else self.node
         return wait_s
 
-    def _failure(self, what: str) -> EngramError:
-        detail = f"{what}: {'; '.join(f'{node}: {word}' for node, word in self._words.items())}"
+    def _build_final_error(self, summary: str) -> EngramError:
+        detail = f"{summary}: {'; '.join(f'{node}: {failure}' for node, failure in self._failures_by_node.items())}"
         code, status, request_id = (
-            ("", 0, "") if self._latest is None else (self._latest.code, self._latest.status, self._latest.request_id)
+            ("", 0, "")
+            if self._last_error is None
+            else (self._last_error.code, self._last_error.status, self._last_error.request_id)
         )
-        if self.may_be_done and (self._call.route.is_write or not self._call.is_repeatable):
-            return OutcomeUnknownError(detail, ids=self._call.written, code=code, status=status, request_id=request_id)
+        if self.may_have_applied and (self._call.route.is_write or not self._call.is_repeatable):
+            return OutcomeUnknownError(
+                detail, ids=self._call.written_ids, code=code, status=status, request_id=request_id
+            )
         return UnavailableError(detail, code=code, status=status, request_id=request_id)

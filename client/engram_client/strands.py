@@ -8,16 +8,16 @@ from typing import Any, Final
 from strands.memory import AddMessagesContext, ExtractionConfig, MemoryEntry, MemoryStore, SearchOptions
 from strands.types.content import Message
 
-from engram_client.client_checks import refuse_twin
-from engram_client.document_batches import PAGE, checked
+from engram_client.client_checks import check_client_type
+from engram_client.document_batches import SEARCH_LIMIT_MAX, check_results
 from engram_client.errors import ConflictError, DeniedError
 from engram_client.long_texts import document_texts, fit_query
-from engram_client.question_ranking import EXTRA_HITS, has_enough, statements_first, terms
-from engram_client.synchronous.documents import LARGE_PAGE, Documents
+from engram_client.question_ranking import EXTRA_HITS, extract_terms, has_enough_statements, rank_statements_first
+from engram_client.synchronous.documents import SAFE_PAGE_SIZE, Documents
 from engram_client.wire import DocumentHitView, DocumentView
 
-FOUND: Final = 10
-INDEXED: Final = ["text"]
+DEFAULT_RESULTS_MAX: Final = 10
+INDEXED_FIELDS: Final = ["text"]
 
 MIN_SCORE: Final = 0.3
 """Most unrelated documents score less. The framework puts every result into the model's prompt."""
@@ -48,7 +48,7 @@ class EngramMemoryStore(MemoryStore):
         With `extraction=True` what is said is stored every few turns, without a call of a model. A search leaves out what
         scores less than `min_score`; 0 keeps everything.
         """
-        refuse_twin(Documents, documents)
+        check_client_type(Documents, documents)
         self.name = name
         self.description = description
         self.max_search_results = max_search_results
@@ -61,8 +61,8 @@ class EngramMemoryStore(MemoryStore):
         """Return the memories that are related to a question, statements first; `score` in their metadata is between 0 and 1."""
         if not query.strip():
             return []
-        most = (options or {}).get("max_search_results") or self.max_search_results or FOUND
-        hits = await asyncio.to_thread(self._search, fit_query(query), most)
+        limit = (options or {}).get("max_search_results") or self.max_search_results or DEFAULT_RESULTS_MAX
+        hits = await asyncio.to_thread(self._search, fit_query(query), limit)
         return [
             MemoryEntry(
                 content=str(hit.value.get("text", "")),
@@ -73,45 +73,54 @@ class EngramMemoryStore(MemoryStore):
 
     async def add(self, content: str, metadata: Mapping[str, Any] | None = None) -> None:
         """Store a memory. If the text is there already, the metadata is added to what it has."""
-        await asyncio.to_thread(self._write, [(content, metadata or {})])
+        await asyncio.to_thread(self._store_memories, [(content, metadata or {})])
 
     async def add_messages(self, messages: Sequence[Message], context: AddMessagesContext | None = None) -> None:  # noqa: ARG002 - required by the base class
         """Store the texts of messages, word for word."""
-        await asyncio.to_thread(self._write, [(text, {"role": role}) for role, text in _said(messages)])
+        await asyncio.to_thread(
+            self._store_memories, [(text, {"role": role}) for role, text in _extract_texts(messages)]
+        )
 
     def _search(self, query: str, count: int) -> list[DocumentHitView]:
-        query_terms, least = terms(query), SHARED_WORD_SHARE * self._min_score
+        query_terms, shared_word_min_score = extract_terms(query), SHARED_WORD_SHARE * self._min_score
         hits: list[DocumentHitView] = []
-        offset, size = 0, min(count + EXTRA_HITS, PAGE)
+        offset, size = 0, min(count + EXTRA_HITS, SEARCH_LIMIT_MAX)
         while True:
             page = self._documents.search(query, top_k=size, offset=offset).results
             for hit in page:
-                shares_word = not query_terms.isdisjoint(terms(str(hit.value.get("text", ""))))
-                if (hit.score or 0) >= (least if shares_word else self._min_score):
+                shares_word = not query_terms.isdisjoint(extract_terms(str(hit.value.get("text", ""))))
+                if (hit.score or 0) >= (shared_word_min_score if shares_word else self._min_score):
                     hits.append(hit)
-            if len(page) < size or (page[-1].score or 0) < least or has_enough(query, hits, "text", count):
-                return statements_first(query, hits, "text")[:count]
-            offset, size = offset + size, min(4 * size, PAGE)
+            if (
+                len(page) < size
+                or (page[-1].score or 0) < shared_word_min_score
+                or has_enough_statements(query, hits, "text", count)
+            ):
+                return rank_statements_first(query, hits, "text")[:count]
+            offset, size = offset + size, min(4 * size, SEARCH_LIMIT_MAX)
 
-    def _write(self, memories: Sequence[tuple[str, Mapping[str, Any]]]) -> None:
+    def _store_memories(self, memories: Sequence[tuple[str, Mapping[str, Any]]]) -> None:
         values: dict[str, dict[str, Any]] = {}
         for text, metadata in memories:
             for number, piece in enumerate(document_texts({"text": text, "metadata": metadata}, "text")):
-                values[_key(text) + (f"-{number}" if number else "")] = {"text": piece, "metadata": metadata}
+                values[_document_key(text) + (f"-{number}" if number else "")] = {"text": piece, "metadata": metadata}
         keys = list(values)
-        for start in range(0, len(keys), LARGE_PAGE):  # so that what is there fits into one answer
-            while not self._merge({key: values[key] for key in keys[start : start + LARGE_PAGE]}):
+        for start in range(0, len(keys), SAFE_PAGE_SIZE):  # so that what is there fits into one answer
+            while not self._try_merge({key: values[key] for key in keys[start : start + SAFE_PAGE_SIZE]}):
                 pass
 
-    def _merge(self, values: Mapping[str, Mapping[str, Any]]) -> bool:
+    def _try_merge(self, values: Mapping[str, Mapping[str, Any]]) -> bool:
         """Write documents, merging them into those with the same text; return False if one was changed concurrently."""
         try:
-            results = checked(self._documents.batch([{"get": {"key": key}} for key in values]))
-            writes = [_merged(key, values[key], result.document) for key, result in zip(values, results, strict=True)]
+            results = check_results(self._documents.batch([{"get": {"key": key}} for key in values]))
+            writes = [
+                _build_merged_put(key, values[key], result.document)
+                for key, result in zip(values, results, strict=True)
+            ]
         except DeniedError:  # a key that only writes
             writes = [{"key": key, "value": value} for key, value in values.items()]
         try:
-            checked(self._documents.batch([{"put": {**write, "index": INDEXED}} for write in writes]))
+            check_results(self._documents.batch([{"put": {**write, "index": INDEXED_FIELDS}} for write in writes]))
         except ConflictError as error:
             if error.code != "document_changed":
                 raise
@@ -119,19 +128,19 @@ class EngramMemoryStore(MemoryStore):
         return True
 
 
-def _merged(key: str, value: Mapping[str, Any], existing: DocumentView | None) -> dict[str, Any]:
+def _build_merged_put(key: str, value: Mapping[str, Any], existing: DocumentView | None) -> dict[str, Any]:
     if existing is None:
         return {"key": key, "value": value, "if_index": 0}
     metadata = {**(existing.value.get("metadata") or {}), **value["metadata"]}
     return {"key": key, "value": {**value, "metadata": metadata}, "if_index": existing.index}
 
 
-def _said(messages: Sequence[Message]) -> Iterator[tuple[str, str]]:
+def _extract_texts(messages: Sequence[Message]) -> Iterator[tuple[str, str]]:
     for message in messages:
         text = "\n".join(part["text"] for part in message["content"] if "text" in part)
         if text.strip():
             yield message["role"], text
 
 
-def _key(text: str) -> str:
+def _document_key(text: str) -> str:
     return sha256(text.encode()).hexdigest()[:32]

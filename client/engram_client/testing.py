@@ -19,18 +19,18 @@ from engram_client.synchronous.session import Session
 def engram_node() -> Iterator[str]:
     """The URL of a node that runs for the whole test run; its data is deleted at the end."""
     node = LocalNode(None, {})
-    yield node.open("")
+    yield node.ensure_started("")
     node.close()
 
 
 @pytest.fixture
 def engram(engram_node: str, request: pytest.FixtureRequest) -> Iterator[Engram]:
     """A client whose sessions are isolated from those of other tests, even if their ids are equal."""
-    with _EngramOfTest(engram_node, f"{request.node.name[:100]}/") as client:
+    with _PrefixedEngram(engram_node, f"{request.node.name[:100]}/") as client:
         yield client
 
 
-class _EngramOfTest(Engram):
+class _PrefixedEngram(Engram):
     """Puts a prefix before every session id."""
 
     def __init__(self, url: str, prefix: str) -> None:
@@ -64,7 +64,7 @@ class Faulty(httpx2.BaseTransport, httpx2.AsyncBaseTransport):
     def handle_request(self, request: httpx2.Request) -> httpx2.Response:
         """Send a request, or fail."""
         assert isinstance(self._transport, httpx2.BaseTransport), "an asynchronous one is for AsyncClient"
-        fault = self._next(request)
+        fault = self._next_fault(request)
         if isinstance(fault, int):
             return httpx2.Response(fault)
         response = self._transport.handle_request(request)
@@ -76,7 +76,7 @@ class Faulty(httpx2.BaseTransport, httpx2.AsyncBaseTransport):
     async def handle_async_request(self, request: httpx2.Request) -> httpx2.Response:
         """Send a request, or fail."""
         assert isinstance(self._transport, httpx2.AsyncBaseTransport), "a synchronous one is for Client"
-        fault = self._next(request)
+        fault = self._next_fault(request)
         if isinstance(fault, int):
             return httpx2.Response(fault)
         response = await self._transport.handle_async_request(request)
@@ -95,7 +95,7 @@ class Faulty(httpx2.BaseTransport, httpx2.AsyncBaseTransport):
         if isinstance(self._transport, httpx2.AsyncBaseTransport):
             await self._transport.aclose()
 
-    def _next(self, request: httpx2.Request) -> Fault:
+    def _next_fault(self, request: httpx2.Request) -> Fault:
         """Return the fault for the next request; raise a `ConnectError` if the request is to be lost."""
         self.sent.append(request)
         fault = next(self._plan, None)

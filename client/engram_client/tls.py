@@ -9,25 +9,25 @@ import httpx2
 
 from engram_client.errors import InvalidError
 
-UNTRUSTED: Final = "CERTIFICATE_VERIFY_FAILED"
+VERIFY_FAILED_MARKER: Final = "CERTIFICATE_VERIFY_FAILED"
 """In the text of an error: OpenSSL does not accept the other end's certificate."""
 
 Verify = ssl.SSLContext | str | Path | bool
 """As in httpx and requests: a context, the file or folder of the authorities to trust, or whether to verify certificates at all."""
 
 
-def trusted(verify: Verify | None) -> ssl.SSLContext:
+def build_ssl_context(verify: Verify | None) -> ssl.SSLContext:
     """Return the context for `verify`; None: the authorities in the file that ENGRAM_CA_FILE names, else those of this machine.
 
     Raises:
         InvalidError: There are no certificates.
     """
-    wanted = verify if verify is not None else os.environ.get("ENGRAM_CA_FILE") or True
-    if isinstance(wanted, ssl.SSLContext):
-        return wanted
-    if isinstance(wanted, bool):
-        return httpx2.create_ssl_context(verify=wanted)
-    path = Path(wanted)
+    trust = verify if verify is not None else os.environ.get("ENGRAM_CA_FILE") or True
+    if isinstance(trust, ssl.SSLContext):
+        return trust
+    if isinstance(trust, bool):
+        return httpx2.create_ssl_context(verify=trust)
+    path = Path(trust)
     try:
         if path.is_dir():
             return ssl.create_default_context(capath=path)

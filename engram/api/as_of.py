@@ -1,33 +1,33 @@
 """Resolves a moment (a log index or a time), as given in `as_of`, `from` or `to`, to a log index."""
 
 from engram.api.http.times import parse_time
-from engram.api.http.validation_errors import shown
-from engram.api.memory.memory import IndexAt
-from engram.api.query_params import check_moment, is_index
+from engram.api.http.validation_errors import quote_text
+from engram.api.memory.memory import TimeToIndex
+from engram.api.query_params import check_moment, is_log_index
 from engram.api.request_context import RequestContext
 from engram.errors import InvalidError
 
 
-async def index_of(call: RequestContext, name: str, moment: str) -> int:
+async def resolve_moment(context: RequestContext, name: str, moment: str) -> int:
     """Return the log index that a moment stands for.
 
     Raises:
         InvalidError: It is not applied here yet, or this node cannot look back.
     """
-    index_at = call.memory.index_at
+    index_at = context.memory.index_at
     if index_at is None:
-        raise InvalidError(f"{name} is {shown(moment)}; this node answers as of one log index only")
-    return await index_among(index_at, call.applied_index, name, moment)
+        raise InvalidError(f"{name} is {quote_text(moment)}; this node answers as of one log index only")
+    return await resolve_moment_up_to(index_at, context.applied_index, name, moment)
 
 
-async def index_among(index_at: IndexAt, applied_index: int, name: str, moment: str) -> int:
+async def resolve_moment_up_to(index_at: TimeToIndex, applied_index: int, name: str, moment: str) -> int:
     """Return the log index, up to the applied one, that a moment stands for.
 
     Raises:
         InvalidError: It is malformed, or not applied yet.
     """
     check_moment(name, moment)
-    if not is_index(moment):
+    if not is_log_index(moment):
         return await index_at(parse_time(name, moment))
     if int(moment) > applied_index:
         raise InvalidError(

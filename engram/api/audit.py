@@ -22,10 +22,10 @@ from engram.disk.files import append, remove
 from engram.errors import StorageError
 from engram.util.clock import Clock
 
-FOLDER: Final = "audit"
-DAYS: Final = 90
-WRITE_S: Final = 1.0
-LINES_MAX: Final = 100_000
+AUDIT_FOLDER: Final = "audit"
+RETENTION_DAYS: Final = 90
+FLUSH_INTERVAL_S: Final = 1.0
+BUFFERED_LINES_MAX: Final = 100_000
 """Lines that are buffered while the disk cannot be written; more are dropped."""
 
 _log = logging.getLogger(__name__)
@@ -51,73 +51,73 @@ class AuditLine(msgspec.Struct, frozen=True):
 _encode = msgspec.json.Encoder().encode
 
 
-class Audit:
+class AuditLog:
     """Writes the audit files into a folder."""
 
     def __init__(self, folder: Path, clock: Clock) -> None:
         self._folder = folder
         self._clock = clock
-        self._waiting: defaultdict[date, list[bytes]] = defaultdict(list)
-        self._count = 0
-        self._lost = 0
-        self._trouble = ""
-        self._tidied: date | None = None
+        self._buffered_by_day: defaultdict[date, list[bytes]] = defaultdict(list)
+        self._buffered_count = 0
+        self._dropped_count = 0
+        self._last_error = ""
+        self._cleaned_on: date | None = None
 
-    def note(
+    def record_read(
         self, access: Access | None, route: str, session: int | None, status: int, index: int, request_id: str
     ) -> None:
         """Buffer a read, which is written a second later; `access` is None where it is not known who asked."""
-        if self._count >= LINES_MAX:
-            self._lost += 1
+        if self._buffered_count >= BUFFERED_LINES_MAX:
+            self._dropped_count += 1
             return
         at_ms = self._clock.now_ms()
-        by, tenant = (None, None) if access is None else (access.by, access.tenant)
-        line = AuditLine(format_time(at_ms), by, tenant, route, session, status, index, request_id)
-        self._waiting[_day(at_ms)].append(_encode(line))
-        self._count += 1
+        key_id, tenant = (None, None) if access is None else (access.key_id, access.tenant)
+        line = AuditLine(format_time(at_ms), key_id, tenant, route, session, status, index, request_id)
+        self._buffered_by_day[_utc_date(at_ms)].append(_encode(line))
+        self._buffered_count += 1
 
     async def run(self) -> None:
         """Flush the buffer periodically until cancelled, and once more at the end."""
         try:
             while True:
-                await asyncio.sleep(WRITE_S)
-                await self._write()
+                await asyncio.sleep(FLUSH_INTERVAL_S)
+                await self._flush()
         finally:
-            await self._write()
+            await self._flush()
 
-    async def _write(self) -> None:
-        today = _day(self._clock.now_ms())
-        trouble = ""
+    async def _flush(self) -> None:
+        today = _utc_date(self._clock.now_ms())
+        error_text = ""
         try:
-            if self._tidied != today:
-                await asyncio.to_thread(_tidy, self._folder, today)
-                self._tidied = today
-            for day in sorted(self._waiting):
-                lines = self._waiting.pop(day)
+            if self._cleaned_on != today:
+                await asyncio.to_thread(_remove_expired_files, self._folder, today)
+                self._cleaned_on = today
+            for day in sorted(self._buffered_by_day):
+                lines = self._buffered_by_day.pop(day)
                 try:
                     await asyncio.to_thread(append, self._folder / f"{day}.jsonl", b"\n".join([*lines, b""]))
                 except StorageError:
-                    self._waiting[day][:0] = lines
+                    self._buffered_by_day[day][:0] = lines
                     raise
-                self._count -= len(lines)
+                self._buffered_count -= len(lines)
         except (StorageError, OSError) as error:
-            trouble = str(error)
-        if trouble and trouble != self._trouble:
-            _log.error("the audit of reads cannot be written: %s", trouble)
-        self._trouble = trouble
-        if self._lost:
-            _log.error("reads are missing in the audit: it could not be written", extra={"reads": self._lost})
-            self._lost = 0
+            error_text = str(error)
+        if error_text and error_text != self._last_error:
+            _log.error("the audit of reads cannot be written: %s", error_text)
+        self._last_error = error_text
+        if self._dropped_count:
+            _log.error("reads are missing in the audit: it could not be written", extra={"reads": self._dropped_count})
+            self._dropped_count = 0
 
 
-def _day(at_ms: int) -> date:
+def _utc_date(at_ms: int) -> date:
     return datetime.fromtimestamp(at_ms / 1000, UTC).date()
 
 
-def _tidy(folder: Path, today: date) -> None:
+def _remove_expired_files(folder: Path, today: date) -> None:
     """Create the folder, and remove files that are older than DAYS."""
     folder.mkdir(parents=True, exist_ok=True)
-    first = f"{today - timedelta(days=DAYS)}.jsonl"
+    oldest_name = f"{today - timedelta(days=RETENTION_DAYS)}.jsonl"
     for path in folder.glob("????-??-??.jsonl"):
-        if path.name < first:
+        if path.name < oldest_name:
             remove(path)

@@ -16,35 +16,35 @@ from typing import Final, NamedTuple
 
 from engram.errors import OverloadedError
 
-AT_WORK_MAX: Final = 64
+ACTIVE_REQUESTS_MAX: Final = 64
 """Requests processed at a time in one process: more would only wait for one another, in an order that is not fair."""
 
-LONG_MAX: Final = 1
+LONG_REQUESTS_MAX: Final = 1
 """How many of these may have a text longer than a turn, which keeps the interpreter busy. With four at a time, short requests waited
 four times as long, and the long ones finished no sooner."""
 
-COMING_MAX: Final = 4
+UPLOADS_PER_TENANT_MAX: Final = 4
 """Long bodies of a tenant that are being read, or wait in memory for their turn: enough that the next is ready when one is done."""
 
-SHORT_BYTES: Final = 64 * 1024
+SHORT_BODY_BYTES: Final = 64 * 1024
 """A body is read up to this size without waiting for a slot."""
 
-COMING_S: Final = 0.25
+UPLOAD_SLOT_TIMEOUT_S: Final = 0.25
 """A body that is not complete after this time loses its slot, so that slow clients do not block others."""
 
-WAITING_MAX: Final = 256
+QUEUED_PER_TENANT_MAX: Final = 256
 """Requests of one tenant that wait."""
 
-WAIT_S: Final = 2.0
-LONG_WAIT_S: Final = 10.0
+QUEUE_TIMEOUT_S: Final = 2.0
+LONG_QUEUE_TIMEOUT_S: Final = 10.0
 """How long requests wait for a slot. A batch of 2 MiB takes a good part of a second, so a queue of them needs longer."""
 
-RESTS: Final = 8
-REST_S_MAX: Final = 2.0
+COOLDOWN_FACTOR: Final = 8
+COOLDOWN_S_MAX: Final = 2.0
 """The cooldown after a long text: a multiple of the time that it took, up to a maximum. Without cooldowns, a long text would
 always be in progress, and compete with the requests of other tenants for the interpreter, the log and the disk."""
 
-ALONE_S: Final = 1.0
+SOLE_TENANT_AFTER_S: Final = 1.0
 """A tenant is alone, and has no cooldown, when no other one has sent a request for this long."""
 
 TURN_BYTES: Final = 16 * 1024
@@ -61,200 +61,202 @@ class QueueRejectedError(OverloadedError):
         self.reason = reason
 
 
-class _Waiting(NamedTuple):
-    place: asyncio.Future[None]
+class _Waiter(NamedTuple):
+    granted: asyncio.Future[None]
     turns: int
     """How many turns its text is worth."""
 
 
-class _Line:
+class _TenantQueue:
     """The queue of one tenant."""
 
     def __init__(self, tenant: str) -> None:
         self.tenant = tenant
-        self.waiting: deque[_Waiting] = deque()
+        self.waiters: deque[_Waiter] = deque()
 
 
-class Slots:
+class SlotPool:
     """A fixed number of slots, and each tenant's queue for them."""
 
-    def __init__(self, count: int, wait_s: float) -> None:
-        self.taken = 0
-        self._count = count
-        self._wait_s = wait_s
-        self._lines: dict[str, _Line] = {}
-        self._order: list[tuple[int, int, _Line]] = []
+    def __init__(self, capacity: int, wait_s: float) -> None:
+        self.in_use = 0
+        self._capacity = capacity
+        self._timeout_s = wait_s
+        self._queues: dict[str, _TenantQueue] = {}
+        self._schedule: list[tuple[int, int, _TenantQueue]] = []
         """A heap of all queues by their next turn. An empty one stays until then, as its tenant may have turns to skip."""
-        self._turn = 0
-        self._numbers = itertools.count()
-        self._rested_s: dict[str, float] = {}
+        self._current_turn = 0
+        self._sequence = itertools.count()
+        self._cooldown_until_s: dict[str, float] = {}
         """By tenant: when its cooldown ends, or has ended."""
 
-    def take(self, tenant: str = "") -> bool:
+    def try_acquire(self, tenant: str = "") -> bool:
         """Take a slot; return False if none is free, or the tenant is in its cooldown. `release` frees it."""
-        if self.taken >= self._count or self._rest_s(tenant) > 0:
+        if self.in_use >= self._capacity or self._remaining_cooldown_s(tenant) > 0:
             return False
-        self.taken += 1
+        self.in_use += 1
         return True
 
-    async def wait(self, tenant: str, size_bytes: int) -> None:
+    async def acquire(self, tenant: str, size_bytes: int) -> None:
         """Take a slot when the tenant's turn comes.
 
         Raises:
             QueueRejectedError: The wait timed out, or too many requests of the tenant are queued already.
         """
-        line = self._line_of(tenant)
-        if len(line.waiting) >= WAITING_MAX:
-            raise QueueRejectedError(f"{WAITING_MAX} requests of the tenant are queued already, the limit", "full")
+        queue = self._get_or_create_queue(tenant)
+        if len(queue.waiters) >= QUEUED_PER_TENANT_MAX:
+            raise QueueRejectedError(
+                f"{QUEUED_PER_TENANT_MAX} requests of the tenant are queued already, the limit", "full"
+            )
         loop = asyncio.get_running_loop()
-        waiting = _Waiting(loop.create_future(), 1 + size_bytes // TURN_BYTES)
-        line.waiting.append(waiting)
-        deadline = loop.call_later(self._wait_s, self._give_up, line, waiting)
-        if self.taken < self._count:
-            self._give()
+        waiter = _Waiter(loop.create_future(), 1 + size_bytes // TURN_BYTES)
+        queue.waiters.append(waiter)
+        deadline = loop.call_later(self._timeout_s, self._time_out_waiter, queue, waiter)
+        if self.in_use < self._capacity:
+            self._grant_free_slots()
         try:
-            await waiting.place
+            await waiter.granted
         except asyncio.CancelledError:
-            if waiting.place.cancelled():
+            if waiter.granted.cancelled():
                 with suppress(ValueError):  # it is no longer in the queue
-                    line.waiting.remove(waiting)
-            elif waiting.place.exception() is None:  # its turn had just come
-                self.leave()
+                    queue.waiters.remove(waiter)
+            elif waiter.granted.exception() is None:  # its turn had just come
+                self.release()
             raise
         finally:
             deadline.cancel()
 
-    def leave(self, tenant: str = "", rest_s: float = 0.0) -> None:
+    def release(self, tenant: str = "", cooldown_s: float = 0.0) -> None:
         """Release a slot, and start the next request. `tenant` gets no other slot for `cooldown_s`."""
-        if rest_s > 0:
-            self._rested_s[tenant] = asyncio.get_running_loop().time() + rest_s
-        self.taken -= 1
-        self._give()
+        if cooldown_s > 0:
+            self._cooldown_until_s[tenant] = asyncio.get_running_loop().time() + cooldown_s
+        self.in_use -= 1
+        self._grant_free_slots()
 
-    def _give(self) -> None:
+    def _grant_free_slots(self) -> None:
         """Give the free slots to the next requests."""
-        resting: list[tuple[int, int, _Line]] = []
-        while self._order and self.taken < self._count:
-            turn, _, line = self._order[0]
-            if line.waiting and self._rest_s(line.tenant) > 0:
-                resting.append(heapq.heappop(self._order))
-            elif not self._give_first(turn, line):
-                heapq.heappop(self._order)
-                del self._lines[line.tenant]
-        for entry in resting:
-            heapq.heappush(self._order, entry)
-        if resting:
-            rest_s = min(self._rest_s(line.tenant) for _, _, line in resting)
-            asyncio.get_running_loop().call_later(rest_s, self._give)
+        cooling_down: list[tuple[int, int, _TenantQueue]] = []
+        while self._schedule and self.in_use < self._capacity:
+            turn, _, queue = self._schedule[0]
+            if queue.waiters and self._remaining_cooldown_s(queue.tenant) > 0:
+                cooling_down.append(heapq.heappop(self._schedule))
+            elif not self._grant_to_first_waiter(turn, queue):
+                heapq.heappop(self._schedule)
+                del self._queues[queue.tenant]
+        for entry in cooling_down:
+            heapq.heappush(self._schedule, entry)
+        if cooling_down:
+            cooldown_s = min(self._remaining_cooldown_s(queue.tenant) for _, _, queue in cooling_down)
+            asyncio.get_running_loop().call_later(cooldown_s, self._grant_free_slots)
 
-    def _give_first(self, turn: int, line: _Line) -> bool:
+    def _grant_to_first_waiter(self, turn: int, queue: _TenantQueue) -> bool:
         """Give a slot to the first request in a queue; return whether there was one."""
-        self._turn = turn
-        while line.waiting:
-            place, turns = line.waiting.popleft()
-            if not place.done():  # else its client has gone
-                heapq.heapreplace(self._order, (turn + turns, next(self._numbers), line))
-                self.taken += 1
-                place.set_result(None)
+        self._current_turn = turn
+        while queue.waiters:
+            granted, turns = queue.waiters.popleft()
+            if not granted.done():  # else its client has gone
+                heapq.heapreplace(self._schedule, (turn + turns, next(self._sequence), queue))
+                self.in_use += 1
+                granted.set_result(None)
                 return True
         return False
 
-    def _rest_s(self, tenant: str) -> float:
+    def _remaining_cooldown_s(self, tenant: str) -> float:
         """Return the rest of a tenant's cooldown; 0 or less if it has none."""
-        if not self._rested_s or (until_s := self._rested_s.get(tenant)) is None:
+        if not self._cooldown_until_s or (until_s := self._cooldown_until_s.get(tenant)) is None:
             return 0.0
-        rest_s = until_s - asyncio.get_running_loop().time()
-        if rest_s <= 0:
-            del self._rested_s[tenant]
-        return rest_s
+        cooldown_s = until_s - asyncio.get_running_loop().time()
+        if cooldown_s <= 0:
+            del self._cooldown_until_s[tenant]
+        return cooldown_s
 
-    def _line_of(self, tenant: str) -> _Line:
-        line = self._lines.get(tenant)
-        if line is None:
-            line = self._lines[tenant] = _Line(tenant)
-            heapq.heappush(self._order, (self._turn, next(self._numbers), line))
-        return line
+    def _get_or_create_queue(self, tenant: str) -> _TenantQueue:
+        queue = self._queues.get(tenant)
+        if queue is None:
+            queue = self._queues[tenant] = _TenantQueue(tenant)
+            heapq.heappush(self._schedule, (self._current_turn, next(self._sequence), queue))
+        return queue
 
-    def _give_up(self, line: _Line, waiting: _Waiting) -> None:
-        if not waiting.place.done():
-            line.waiting.remove(waiting)
-            waiting.place.set_exception(
-                QueueRejectedError(f"the request was queued for {self._wait_s:g} s, the limit", "late")
+    def _time_out_waiter(self, queue: _TenantQueue, waiter: _Waiter) -> None:
+        if not waiter.granted.done():
+            queue.waiters.remove(waiter)
+            waiter.granted.set_exception(
+                QueueRejectedError(f"the request was queued for {self._timeout_s:g} s, the limit", "late")
             )
 
 
 class FairQueue:
     """The slots of a process: for short texts, for long ones, and for long bodies that are being read."""
 
-    def __init__(self, *, wait_s: float = WAIT_S, long_wait_s: float = LONG_WAIT_S) -> None:
-        self.short = Slots(AT_WORK_MAX - LONG_MAX, wait_s)
-        self.long = Slots(LONG_MAX, long_wait_s)
-        self._coming: dict[str, Slots] = {}
+    def __init__(self, *, wait_s: float = QUEUE_TIMEOUT_S, long_wait_s: float = LONG_QUEUE_TIMEOUT_S) -> None:
+        self.short_slots = SlotPool(ACTIVE_REQUESTS_MAX - LONG_REQUESTS_MAX, wait_s)
+        self.long_slots = SlotPool(LONG_REQUESTS_MAX, long_wait_s)
+        self._upload_slots: dict[str, SlotPool] = {}
         self._long_wait_s = long_wait_s
-        self.begun = 0
+        self.request_count = 0
         """How many requests have asked for a slot."""
-        self._latest = ""
+        self._last_tenant = ""
         """The tenant of the latest request."""
-        self._others_s = -inf
+        self._tenant_changed_s = -inf
         """When requests last changed from one tenant to another; -inf: never."""
 
-    def note(self, tenant: str) -> None:
+    def count_request(self, tenant: str) -> None:
         """Count a request of `tenant`."""
-        self.begun += 1
-        if tenant != self._latest:
-            self._others_s = asyncio.get_running_loop().time() if self._latest else -inf
-            self._latest = tenant
+        self.request_count += 1
+        if tenant != self._last_tenant:
+            self._tenant_changed_s = asyncio.get_running_loop().time() if self._last_tenant else -inf
+            self._last_tenant = tenant
 
-    def places_for(self, size_bytes: int) -> Slots:
+    def slots_for_size(self, size_bytes: int) -> SlotPool:
         """Return the slots for texts of that size."""
-        return self.short if size_bytes <= TURN_BYTES else self.long
+        return self.short_slots if size_bytes <= TURN_BYTES else self.long_slots
 
-    def coming(self, tenant: str) -> Slots:
+    def upload_slots(self, tenant: str) -> SlotPool:
         """Return the slots for long bodies of `tenant` that are being read or queued. Not shared, as a tenant may be in its cooldown."""
-        if tenant not in self._coming:
-            self._coming[tenant] = Slots(COMING_MAX, self._long_wait_s)
-        return self._coming[tenant]
+        if tenant not in self._upload_slots:
+            self._upload_slots[tenant] = SlotPool(UPLOADS_PER_TENANT_MAX, self._long_wait_s)
+        return self._upload_slots[tenant]
 
-    def leave(self, places: Slots, tenant: str, began_s: float) -> None:
+    def release(self, slots: SlotPool, tenant: str, acquired_s: float) -> None:
         """Release a slot that the tenant has held since `acquired_s`."""
-        if places is not self.long:
-            places.leave()
+        if slots is not self.long_slots:
+            slots.release()
             return
         now_s = asyncio.get_running_loop().time()
-        is_alone = tenant == self._latest and now_s - self._others_s > ALONE_S
-        places.leave(tenant, 0.0 if is_alone else min(RESTS * (now_s - began_s), REST_S_MAX))
+        is_alone = tenant == self._last_tenant and now_s - self._tenant_changed_s > SOLE_TENANT_AFTER_S
+        slots.release(tenant, 0.0 if is_alone else min(COOLDOWN_FACTOR * (now_s - acquired_s), COOLDOWN_S_MAX))
 
     @property
-    def at_work(self) -> int:
+    def active_requests(self) -> int:
         """How many requests have a slot."""
-        return self.short.taken + self.long.taken
+        return self.short_slots.in_use + self.long_slots.in_use
 
 
 class UploadSlot:
     """The slot of a long body, from when the rest of it is read until its text is prepared."""
 
-    def __init__(self, turns: FairQueue, tenant: str) -> None:
-        self._turns = turns
+    def __init__(self, fair_queue: FairQueue, tenant: str) -> None:
+        self._fair_queue = fair_queue
         self._tenant = tenant
-        self._patience: asyncio.TimerHandle | None = None
-        self._has_place = False
+        self._timeout_handle: asyncio.TimerHandle | None = None
+        self._is_acquired = False
 
-    async def begin(self, size_bytes: int) -> None:
+    async def acquire(self, size_bytes: int) -> None:
         """Wait until the rest of the body may be read; raises like `SlotPool.acquire`."""
-        places = self._turns.coming(self._tenant)
-        if not places.take():
-            await places.wait(self._tenant, size_bytes)
-        self._has_place = True
-        self._patience = asyncio.get_running_loop().call_later(COMING_S, self.end)
+        slots = self._fair_queue.upload_slots(self._tenant)
+        if not slots.try_acquire():
+            await slots.acquire(self._tenant, size_bytes)
+        self._is_acquired = True
+        self._timeout_handle = asyncio.get_running_loop().call_later(UPLOAD_SLOT_TIMEOUT_S, self.release)
 
-    def arrived(self) -> None:
+    def cancel_timeout(self) -> None:
         """Note that the body is complete: it keeps its slot, however long it waits for its turn."""
-        if self._patience is not None:
-            self._patience.cancel()
+        if self._timeout_handle is not None:
+            self._timeout_handle.cancel()
 
-    def end(self) -> None:
+    def release(self) -> None:
         """Release the slot, so that another body is read."""
-        self.arrived()
-        if self._has_place:
-            self._has_place = False
-            self._turns.coming(self._tenant).leave()
+        self.cancel_timeout()
+        if self._is_acquired:
+            self._is_acquired = False
+            self._fair_queue.upload_slots(self._tenant).release()

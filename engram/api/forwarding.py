@@ -11,21 +11,21 @@ import aiohttp
 import msgspec
 from aiohttp import web
 
-from engram.api.http.bodies import read_bytes
-from engram.api.http.responses import REQUEST_ID, Relayed
+from engram.api.http.bodies import read_body_bytes
+from engram.api.http.responses import REQUEST_ID_HEADER, RelayedReply
 from engram.errors import TimedOutError
 from engram.log.cluster import Cluster
 
-FORWARDED = "Engram-Forwarded"
+FORWARDED_HEADER = "Engram-Forwarded"
 """Header of a forwarded request; it is not forwarded again."""
 
-ANSWER_S = 60.0
+LEADER_TIMEOUT_S = 60.0
 """Deadline of the leader: a change of the membership waits for other nodes."""
 
-WHOLE_BYTES_MAX = 512 * 1024
+UNCHUNKED_BYTES_MAX = 512 * 1024
 """A longer body is sent in pieces, between which others are served."""
 
-_OF_CONNECTION = frozenset(
+_HOP_BY_HOP_HEADERS = frozenset(
     {
         "connection",
         "content-length",
@@ -39,7 +39,7 @@ _OF_CONNECTION = frozenset(
         "transfer-encoding",
     }
 )
-_OF_PAGE = ("access-control-", "origin", "referer", "sec-")
+_BROWSER_HEADER_PREFIXES = ("access-control-", "origin", "referer", "sec-")
 """The first node has checked these already."""
 
 Headers = Sequence[tuple[str, str]]
@@ -64,34 +64,34 @@ class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_asked = msgspec.msgpack.Decoder(ForwardedRequest)
-_answered = msgspec.msgpack.Decoder(ForwardedResponse)
+_request_decoder = msgspec.msgpack.Decoder(ForwardedRequest)
+_response_decoder = msgspec.msgpack.Decoder(ForwardedResponse)
 
 
-async def forward(
+async def forward_request(
     cluster: Cluster, request: web.BaseRequest, target: str, request_id: str, deadline_s: float
-) -> Relayed:
+) -> RelayedReply:
     """Return what the leader answers to `request`, whose path and query are `target`.
 
     Raises:
         NoLeaderError: No leader accepts it; nothing was written.
         TimedOutError: It did not answer.
     """
-    headers = end_to_end(request.headers, request_id)
-    return await pass_on(
-        cluster, ForwardedRequest(request.method, target, headers, await read_bytes(request, deadline_s))
+    headers = build_forwarded_headers(request.headers, request_id)
+    return await send_to_leader(
+        cluster, ForwardedRequest(request.method, target, headers, await read_body_bytes(request, deadline_s))
     )
 
 
-async def pass_on(cluster: Cluster, asked: ForwardedRequest) -> Relayed:
+async def send_to_leader(cluster: Cluster, request: ForwardedRequest) -> RelayedReply:
     """Send a request to the leader and return its response; raises like `forward_request`."""
-    answer = _answered.decode(await cluster.ask_leader(_encoder.encode(asked), ANSWER_S))
-    if not answer.status:
+    response = _response_decoder.decode(await cluster.forward_to_leader(_encoder.encode(request), LEADER_TIMEOUT_S))
+    if not response.status:
         raise TimedOutError("the request was forwarded to the leader, which did not answer")
-    return Relayed(answer.status, answer.reason, dict(answer.headers), answer.body)
+    return RelayedReply(response.status, response.reason, dict(response.headers), response.body)
 
 
-class LocalHttp:
+class ForwardedRequestHandler:
     """Handles requests that other nodes forward, by sending them to this node at `url`."""
 
     def __init__(self, url: str) -> None:
@@ -99,34 +99,34 @@ class LocalHttp:
 
     async def __call__(self, data: bytes) -> bytes:
         """Return the encoded response to an encoded request."""
-        timeout = aiohttp.ClientTimeout(total=ANSWER_S)
+        timeout = aiohttp.ClientTimeout(total=LEADER_TIMEOUT_S)
         try:
-            asked = _asked.decode(data)
-            url = self._url + asked.target
-            body = BytesIO(asked.body) if len(asked.body) > WHOLE_BYTES_MAX else asked.body
+            request = _request_decoder.decode(data)
+            url = self._url + request.target
+            body = BytesIO(request.body) if len(request.body) > UNCHUNKED_BYTES_MAX else request.body
             async with (
                 aiohttp.ClientSession(timeout=timeout, auto_decompress=False) as client,
                 client.request(
-                    asked.method, url, headers=dict(asked.headers), data=body, allow_redirects=False
-                ) as answer,
+                    request.method, url, headers=dict(request.headers), data=body, allow_redirects=False
+                ) as response,
             ):
-                headers = _lasting(answer.headers)
+                headers = _end_to_end_headers(response.headers)
                 return _encoder.encode(
-                    ForwardedResponse(answer.status, answer.reason or "", headers, await answer.read())
+                    ForwardedResponse(response.status, response.reason or "", headers, await response.read())
                 )
         except (msgspec.MsgspecError, aiohttp.ClientError, OSError, ValueError):
             return _encoder.encode(ForwardedResponse())
 
 
-def end_to_end(headers: Mapping[str, str], request_id: str) -> Headers:
+def build_forwarded_headers(headers: Mapping[str, str], request_id: str) -> Headers:
     """Return the headers of a forwarded request, with the one that marks it as forwarded."""
-    return [*_lasting(headers), (FORWARDED, "1"), (REQUEST_ID, request_id)]
+    return [*_end_to_end_headers(headers), (FORWARDED_HEADER, "1"), (REQUEST_ID_HEADER, request_id)]
 
 
-def _lasting(headers: Mapping[str, str]) -> Headers:
+def _end_to_end_headers(headers: Mapping[str, str]) -> Headers:
     """Return the end-to-end headers, without those of browsers."""
     return [
         (str(name), value)
         for name, value in headers.items()
-        if name.lower() not in _OF_CONNECTION and not name.lower().startswith(_OF_PAGE)
+        if name.lower() not in _HOP_BY_HOP_HEADERS and not name.lower().startswith(_BROWSER_HEADER_PREFIXES)
     ]

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from engram.api.audit import Audit
+from engram.api.audit import AuditLog
 from engram.api.auth.authenticator import Authenticator
 from engram.api.auth.origin_guard import OriginGuard
 from engram.api.fair_queue import FairQueue
@@ -18,21 +18,21 @@ from engram.projections.maintenance.digests import Digests
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker
-from engram.workers.embedding.reembed_requests import ReembedRequests
+from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
-WAIT_S = 5.0
+REQUEST_WAIT_S = 5.0
 """How long a request waits for an index to be applied or an erasure to be done, before it answers with an error."""
 
 
-class Applied(Protocol):
+class AppliedIndexWaiter(Protocol):
     """Waits for entries to be applied: the projector, or an earlier state of memory, which gets no new ones."""
 
     @property
-    def due_index(self) -> int:
+    def catch_up_index(self) -> int:
         """The entry that a read should wait for briefly; 0: none."""
 
     async def catch_up(self) -> None:
-        """Wait briefly for the entry at `due_index`."""
+        """Wait briefly for the entry at `catch_up_index`."""
 
     async def wait_applied(self, index: int, timeout_s: float) -> None:
         """Return when reads here see the entry at `index`.
@@ -42,11 +42,11 @@ class Applied(Protocol):
         """
 
 
-LEADER = "leader"
+LEADER_DEPENDENCY = "leader"
 """The dependency that only other nodes can provide."""
 
 
-class Dependency(NamedTuple):
+class DependencyStatus(NamedTuple):
     """The state of something that the node depends on."""
 
     name: str
@@ -60,34 +60,34 @@ class Dependency(NamedTuple):
 class HandlerServices:
     """The services of a node that handlers may use directly."""
 
-    applied: Applied
+    applied: AppliedIndexWaiter
     ingest: Ingest
     clock: Clock
     metrics: Metrics
     new_id: Callable[[], str]
-    readiness: Callable[[], Awaitable[Sequence[Dependency]]]
+    readiness: Callable[[], Awaitable[Sequence[DependencyStatus]]]
     version: str
     cluster: Cluster | None = None
     """None: the node runs standalone."""
     digests: Callable[[], Digests | None] = lambda: None
     """The latest digests of the read models; None before the first."""
-    upkeep: MaintenanceRunner | None = None
+    maintenance: MaintenanceRunner | None = None
     """None: nothing is verified or rebuilt here."""
-    reembeds: ReembedRequests | None = None
+    reembed_requests: ReembedRequestHandler | None = None
     """None: nothing is embedded here."""
-    consolidates: ConsolidationWorker | None = None
+    consolidation_worker: ConsolidationWorker | None = None
     """None: nothing is summarized here."""
-    read_only: str | None = None
+    read_only_reason: str | None = None
     """Why nothing can be written here; None: it can."""
-    audit: Audit | None = None
+    audit: AuditLog | None = None
     """None: reads are not audited."""
     tracer: Tracer | None = None
     """None: no traces are made."""
-    guard: OriginGuard = field(default_factory=OriginGuard)
-    entrance: Authenticator = field(default_factory=Authenticator)
-    turns: FairQueue = field(default_factory=FairQueue)
+    origin_guard: OriginGuard = field(default_factory=OriginGuard)
+    authenticator: Authenticator = field(default_factory=Authenticator)
+    fair_queue: FairQueue = field(default_factory=FairQueue)
     streams: OpenStreams = field(default_factory=OpenStreams)
     floor_index: int = 0
     """The commit index when the node started. Until it is applied, reads would lack acknowledged writes."""
-    wait_s: float = WAIT_S
+    wait_s: float = REQUEST_WAIT_S
     body_deadline_s: float = BODY_DEADLINE_S

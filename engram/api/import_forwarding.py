@@ -9,25 +9,25 @@ import msgspec
 from aiohttp import web
 
 from engram import __version__
-from engram.api.forwarding import ForwardedRequest, end_to_end, pass_on
-from engram.api.handlers.imports import Imported, body_parts, refused
-from engram.api.http.responses import Relayed
+from engram.api.forwarding import ForwardedRequest, build_forwarded_headers, send_to_leader
+from engram.api.handlers.imports import Imported, stream_body, to_import_error
+from engram.api.http.responses import RelayedReply
 from engram.api.http.router import split_target
 from engram.errors import CorruptionError, ImportStoppedError, NoLeaderError, TimedOutError
-from engram.import_export.export_format import ExportHead, ExportReader, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportReader, ExportWriter
 from engram.import_export.export_splitting import ExportPart, ExportSplitter
 from engram.import_export.import_online import REFUSALS_MAX
 from engram.log.cluster import Cluster
 
-_COMPLETE: Final = 200
-_FIRST_LINE: Final = "first_line"
+_OK_STATUS: Final = 200
+_FIRST_LINE_PARAMETER: Final = "first_line"
 
-_imported = msgspec.json.Decoder(Imported)
+_result_decoder = msgspec.json.Decoder(Imported)
 
 
 async def forward_import(
     cluster: Cluster, request: web.BaseRequest, target: str, request_id: str, now_ms: int
-) -> Relayed:
+) -> RelayedReply:
     """Return what the leader answers to an import: to all parts together, or to the first that it refuses.
 
     Raises:
@@ -35,78 +35,80 @@ async def forward_import(
         ImportStoppedError: The leader was lost, or did not answer, during the import. What it imported before stays.
         InvalidError: The body is damaged. What stands before that is imported.
     """
-    leader = _Leader(cluster, request, target, request_id)
+    forwarder = _ImportForwarder(cluster, request, target, request_id)
     # An empty part first, so that a query or a key that the leader refuses is reported before megabytes are read.
-    if (answer := await leader.take(ExportPart(leader.first_line, 0, _nothing()))) is not None:
-        return answer
-    reader = ExportReader(first_line=leader.first_line)
-    splitter = ExportSplitter(reader, now_ms, leader.first_line)
+    if (
+        error_response := await forwarder.send_part(ExportPart(forwarder.first_line, 0, _build_empty_export()))
+    ) is not None:
+        return error_response
+    reader = ExportReader(first_line=forwarder.first_line)
+    splitter = ExportSplitter(reader, now_ms, forwarder.first_line)
     try:
-        async with aclosing(body_parts(request)) as pieces:
+        async with aclosing(stream_body(request)) as pieces:
             async for data in pieces:
                 for part in splitter.feed(data):
-                    if (answer := await leader.take(part)) is not None:
-                        return answer
+                    if (error_response := await forwarder.send_part(part)) is not None:
+                        return error_response
         reader.finish()
     except CorruptionError as error:
-        answer = None if reader.head is None else await leader.take(splitter.rest())
-        if answer is None:
-            raise refused(error, reader) from None
-        return answer
+        error_response = None if reader.head is None else await forwarder.send_part(splitter.flush())
+        if error_response is None:
+            raise to_import_error(error, reader) from None
+        return error_response
     except (NoLeaderError, TimedOutError) as error:
-        raise ImportStoppedError(error, leader.line) from None
-    return await leader.take(splitter.rest()) or leader.summary()
+        raise ImportStoppedError(error, forwarder.next_line) from None
+    return await forwarder.send_part(splitter.flush()) or forwarder.merged_response()
 
 
-class _Leader:
+class _ImportForwarder:
     """Sends the parts of an import to the leader, and adds up their results."""
 
     def __init__(self, cluster: Cluster, request: web.BaseRequest, target: str, request_id: str) -> None:
         self._cluster = cluster
         self._path, query = split_target(target)
         self._query = dict(parse_qsl(query, keep_blank_values=True))
-        self._headers = end_to_end(request.headers, request_id)
-        self._done: list[Imported] = []
-        self._last = Relayed(_COMPLETE, "OK", {}, b"")
-        given = self._query.get(_FIRST_LINE, "")
-        self.first_line = max(2, int(given)) if given.isdecimal() else 2
-        self.line = self.first_line
+        self._headers = build_forwarded_headers(request.headers, request_id)
+        self._results: list[Imported] = []
+        self._last_response = RelayedReply(_OK_STATUS, "OK", {}, b"")
+        first_line_text = self._query.get(_FIRST_LINE_PARAMETER, "")
+        self.first_line = max(2, int(first_line_text)) if first_line_text.isdecimal() else 2
+        self.next_line = self.first_line
         """The first line that is not known to be imported."""
 
-    async def take(self, part: ExportPart) -> Relayed | None:
+    async def send_part(self, part: ExportPart) -> RelayedReply | None:
         """Import a part; return the response if it is an error."""
-        query = urlencode({**self._query, _FIRST_LINE: str(part.first_line)})
-        asked = ForwardedRequest("POST", f"{self._path}?{query}", self._headers, part.data)
-        self._last = await pass_on(self._cluster, asked)
-        if self._last.status != _COMPLETE:
-            return self._last
-        self._done.append(_imported.decode(self._last.body))
-        self.line = max(self.line, part.last_line + 1)
+        query = urlencode({**self._query, _FIRST_LINE_PARAMETER: str(part.first_line)})
+        request = ForwardedRequest("POST", f"{self._path}?{query}", self._headers, part.data)
+        self._last_response = await send_to_leader(self._cluster, request)
+        if self._last_response.status != _OK_STATUS:
+            return self._last_response
+        self._results.append(_result_decoder.decode(self._last_response.body))
+        self.next_line = max(self.next_line, part.last_line + 1)
         return None
 
-    def summary(self) -> Relayed:
+    def merged_response(self) -> RelayedReply:
         """Return one response for all parts together."""
-        return self._last._replace(body=msgspec.json.encode(_together(self._done)))
+        return self._last_response._replace(body=msgspec.json.encode(_merge_results(self._results)))
 
 
-def _together(done: Sequence[Imported]) -> Imported:
-    refusals = [refusal for each in done for refusal in each.refusals]
+def _merge_results(results: Sequence[Imported]) -> Imported:
+    refusals = [refusal for result in results for refusal in result.refusals]
     return Imported(
-        last_line=done[-1].last_line,
-        entries=sum(each.entries for each in done),
-        recorded=sum(each.recorded for each in done),
-        there=sum(each.there for each in done),
-        forgotten=sum(each.forgotten for each in done),
-        left_out=sum(each.left_out for each in done),
-        unwanted=sum(each.unwanted for each in done),
-        refused=sum(each.refused for each in done),
+        last_line=results[-1].last_line,
+        entries=sum(result.entries for result in results),
+        recorded=sum(result.recorded for result in results),
+        there=sum(result.there for result in results),
+        forgotten=sum(result.forgotten for result in results),
+        left_out=sum(result.left_out for result in results),
+        unwanted=sum(result.unwanted for result in results),
+        refused=sum(result.refused for result in results),
         refusals=refusals[:REFUSALS_MAX],
-        index=max((each.index or 0 for each in done), default=0) or None,
+        index=max((result.index or 0 for result in results), default=0) or None,
     )
 
 
-def _nothing() -> bytes:
+def _build_empty_export() -> bytes:
     """Return an export without entries."""
     writer = ExportWriter()
-    head = ExportHead(engram=__version__, created_at_ms=0, store_id="", cluster_id="", after=0, session_id=None)
-    return writer.begin(head) + writer.end(0)
+    head = ExportHeader(engram=__version__, created_at_ms=0, store_id="", cluster_id="", after=0, session_id=None)
+    return writer.encode_header(head) + writer.encode_trailer(0)

@@ -3,9 +3,9 @@
 from typing import Any
 from urllib.parse import quote
 
-from engram.api.forwarding import FORWARDED, forward
-from engram.api.http.errors import CircleError, RedirectError
-from engram.api.http.responses import Relayed
+from engram.api.forwarding import FORWARDED_HEADER, forward_request
+from engram.api.http.errors import RedirectError, RedirectLoopError
+from engram.api.http.responses import RelayedReply
 from engram.api.http.router import split_target
 from engram.api.import_forwarding import forward_import
 from engram.api.request_context import QueryContext
@@ -13,8 +13,8 @@ from engram.api.route import Route
 from engram.errors import NoLeaderError, NotClusteredError, UnavailableError
 from engram.log.cluster import Cluster
 
-_NO_CLUSTER = "belongs to no cluster yet: `engram cluster init`, or POST /cluster/init, forms one"
-_NO_LEADER = "no leader is known: an election is under way, or too few nodes are reachable"
+_NO_CLUSTER_MESSAGE = "belongs to no cluster yet: `engram cluster init`, or POST /cluster/init, forms one"
+_NO_LEADER_MESSAGE = "no leader is known: an election is under way, or too few nodes are reachable"
 _PRINTABLE = "".join(map(chr, range(0x21, 0x7F)))
 
 
@@ -27,47 +27,49 @@ def redirect_to_leader(cluster: Cluster | None, raw_target: str) -> UnavailableE
         return NoLeaderError("no leader is known")
     status = cluster.status()
     if not status.cluster_id and raw_target.startswith("/cluster/"):
-        return NotClusteredError(status.trouble or f"node {status.node_id} {_NO_CLUSTER}")
+        return NotClusteredError(status.trouble or f"node {status.node_id} {_NO_CLUSTER_MESSAGE}")
     if status.trouble or status.leader_id in {0, status.node_id}:
-        return NoLeaderError(status.trouble or (_NO_LEADER if status.cluster_id else f"the node {_NO_CLUSTER}"))
-    address = cluster.leader_http()
-    own = next((member.http_address for member in status.members if member.node_id == status.node_id), "")
+        return NoLeaderError(
+            status.trouble or (_NO_LEADER_MESSAGE if status.cluster_id else f"the node {_NO_CLUSTER_MESSAGE}")
+        )
+    address = cluster.leader_http_address()
+    own_address = next((member.http_address for member in status.members if member.node_id == status.node_id), "")
     if address is None:
-        return CircleError(f"node {status.leader_id} leads, but its HTTP address is not known")
-    if address == own:
-        return CircleError(
+        return RedirectLoopError(f"node {status.leader_id} leads, but its HTTP address is not known")
+    if address == own_address:
+        return RedirectLoopError(
             f"node {status.leader_id} leads, but says that clients reach it at {address}, as this node does: a redirect would "
             "lead in a circle. Ask that node itself, or give each its own ENGRAM_ADVERTISE_ADDR"
         )
-    return RedirectError(status.leader_id, f"http://{address}{origin_form(raw_target)}")
+    return RedirectError(status.leader_id, f"http://{address}{to_origin_form(raw_target)}")
 
 
-def origin_form(raw_target: str) -> str:
+def to_origin_form(raw_target: str) -> str:
     """Return path and query as they came, but with characters that a URL must not contain percent-encoded."""
     path, query = split_target(raw_target)
     target = f"{path}?{query}" if query or raw_target.endswith("?") else path
     return quote(target.encode("utf-8", "surrogateescape"), safe=_PRINTABLE)
 
 
-async def forward_to_leader(call: QueryContext[Any], route: Route, cluster: Cluster) -> Relayed:
+async def forward_to_leader(context: QueryContext[Any], route: Route, cluster: Cluster) -> RelayedReply:
     """Redirect the client to the leader, or forward its request if a redirect cannot work.
 
     Raises:
         RedirectError, NoLeaderError, NotClusteredError: What `redirect_to_leader` returns.
     """
-    node, request = call.node, call.request
-    if FORWARDED in request.headers:
+    node, request = context.node, context.request
+    if FORWARDED_HEADER in request.headers:
         raise NoLeaderError("another node forwarded the request to this one, which is not the leader")
     error = redirect_to_leader(cluster, request.raw_path)
-    if isinstance(error, RedirectError) and (request.secure or call.visitor.has_key):
+    if isinstance(error, RedirectError) and (request.secure or context.principal.has_key):
         # It would lead to the plain port of the leader, and most clients send no key to another host or port.
-        error = CircleError(f"node {error.leader_id} leads: over TLS, or with a key, ask that node itself")
-    if not isinstance(error, CircleError):
+        error = RedirectLoopError(f"node {error.leader_id} leads: over TLS, or with a key, ask that node itself")
+    if not isinstance(error, RedirectLoopError):
         raise error
-    target = origin_form(request.raw_path)
+    target = to_origin_form(request.raw_path)
     try:
         if route.request_type is not None:
-            return await forward_import(cluster, request, target, call.request_id, node.clock.now_ms())
-        return await forward(cluster, request, target, call.request_id, node.body_deadline_s)
+            return await forward_import(cluster, request, target, context.request_id, node.clock.now_ms())
+        return await forward_request(cluster, request, target, context.request_id, node.body_deadline_s)
     except NoLeaderError:  # the leader may run an older version
         raise error from None

@@ -9,7 +9,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta, Struct
 
-from engram.api.http.parameters import Identifier
+from engram.api.http.parameters import IdParam
 from engram.errors import ConflictError
 from engram.projections.primary.rows import SessionRow
 from engram.session_ids import is_of_client, title_of
@@ -18,25 +18,21 @@ from engram.session_ids import is_of_client, title_of
 class OwnerQuery(Struct, frozen=True, kw_only=True):
     """The owner that the request expects. Omitted fields are not compared."""
 
-    user_id: Annotated[Identifier, Meta(description="Refuse with 409 if it does not belong to this user.")] | None = (
-        None
-    )
-    agent_id: Annotated[Identifier, Meta(description="Refuse with 409 if it does not belong to this agent.")] | None = (
-        None
-    )
+    user_id: Annotated[IdParam, Meta(description="Refuse with 409 if it does not belong to this user.")] | None = None
+    agent_id: Annotated[IdParam, Meta(description="Refuse with 409 if it does not belong to this agent.")] | None = None
 
 
 ANY_OWNER: Final = OwnerQuery()
 
 
 @cache
-def with_owner(query: type[Struct]) -> type[Struct]:
+def add_owner_parameters(query: type[Struct]) -> type[Struct]:
     """Return a query that has the parameters of `OwnerQuery`, too; a struct can inherit fields from one base only."""
     fields = [(field.name, field.type, field.default) for field in msgspec.structs.fields(OwnerQuery)]
     return msgspec.defstruct(query.__name__, fields, bases=(query,), frozen=True, kw_only=True)
 
 
-def mismatch(session: SessionRow, expected: OwnerQuery) -> str | None:
+def find_owner_mismatch(session: SessionRow, expected: OwnerQuery) -> str | None:
     """Return the field in which a session's owner is not the expected one. A namespace without an owner is shared, so it fits."""
     for name in OwnerQuery.__struct_fields__:
         value, actual = getattr(expected, name), getattr(session, name)
@@ -47,7 +43,7 @@ def mismatch(session: SessionRow, expected: OwnerQuery) -> str | None:
 
 def check_owner(session: SessionRow, expected: OwnerQuery, *, may_read: bool) -> None:
     """Raise ConflictError if a session has another owner than expected; only with `may_read` the error says which."""
-    name = mismatch(session, expected)
+    name = find_owner_mismatch(session, expected)
     if name is not None:
         session_id = session.session_id
         subject = f"session {session_id!r}" if is_of_client(session_id) else title_of(session_id)

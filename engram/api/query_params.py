@@ -5,13 +5,13 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from engram.api.http.parameters import Identifier
-from engram.api.http.times import RFC3339, parse_time, with_plus
-from engram.api.http.validation_errors import shown
+from engram.api.http.parameters import IdParam
+from engram.api.http.times import RFC3339, parse_time, restore_offset_plus
+from engram.api.http.validation_errors import quote_text
 from engram.api.schemas.resources import INDEX_MAX
 from engram.errors import InvalidError
 
-_index = re.compile(r"[0-9]{1,19}", re.ASCII)
+_INDEX_PATTERN = re.compile(r"[0-9]{1,19}", re.ASCII)
 
 
 def check_moment(name: str, text: str) -> str:
@@ -20,26 +20,26 @@ def check_moment(name: str, text: str) -> str:
     Raises:
         InvalidError: It is neither.
     """
-    if is_index(text):
+    if is_log_index(text):
         if int(text) > INDEX_MAX:
-            raise InvalidError(f"{name} is {shown(text)}; a log index is at most {INDEX_MAX}")
+            raise InvalidError(f"{name} is {quote_text(text)}; a log index is at most {INDEX_MAX}")
         return text
-    text = with_plus(text)
+    text = restore_offset_plus(text)
     try:
         parse_time(name, text)
     except InvalidError:
         raise InvalidError(
-            f"{name} is {shown(text)}; it takes a log index, or an RFC 3339 time such as '2026-05-01T09:30:00Z'"
+            f"{name} is {quote_text(text)}; it takes a log index, or an RFC 3339 time such as '2026-05-01T09:30:00Z'"
         ) from None
     return text
 
 
-def is_index(moment: str) -> bool:
+def is_log_index(moment: str) -> bool:
     """Return whether a moment is a log index; else it is a time."""
-    return _index.fullmatch(moment) is not None
+    return _INDEX_PATTERN.fullmatch(moment) is not None
 
 
-Moment = Annotated[
+MomentParam = Annotated[
     str,
     Meta(
         extra_json_schema={"pattern": rf"^([0-9]{{1,18}}|{RFC3339.strip('^$')})$"},
@@ -48,12 +48,12 @@ Moment = Annotated[
 ]
 """A string even for a log index: client generators leave out headers that have two types."""
 
-OfAgent = Annotated[Identifier, Meta(description="Only sessions of this agent.")]
-OfUser = Annotated[Identifier, Meta(description="Only sessions of this user.")]
-OfSession = Annotated[Identifier, Meta(description="Only events of this session.")]
-AfterIndex = Annotated[int, Meta(ge=0, le=INDEX_MAX - 1, description="Events after this log index.")]
-Limit = Annotated[int, Meta(ge=1, le=200, description="Items on a page.")]
-Cursor = Annotated[
+AgentIdParam = Annotated[IdParam, Meta(description="Only sessions of this agent.")]
+UserIdParam = Annotated[IdParam, Meta(description="Only sessions of this user.")]
+SessionIdParam = Annotated[IdParam, Meta(description="Only events of this session.")]
+AfterIndexParam = Annotated[int, Meta(ge=0, le=INDEX_MAX - 1, description="Events after this log index.")]
+LimitParam = Annotated[int, Meta(ge=1, le=200, description="Items on a page.")]
+CursorParam = Annotated[
     str,
     Meta(
         extra_json_schema={"pattern": "^[A-Za-z0-9_-]+$"},
@@ -86,16 +86,16 @@ class ReadQuery(Struct, frozen=True, kw_only=True):
 class PageQuery(ReadQuery, frozen=True, kw_only=True):
     """A page of a list."""
 
-    limit: Limit = 50
-    cursor: Cursor | None = None
+    limit: LimitParam = 50
+    cursor: CursorParam | None = None
 
 
-class PastQuery(ReadQuery, frozen=True, kw_only=True):
+class AsOfQuery(ReadQuery, frozen=True, kw_only=True):
     """A read that can be answered as of an earlier moment."""
 
     as_of: (
         Annotated[
-            Moment,
+            MomentParam,
             Meta(
                 description="Answer as of this log index, or of this time: what was known then, and is not forgotten since.",
                 extra={"header": "Engram-As-Of"},
@@ -105,9 +105,9 @@ class PastQuery(ReadQuery, frozen=True, kw_only=True):
     ) = None
 
 
-class PastPageQuery(PastQuery, frozen=True, kw_only=True):
+class AsOfPageQuery(AsOfQuery, frozen=True, kw_only=True):
     """A page of a list in log order, which can be that of an earlier moment."""
 
-    limit: Limit = 50
-    cursor: Cursor | None = None
+    limit: LimitParam = 50
+    cursor: CursorParam | None = None
     order: Annotated[Literal["asc", "desc"], Meta(description="Log order.")] = "asc"

@@ -16,16 +16,16 @@ from engram.projections.primary.store import PrimaryStore
 QUERY_CHARACTERS_MAX: Final = 8_000
 """Length of a query that is kept; a search uses no more of it."""
 
-CHARACTERS_MAX: Final = 2_000_000
+TOTAL_QUERY_CHARACTERS_MAX: Final = 2_000_000
 """Length of all kept queries together."""
 
-DELETIONS_MAX: Final = 10_000
+TRACKED_DELETIONS_MAX: Final = 10_000
 """Limit on remembered deletions: a frontend process may report an older recall afterwards."""
 
 RecallKind = Literal["context", "search"]
 
 
-class Recall(Struct, frozen=True, kw_only=True):
+class RecallRecord(Struct, frozen=True, kw_only=True):
     """One context or search that was answered."""
 
     request_id: str
@@ -50,48 +50,48 @@ class Recall(Struct, frozen=True, kw_only=True):
     trace_id: str | None = None
 
 
-class Recalls:
+class RecallHistory:
     """A bounded history of the latest recalls of a node."""
 
-    def __init__(self, count_max: int, watched: PrimaryStore | None = None) -> None:
+    def __init__(self, count_max: int, store: PrimaryStore | None = None) -> None:
         """`store` reports deletions; None if nothing can be deleted."""
-        if watched is not None:
-            watched.watch(self.follow)
+        if store is not None:
+            store.add_watcher(self.drop_after_deletions)
         self._count_max = count_max
-        self._kept: deque[Recall] = deque()
-        self._characters = 0
-        self._shrunk: OrderedDict[SessionName, int] = OrderedDict()
+        self._recalls: deque[RecallRecord] = deque()
+        self._query_characters = 0
+        self._last_deletion_by_session: OrderedDict[SessionName, int] = OrderedDict()
         """By session: the log index of its latest deletion."""
-        self._tenants: dict[str, int] = {}
+        self._last_deletion_by_tenant: dict[str, int] = {}
         """By tenant: the log index of the latest deletion in any of its sessions."""
 
-    def note(self, recall: Recall) -> None:
+    def add(self, recall: RecallRecord) -> None:
         """Keep a recall, unless something that it can quote was deleted since."""
-        if not self._count_max or self._lost(recall):
+        if not self._count_max or self._predates_deletion(recall):
             return
-        self._kept.append(recall)
-        self._characters += len(recall.query or "")
-        while len(self._kept) > self._count_max or self._characters > CHARACTERS_MAX:
-            self._characters -= len(self._kept.popleft().query or "")
+        self._recalls.append(recall)
+        self._query_characters += len(recall.query or "")
+        while len(self._recalls) > self._count_max or self._query_characters > TOTAL_QUERY_CHARACTERS_MAX:
+            self._query_characters -= len(self._recalls.popleft().query or "")
 
-    def follow(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
+    def drop_after_deletions(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
         """Drop the recalls of sessions in which something was deleted. The store calls this as its `Watcher`."""
         if not shrunk:
             return
         for name in shrunk:
-            self._shrunk[name] = log_index
-            self._shrunk.move_to_end(name)
-            self._tenants[name.tenant] = log_index
-        while len(self._shrunk) > DELETIONS_MAX:
-            self._shrunk.popitem(last=False)
-        self._kept = deque(recall for recall in self._kept if not self._lost(recall))
-        self._characters = sum(len(recall.query or "") for recall in self._kept)
+            self._last_deletion_by_session[name] = log_index
+            self._last_deletion_by_session.move_to_end(name)
+            self._last_deletion_by_tenant[name.tenant] = log_index
+        while len(self._last_deletion_by_session) > TRACKED_DELETIONS_MAX:
+            self._last_deletion_by_session.popitem(last=False)
+        self._recalls = deque(recall for recall in self._recalls if not self._predates_deletion(recall))
+        self._query_characters = sum(len(recall.query or "") for recall in self._recalls)
 
-    def latest(
+    def list_latest(
         self, tenant: str, *, session_id: str | None, request_id: str | None, before: int | None = None
-    ) -> Iterator[Recall]:
+    ) -> Iterator[RecallRecord]:
         """Yield the recalls of a tenant, newest first; with `before` only those answered at a lower log index."""
-        for recall in reversed(self._kept):
+        for recall in reversed(self._recalls):
             if (
                 recall.tenant == tenant
                 and session_id in {None, recall.session_id}
@@ -100,7 +100,7 @@ class Recalls:
             ):
                 yield recall
 
-    def _lost(self, recall: Recall) -> bool:
+    def _predates_deletion(self, recall: RecallRecord) -> bool:
         if recall.session_id is None or not recall.has_session:
-            return recall.index < self._tenants.get(recall.tenant, 0)
-        return recall.index < self._shrunk.get(SessionName(recall.tenant, recall.session_id), 0)
+            return recall.index < self._last_deletion_by_tenant.get(recall.tenant, 0)
+        return recall.index < self._last_deletion_by_session.get(SessionName(recall.tenant, recall.session_id), 0)

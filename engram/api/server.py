@@ -16,114 +16,116 @@ from aiohttp.abc import AbstractStreamWriter
 from aiohttp.http import RawRequestMessage
 
 from engram.api.app import Application
-from engram.api.connection import Connection
+from engram.api.connection import ClientConnection
 from engram.api.http.body_rate_limit import BodyRateLimiter
-from engram.api.http.connection_limits import BACKLOG, ConnectionLimits, cut, limits_of_process
+from engram.api.http.connection_limits import BACKLOG, ConnectionLimits, abort_connection, default_connection_limits
 from engram.api.http.tls import HANDSHAKE_S, TlsAddress, TlsSite
 
 _log = logging.getLogger(__name__)
 
-CROWD_MAX = 100
+EXCESS_CONNECTIONS_MAX = 100
 """Connections beyond the limit that still get a response saying so; further ones are closed."""
 
 
 class ConnectionServer(web.Server):
-    """Makes a `Connection` for each client, and closes those of slow clients."""
+    """Makes a `ClientConnection` for each client, and closes those of slow clients."""
 
     def __init__(self, application: Application, limits: ConnectionLimits, on_closed: Callable[[], None]) -> None:
-        super().__init__(self._answer, request_factory=_make_request)
+        super().__init__(self._handle_request, request_factory=_make_request)
         self._application = application
         self._limits = limits
         self._on_closed = on_closed
-        self._inflow = BodyRateLimiter()
-        self._crowded: set[web.RequestHandler] = set()
+        self._rate_limiter = BodyRateLimiter()
+        self._excess_connections: set[web.RequestHandler] = set()
         """Connections beyond the limit, which get a response saying so."""
-        self._looking: asyncio.TimerHandle | None = None
-        self.look()
+        self._check_timer: asyncio.TimerHandle | None = None
+        self.close_stalled_connections()
 
-    def __call__(self, *, is_secure: bool = False) -> Connection:
-        """Return the protocol of a new connection; `is_secure` is as for `Connection`."""
-        return Connection(self._application, self, self._limits, self._inflow, is_secure=is_secure)
+    def __call__(self, *, is_secure: bool = False) -> ClientConnection:
+        """Return the protocol of a new connection; `is_secure` is as for `ClientConnection`."""
+        return ClientConnection(self._application, self, self._limits, self._rate_limiter, is_secure=is_secure)
 
     def connection_made(self, handler: web.RequestHandler, transport: asyncio.Transport) -> None:
         """Accept a connection; beyond the limit it replaces an idle one, or is refused."""
         super().connection_made(handler, transport)
-        count, most = len(self.connections), self._limits.connections
-        if count <= most or self._close_idle():
+        count, limit = len(self.connections), self._limits.connections
+        if count <= limit or self._close_longest_idle():
             return
-        if count > most + CROWD_MAX:
-            cut(transport)
+        if count > limit + EXCESS_CONNECTIONS_MAX:
+            abort_connection(transport)
         else:
-            self._crowded.add(handler)
+            self._excess_connections.add(handler)
 
     def connection_lost(self, handler: web.RequestHandler, exc: BaseException | None = None) -> None:
         """Forget a connection that has ended."""
         super().connection_lost(handler, exc)
-        self._crowded.discard(handler)
+        self._excess_connections.discard(handler)
         self._on_closed()
 
-    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
+    async def _handle_request(self, request: web.BaseRequest) -> web.StreamResponse:
         """Answer a request.
 
         An error that ended the response or the body would form a reference cycle with the frames of its traceback: the whole response
         would stay in memory until the next garbage collection.
         """
         try:
-            if self._crowded and request.protocol in self._crowded:
-                return await self._application.refuse_crowded(request)
+            if self._excess_connections and request.protocol in self._excess_connections:
+                return await self._application.reject_excess_connection(request)
             return await self._application(request)
         except ConnectionError:
-            return _NoAnswer()
+            return _AbortedResponse()
         finally:
             error = request.content.exception()
             if error is not None:
                 error.__traceback__ = None
 
-    def give_away(self, take: Callable[[socket.socket], bool], *, ends_secure: bool) -> None:
-        """Hand over all connections that are between two requests to `take`, until it returns False.
+    def hand_over_idle_connections(self, hand_over: Callable[[socket.socket], bool], *, close_tls: bool) -> None:
+        """Hand over all connections that are between two requests to `hand_over`, until it returns False.
 
-        A TLS connection cannot be handed over: only this process has its session keys. With `ends_secure` it is closed after its
+        A TLS connection cannot be handed over: only this process has its session keys. With `close_tls` it is closed after its
         next response.
         """
         for connection in self.connections:
-            if not (isinstance(connection, Connection) and connection.is_between_requests):
+            if not (isinstance(connection, ClientConnection) and connection.is_between_requests):
                 continue
             transport = connection.transport
             assert transport is not None, "it waits for a request"
             if transport.get_extra_info("sslcontext") is not None:
-                if ends_secure:
-                    connection.close_next()
+                if close_tls:
+                    connection.close_after_next_response()
                 continue
             transport.pause_reading()  # what comes now is for the new owner
             copy = socket.socket(fileno=os.dup(transport.get_extra_info("socket").fileno()))
-            if not take(copy):
+            if not hand_over(copy):
                 copy.close()
                 transport.resume_reading()
                 return
             transport.abort()  # closes this process's copy only: the client notices nothing
 
-    def look(self) -> None:
+    def close_stalled_connections(self) -> None:
         """Close the connections of clients that are too slow; repeated every `look_s`."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
         for connection in self.connections:
-            if isinstance(connection, Connection) and (reason := connection.holds_up(self._limits, now_s)):
+            if isinstance(connection, ClientConnection) and (
+                reason := connection.find_stall_reason(self._limits, now_s)
+            ):
                 _log.info("closed the connection of a client", extra={"reason": reason})
-                connection.cut()
-        self._looking = loop.call_later(self._limits.look_s, self.look)
+                connection.abort()
+        self._check_timer = loop.call_later(self._limits.check_interval_s, self.close_stalled_connections)
 
     def pre_shutdown(self) -> None:
         """Close idle connections, and stop checking the others."""
-        if self._looking is not None:
-            self._looking.cancel()
+        if self._check_timer is not None:
+            self._check_timer.cancel()
         super().pre_shutdown()
 
-    def _close_idle(self) -> bool:
+    def _close_longest_idle(self) -> bool:
         """Close the connection that has been idle for longest; return whether there is one."""
         idle = [
             (connection.idle_until_s, connection)
             for connection in self.connections
-            if isinstance(connection, Connection) and connection.is_waiting
+            if isinstance(connection, ClientConnection) and connection.is_awaiting_request
         ]
         until_s, connection = min(idle, default=(math.inf, None), key=itemgetter(0))
         now_s = asyncio.get_running_loop().time()
@@ -133,7 +135,7 @@ class ConnectionServer(web.Server):
         return True
 
 
-class _NoAnswer(web.StreamResponse):
+class _AbortedResponse(web.StreamResponse):
     """Sends nothing more and closes the connection, for a client that is gone, or whose answer broke off."""
 
     async def prepare(self, request: web.BaseRequest) -> Never:  # noqa: ARG002
@@ -148,11 +150,11 @@ def _make_request(
     writer: AbstractStreamWriter,
     task: asyncio.Task[None],
 ) -> web.BaseRequest:
-    assert isinstance(protocol, Connection)
+    assert isinstance(protocol, ClientConnection)
     return protocol.make_request(message, payload, writer, task)
 
 
-class HttpConnections:
+class HttpConnectionRunner:
     """Serves the application on connections that were accepted elsewhere."""
 
     def __init__(
@@ -167,14 +169,14 @@ class HttpConnections:
 
         Without `limits` it has the limits that suit the process. `on_closed` is called for each connection that has ended.
         """
-        self._limits = limits or limits_of_process()
+        self._limits = limits or default_connection_limits()
         self._application = application
-        self._stop_s = stop_s
+        self._stop_timeout_s = stop_s
         self._on_closed = on_closed
         self._runner: web.ServerRunner | None = None
 
     @property
-    def connections(self) -> int:
+    def connection_count(self) -> int:
         """The number of open connections."""
         server = None if self._runner is None else self._runner.server
         return 0 if server is None else len(server.connections)
@@ -185,39 +187,39 @@ class HttpConnections:
     async def open(self) -> web.ServerRunner:
         """Begin to accept connections."""
         server = ConnectionServer(self._application, self._limits, self._on_closed)
-        self._runner = web.ServerRunner(server, shutdown_timeout=self._stop_s)
+        self._runner = web.ServerRunner(server, shutdown_timeout=self._stop_timeout_s)
         await self._runner.setup()
         return self._runner
 
-    async def take(
-        self, connected: socket.socket, tls: ssl.SSLContext | None = None, *, is_secure: bool = False
+    async def serve_socket(
+        self, client_socket: socket.socket, tls: ssl.SSLContext | None = None, *, is_secure: bool = False
     ) -> None:
         """Serve a connection, over TLS if `tls` is given. `is_secure`: another process terminates TLS for it."""
         server = None if self._runner is None else self._runner.server
         if not isinstance(server, ConnectionServer):  # it has stopped
-            connected.close()
+            client_socket.close()
             return
         loop, deadline_s = asyncio.get_running_loop(), None if tls is None else HANDSHAKE_S
         try:
             _ = await loop.connect_accepted_socket(
-                partial(server, is_secure=is_secure), connected, ssl=tls, ssl_handshake_timeout=deadline_s
+                partial(server, is_secure=is_secure), client_socket, ssl=tls, ssl_handshake_timeout=deadline_s
             )
         except OSError:  # the client has gone meanwhile, or does not speak TLS
             self._on_closed()
 
-    def give_away(self, take: Callable[[socket.socket], bool], *, ends_secure: bool) -> None:
-        """Hand over the connections that are between two requests to `take`, as `ConnectionServer.give_away` does."""
+    def hand_over_idle_connections(self, hand_over: Callable[[socket.socket], bool], *, close_tls: bool) -> None:
+        """Hand over the connections that are between two requests to `hand_over`, as `ConnectionServer.hand_over_idle_connections` does."""
         server = None if self._runner is None else self._runner.server
         if isinstance(server, ConnectionServer):
-            server.give_away(take, ends_secure=ends_secure)
+            server.hand_over_idle_connections(hand_over, close_tls=close_tls)
 
     async def drain(self, seconds: float) -> None:
         """Send `Connection: close` with each response for that long; return at once without connections.
 
         So clients move to other nodes before this one closes their connections.
         """
-        self._application.drain()
-        if self.connections:
+        self._application.start_draining()
+        if self.connection_count:
             await asyncio.sleep(seconds)
 
     async def stop(self) -> None:
@@ -227,7 +229,7 @@ class HttpConnections:
             await self._runner.cleanup()
 
 
-class Site(Protocol):
+class ListenerSite(Protocol):
     """A listener on an address, with the interface of aiohttp's sites."""
 
     @property
@@ -242,17 +244,17 @@ class Site(Protocol):
         """Listen; raises OSError where that is not possible."""
 
 
-MakeTlsSite = Callable[[web.BaseRunner, TlsAddress], Site]
+TlsSiteFactory = Callable[[web.BaseRunner, TlsAddress], ListenerSite]
 
 
-class MakeSite(Protocol):
+class SiteFactory(Protocol):
     """Returns a site for the connections of a runner."""
 
-    def __call__(self, runner: web.BaseRunner, host: str, port: int, *, backlog: int) -> Site:
+    def __call__(self, runner: web.BaseRunner, host: str, port: int, *, backlog: int) -> ListenerSite:
         """`port` 0: any free one."""
 
 
-class HttpServer(HttpConnections):
+class HttpServer(HttpConnectionRunner):
     """Serves the application on one address, and optionally over TLS on a second one."""
 
     def __init__(
@@ -264,8 +266,8 @@ class HttpServer(HttpConnections):
         stop_s: float = 10.0,
         limits: ConnectionLimits | None = None,
         tls: TlsAddress | None = None,
-        make_site: MakeSite = web.TCPSite,
-        make_tls_site: MakeTlsSite = TlsSite,
+        make_site: SiteFactory = web.TCPSite,
+        make_tls_site: TlsSiteFactory = TlsSite,
     ) -> None:
         """Prepare to serve on `host`, a name or an address of either family, brackets allowed; port 0: any free one.
 
@@ -278,9 +280,9 @@ class HttpServer(HttpConnections):
         self._port = port
         self._make_site = make_site
         self._make_tls_site = make_tls_site
-        self._site: Site | None = None
+        self._site: ListenerSite | None = None
         self._tls = tls
-        self._tls_site: Site | None = None
+        self._tls_site: ListenerSite | None = None
 
     @property
     def port(self) -> int:

@@ -8,45 +8,48 @@ import msgspec
 
 Block = dict[str, Any]
 
-_ANTHROPIC: Final = re.compile(
+_ANTHROPIC_ONLY_TYPES: Final = re.compile(
     "image|document|search_result|thinking|redacted_thinking|tool_use|server_tool_use|(.+_)?tool_result|container_upload"
 )
 """Types of blocks that OpenAI's Chat Completions, and servers that speak it, do not have; `text` is common to both."""
 
-_MARKS: Final = frozenset({"cache_control", "citations"})
+_ANTHROPIC_ONLY_FIELDS: Final = frozenset({"cache_control", "citations"})
 """Fields that a part of text has with Anthropic only."""
 
-_ITEM_PARTS: Final = frozenset({"input_text", "output_text", "input_image", "input_file"})
+_RESPONSES_PART_TYPES: Final = frozenset({"input_text", "output_text", "input_image", "input_file"})
 """Types of parts in OpenAI's Responses."""
 
 
-def is_item(message: Mapping[str, Any]) -> bool:
+def is_responses_item(message: Mapping[str, Any]) -> bool:
     """Return whether a message is an item of OpenAI's Responses."""
-    return "role" not in message or not _kinds(message).isdisjoint(_ITEM_PARTS)
+    return "role" not in message or not _part_types(message).isdisjoint(_RESPONSES_PART_TYPES)
 
 
-def is_anthropic(message: Mapping[str, Any]) -> bool:
+def has_anthropic_content(message: Mapping[str, Any]) -> bool:
     """Return whether a message has content that only Anthropic's API takes."""
     content = message.get("content")
     parts = content if isinstance(content, list) else ()
-    return not is_item(message) and any(
-        _ANTHROPIC.fullmatch(part.get("type", "text")) or not _MARKS.isdisjoint(part) for part in parts
+    return not is_responses_item(message) and any(
+        _ANTHROPIC_ONLY_TYPES.fullmatch(part.get("type", "text")) or not _ANTHROPIC_ONLY_FIELDS.isdisjoint(part)
+        for part in parts
     )
 
 
-def blocks_of(message: Mapping[str, Any]) -> Sequence[Block]:
+def to_anthropic_blocks(message: Mapping[str, Any]) -> Sequence[Block]:
     """Convert the content of a message of any dialect to Anthropic's blocks. Content without an equivalent is dropped."""
-    if is_anthropic(message):
+    if has_anthropic_content(message):
         return [{"type": "text", **_without_nulls(part)} for part in message["content"]]
     if "role" not in message:
-        return list(_of_item(message))
-    call_id = message.get("tool_call_id") or (message["role"] == "function" and _function_id(message.get("name")))
+        return list(_convert_responses_item(message))
+    call_id = message.get("tool_call_id") or (
+        message["role"] == "function" and _legacy_function_call_id(message.get("name"))
+    )
     if call_id:
-        return [_result(call_id, message.get("content"))]
-    return [*_of_content(message.get("content") or message.get("refusal")), *_calls(message)]
+        return [_build_tool_result_block(call_id, message.get("content"))]
+    return [*_convert_content(message.get("content") or message.get("refusal")), *_convert_tool_calls(message)]
 
 
-def arguments_of(text: object) -> Mapping[str, Any]:
+def parse_call_arguments(text: object) -> Mapping[str, Any]:
     """Parse the arguments that a model wrote for a tool call. A value that is not a JSON object is returned under `input`."""
     try:
         value = msgspec.json.decode(text) if isinstance(text, str) and text else text or {}
@@ -60,73 +63,77 @@ def _without_nulls(part: Mapping[str, Any]) -> Block:
     return {key: value for key, value in part.items() if value is not None}
 
 
-def _kinds(message: Mapping[str, Any]) -> set[str]:
+def _part_types(message: Mapping[str, Any]) -> set[str]:
     content = message.get("content")
     return {part.get("type", "text") for part in content} if isinstance(content, list) else set()
 
 
-def _calls(message: Mapping[str, Any]) -> Iterator[Block]:
+def _convert_tool_calls(message: Mapping[str, Any]) -> Iterator[Block]:
     for call in message.get("tool_calls") or ():
-        called = call.get("function") or call.get("custom") or {}
-        yield _call(call.get("id"), called.get("name"), called.get("arguments", called.get("input")))
-    if (called := message.get("function_call")) is not None:
-        yield _call(_function_id(called.get("name")), called.get("name"), called.get("arguments"))
+        function = call.get("function") or call.get("custom") or {}
+        yield _build_tool_use_block(
+            call.get("id"), function.get("name"), function.get("arguments", function.get("input"))
+        )
+    if (function := message.get("function_call")) is not None:
+        yield _build_tool_use_block(
+            _legacy_function_call_id(function.get("name")), function.get("name"), function.get("arguments")
+        )
 
 
-def _of_item(item: Mapping[str, Any]) -> Iterator[Block]:
+def _convert_responses_item(item: Mapping[str, Any]) -> Iterator[Block]:
     match item.get("type"):
         case "function_call":
-            yield _call(item.get("call_id"), item.get("name"), item.get("arguments"))
+            yield _build_tool_use_block(item.get("call_id"), item.get("name"), item.get("arguments"))
         case "custom_tool_call":
-            yield _call(item.get("call_id"), item.get("name"), item.get("input"))
+            yield _build_tool_use_block(item.get("call_id"), item.get("name"), item.get("input"))
         case "function_call_output" | "custom_tool_call_output":
-            yield _result(item.get("call_id"), item.get("output"))
+            yield _build_tool_result_block(item.get("call_id"), item.get("output"))
         case _:
             pass
 
 
-def _call(call_id: object, name: object, arguments: object) -> Block:
-    return {"type": "tool_use", "id": call_id, "name": name, "input": arguments_of(arguments)}
+def _build_tool_use_block(call_id: object, name: object, arguments: object) -> Block:
+    return {"type": "tool_use", "id": call_id, "name": name, "input": parse_call_arguments(arguments)}
 
 
-def _result(call_id: object, content: object) -> Block:
+def _build_tool_result_block(call_id: object, content: object) -> Block:
     block: Block = {"type": "tool_result", "tool_use_id": call_id}
     if content:
-        block["content"] = content if isinstance(content, str) else list(_of_content(content))
+        block["content"] = content if isinstance(content, str) else list(_convert_content(content))
     return block
 
 
-def _function_id(name: object) -> str:
+def _legacy_function_call_id(name: object) -> str:
     """Return an id for a legacy function call, which has none. The call and its result share the function's name."""
     return f"function_{name}"
 
 
-def _of_content(content: object) -> Iterator[Block]:
+def _convert_content(content: object) -> Iterator[Block]:
     if isinstance(content, str):
         yield {"type": "text", "text": content}
     elif isinstance(content, list):
         for part in content:
-            block = _of_part(part)
+            block = _convert_part(part)
             if block is not None:
                 yield block
 
 
-def _of_part(part: Mapping[str, Any]) -> Block | None:
+def _convert_part(part: Mapping[str, Any]) -> Block | None:
     kind = part.get("type", "text")
     match kind:
         case "text" | "input_text" | "output_text" | "refusal":
             return {"type": "text", "text": part.get("refusal" if kind == "refusal" else "text")}
         case "image_url" | "input_image":
-            shown = part.get("image_url")
-            return _media("image", shown.get("url") if isinstance(shown, dict) else shown)
+            image = part.get("image_url")
+            return _build_media_block("image", image.get("url") if isinstance(image, dict) else image)
         case "file" | "input_file":
-            held = part.get("file") or part
-            return _media("document", held.get("file_data") or held.get("file_url"))
+            file = part.get("file") or part
+            return _build_media_block("document", file.get("file_data") or file.get("file_url"))
         case _:
             return None
 
 
-def _media(kind: str, url: object) -> Block | None:
+def _build_media_block(kind: str, url: object) -> Block | None:
     if not isinstance(url, str):
         return None
     head, comma, data = url.partition(";base64,")

@@ -5,9 +5,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-_SPOKEN: Final = frozenset({"role", "name", "content"})
+_BASIC_FIELDS: Final = frozenset({"role", "name", "content"})
 
-_MEDIA: Final = frozenset(
+_MEDIA_TYPES: Final = frozenset(
     {
         "image",
         "image_url",
@@ -22,7 +22,7 @@ _MEDIA: Final = frozenset(
 )
 """Types of parts that are pictures, files or sounds, or name one."""
 
-_OF_TEXT: Final = frozenset({"text", "content"})
+_TEXT_SOURCE_TYPES: Final = frozenset({"text", "content"})
 """Types of a document's source that are text."""
 
 
@@ -35,38 +35,42 @@ class Attachments(NamedTuple):
     """How many pictures, files and sounds there are; none of them is in `json`."""
 
 
-def attachments_of(told: Sequence[Mapping[str, Any]], text: str) -> Attachments:
+def extract_attachments(messages: Sequence[Mapping[str, Any]], text: str) -> Attachments:
     """Return what the messages of a request contain besides their `text`."""
     fields: list[Mapping[str, Any]] = []
     media = 0
-    for message in told:
-        said = {key: value for key, value in message.items() if key not in _SPOKEN and value not in (None, text)}
+    for message in messages:
+        extra_fields = {
+            key: value for key, value in message.items() if key not in _BASIC_FIELDS and value not in (None, text)
+        }
         content = message.get("content")
         parts = content if isinstance(content, list) else []
-        media += _media_in(parts)
-        rest = _textless(parts)
-        if said or rest:
-            fields.append({**said, "content": rest} if rest else said)
+        media += _count_media(parts)
+        rest = _strip_text_and_media(parts)
+        if extra_fields or rest:
+            fields.append({**extra_fields, "content": rest} if rest else extra_fields)
     return Attachments(msgspec.json.encode(fields).decode() if fields else "", media)
 
 
 def _is_media(part: Mapping[str, Any]) -> bool:
     source = part.get("source")
-    return part.get("type") in _MEDIA and not (isinstance(source, dict) and source.get("type") in _OF_TEXT)
+    return part.get("type") in _MEDIA_TYPES and not (
+        isinstance(source, dict) and source.get("type") in _TEXT_SOURCE_TYPES
+    )
 
 
-def _media_in(parts: Sequence[Mapping[str, Any]]) -> int:
+def _count_media(parts: Sequence[Mapping[str, Any]]) -> int:
     inside = (part["content"] for part in parts if isinstance(part.get("content"), list))
-    return sum(map(_is_media, parts)) + sum(map(_media_in, inside))
+    return sum(map(_is_media, parts)) + sum(map(_count_media, inside))
 
 
-def _textless(parts: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
+def _strip_text_and_media(parts: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
     """Remove texts, images and files from `parts`, and drop the parts that have nothing else."""
-    lighter = [_part_textless(part) for part in parts if not _is_media(part)]
-    return [part for part in lighter if part.keys() - {"type"}]
+    stripped = [_strip_part_text(part) for part in parts if not _is_media(part)]
+    return [part for part in stripped if part.keys() - {"type"}]
 
 
-def _part_textless(part: Mapping[str, Any]) -> Mapping[str, Any]:
+def _strip_part_text(part: Mapping[str, Any]) -> Mapping[str, Any]:
     is_text = part.get("type") == "document"  # whose source is text: `_is_media` has the others
     rest = {
         key: value
@@ -74,5 +78,5 @@ def _part_textless(part: Mapping[str, Any]) -> Mapping[str, Any]:
         if value is not None and key not in {"text", "content"} and not (is_text and key == "source")
     }
     content = part.get("content")
-    inside = _textless(content) if isinstance(content, list) else ()
+    inside = _strip_text_and_media(content) if isinstance(content, list) else ()
     return {**rest, "content": inside} if inside else rest

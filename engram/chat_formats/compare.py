@@ -13,15 +13,15 @@ from engram.errors import InvalidError
 DEPTH_MAX: Final = 100
 """Maximum nesting of arrays and objects. The fold decodes this JSON, so every node must be able to read what another accepted."""
 
-_ACTS: Final = (
+_ACTION_FIELDS: Final = (
     "tool_calls", "tool_call_id", "function_call", "call_id", "arguments", "input", "output", "action", "operation",
 )  # fmt: skip
 """Fields with tool calls and results. Other fields may differ when the same message is sent again."""
 
-_WORDS: Final = ("text", "input_text", "output_text", "refusal")
+_TEXT_PART_TYPES: Final = ("text", "input_text", "output_text", "refusal")
 """Types of parts that are compared as the text of the message."""
 
-_MARK: Final = "cache_control"
+_CACHE_CONTROL: Final = "cache_control"
 """Clients of Anthropic's API move it from message to message while a conversation grows."""
 
 
@@ -37,45 +37,55 @@ def check_json(field: str, text: str) -> object:
         raise InvalidError(f"{field} is not JSON: {error}") from None
     if "\n" in text or "\r" in text:
         raise InvalidError(f"{field} has several lines; it takes compact JSON")
-    if _is_deeper(value, DEPTH_MAX):
+    if _exceeds_depth(value, DEPTH_MAX):
         raise InvalidError(f"{field} has more than {DEPTH_MAX} arrays and objects inside one another")
     return value
 
 
 def is_same_json(one: str, other: str | None) -> bool:
     """Return whether two JSON texts are equal, ignoring the order of keys."""
-    return other is not None and _ordered(msgspec.json.decode(one)) == _ordered(msgspec.json.decode(other))
+    return other is not None and _to_canonical_json(msgspec.json.decode(one)) == _to_canonical_json(
+        msgspec.json.decode(other)
+    )
 
 
 def has_same_calls_and_media(one: str, other: str | None) -> bool:
     """Return whether `one` has no tool calls, tool results or media, or the same as `other`. Both are as `parse_message` stores them."""
-    acts = _acts(one)
-    return not acts or _ordered(acts) == _ordered({} if other is None else _acts(other))
+    actions = _extract_calls_and_media(one)
+    return not actions or _to_canonical_json(actions) == _to_canonical_json(
+        {} if other is None else _extract_calls_and_media(other)
+    )
 
 
-def _acts(original: str) -> Mapping[str, Any]:
+def _extract_calls_and_media(original: str) -> Mapping[str, Any]:
     message = msgspec.json.decode(original)
     if not isinstance(message, dict):  # an import may have stored any JSON
         message = {"content": [message]}
     content = message.get("content")
     parts = content if isinstance(content, list) else ()
-    acts = {key: message[key] for key in _ACTS if key in message}
-    acts["content"] = [part for part in parts if not isinstance(part, dict) or part.get("type", "text") not in _WORDS]
-    return {key: _plain(value) for key, value in acts.items() if value}
+    actions = {key: message[key] for key in _ACTION_FIELDS if key in message}
+    actions["content"] = [
+        part for part in parts if not isinstance(part, dict) or part.get("type", "text") not in _TEXT_PART_TYPES
+    ]
+    return {key: _strip_nulls_and_cache_control(value) for key, value in actions.items() if value}
 
 
-def _plain(value: Any) -> Any:
+def _strip_nulls_and_cache_control(value: Any) -> Any:
     """Return a value without `cache_control` fields and null fields."""
     if isinstance(value, dict):
-        return {key: _plain(each) for key, each in value.items() if each is not None and key != _MARK}
-    return [_plain(each) for each in value] if isinstance(value, list) else value
+        return {
+            key: _strip_nulls_and_cache_control(each)
+            for key, each in value.items()
+            if each is not None and key != _CACHE_CONTROL
+        }
+    return [_strip_nulls_and_cache_control(each) for each in value] if isinstance(value, list) else value
 
 
-def _ordered(value: object) -> bytes:
+def _to_canonical_json(value: object) -> bytes:
     return msgspec.json.encode(value, order="sorted")
 
 
-def _is_deeper(value: object, depth: int) -> bool:
+def _exceeds_depth(value: object, depth: int) -> bool:
     level = [value]
     for _ in range(depth + 1):
         outer = [each for each in level if isinstance(each, dict | list)]

@@ -6,24 +6,24 @@ from typing import Any, Final, Literal, Protocol
 
 import msgspec
 
-from engram.chat_formats.anthropic_blocks import Block, blocks_of, is_anthropic, is_item
-from engram.chat_formats.parse import TEXT, has_text
+from engram.chat_formats.anthropic_blocks import Block, has_anthropic_content, is_responses_item, to_anthropic_blocks
+from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text
 from engram.chat_formats.sanitize import sanitize_message
 from engram.events import Role
 
 Dialect = Literal["openai", "anthropic"]
 Message = dict[str, Any]
 
-REASONING: Final = ("reasoning_content", "reasoning", "reasoning_details")
+REASONING_FIELDS: Final = ("reasoning_content", "reasoning", "reasoning_details")
 """Names of the reasoning field in OpenAI-compatible servers. Some reject a tool call that is sent back without it."""
 
-_ASKED: Final = frozenset(
-    {"role", "content", "refusal", "audio", "function_call", "tool_calls", "tool_call_id", *REASONING}
+_OPENAI_REQUEST_FIELDS: Final = frozenset(
+    {"role", "content", "refusal", "audio", "function_call", "tool_calls", "tool_call_id", *REASONING_FIELDS}
 )
 """Fields that a request to OpenAI's Chat Completions, or to a compatible server, accepts."""
 
 
-class Row(Protocol):
+class StoredMessage(Protocol):
     """The fields of a stored message that rendering needs."""
 
     @property
@@ -43,31 +43,32 @@ class Row(Protocol):
         """The message as it was sent, in the form that `parse_message` stores."""
 
 
-def restore(original: str, text: str) -> Any:
+def restore_original(original: str, text: str) -> Any:
     """Return a message as it was sent, less `id`, `name`, `timestamp`, `metadata` and `data`."""
     message = msgspec.json.decode(original)
     if not isinstance(message, dict):  # an import may have stored any JSON
         return message
     content = message.get("content")
-    if content == TEXT:
+    if content == TEXT_PLACEHOLDER:
         message["content"] = text
     elif isinstance(content, list):
         message["content"] = [
-            {**part, "text": text} if isinstance(part, dict) and has_text(part, TEXT) else part for part in content
+            {**part, "text": text} if isinstance(part, dict) and is_part_with_text(part, TEXT_PLACEHOLDER) else part
+            for part in content
         ]
     return message
 
 
-def as_sent(row: Row) -> Message:
+def restore_sanitized(row: StoredMessage) -> Message:
     """Return a stored message as it was sent, without invalid parts. It includes `name`, which identifies the called function."""
     plain = {"role": row.role, "content": row.text}
-    sent = plain if row.original is None else sanitize_message(restore(row.original, row.text)) or plain
+    sent = plain if row.original is None else sanitize_message(restore_original(row.original, row.text)) or plain
     if row.name is not None:
         sent["name"] = row.name
     return sent
 
 
-def original_messages(row: Row, dialect: Dialect) -> Sequence[Message]:
+def render_for_dialect(row: StoredMessage, dialect: Dialect) -> Sequence[Message]:
     """Render a stored message for a request to the API of `dialect`.
 
     A message that was sent in this dialect is returned as it was, with its tool calls, results and images. Any other is translated.
@@ -75,22 +76,22 @@ def original_messages(row: Row, dialect: Dialect) -> Sequence[Message]:
     thinking, calls of server-side tools, audio) is dropped, so the result may be empty. For Anthropic, a tool result is a user message
     that must directly follow its call, so the caller has to merge consecutive messages of one role. A `system` message keeps its role.
     """
-    sent = as_sent(row)
+    sent = restore_sanitized(row)
     if dialect == "anthropic":
         role = "user" if row.role == "tool" else row.role
         content = sent["content"] if isinstance(sent.get("content"), str) else None
-        blocks = blocks_of(sent)
+        blocks = to_anthropic_blocks(sent)
         if content is not None and [block["type"] for block in blocks] == ["text"]:
             return [{"role": role, "content": content}]
         return [{"role": role, "content": blocks}] if blocks else []
-    if is_item(sent) or is_anthropic(sent):
-        return list(_for_openai(row.role, blocks_of(sent)))
-    return [_asked(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
+    if is_responses_item(sent) or has_anthropic_content(sent):
+        return list(_blocks_to_openai_messages(row.role, to_anthropic_blocks(sent)))
+    return [_to_openai_request_message(sent)] if sent.get("content") != [] or sent.get("tool_calls") else []
 
 
-def _asked(sent: Message) -> Message:
+def _to_openai_request_message(sent: Message) -> Message:
     """Reduce a message from a response to the fields that a request accepts."""
-    message = {key: value for key, value in sent.items() if key in _ASKED or key == "name"}
+    message = {key: value for key, value in sent.items() if key in _OPENAI_REQUEST_FIELDS or key == "name"}
     if message.get("tool_calls") == []:  # some SDKs and servers send this for no calls, but the API rejects it
         del message["tool_calls"]
     if isinstance(message.get("audio"), dict):
@@ -98,16 +99,18 @@ def _asked(sent: Message) -> Message:
     return message
 
 
-def _for_openai(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
+def _blocks_to_openai_messages(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
     """Convert blocks to OpenAI messages. Tool results come first, as they must directly follow their calls."""
-    blocks = list(_uncut(blocks))
+    blocks = list(_merge_cited_blocks(blocks))
     for block in blocks:
         if block["type"] == "tool_result":
-            texts = [part["text"] for part in _parts(_inner(block)) if part["type"] == "text"]
+            texts = [part["text"] for part in _to_openai_parts(_tool_result_blocks(block)) if part["type"] == "text"]
             yield {"role": "tool", "tool_call_id": block.get("tool_use_id"), "content": "\n".join(texts)}
-    pictures = [part for block in blocks for part in _parts(_inner(block)) if part["type"] != "text"]
-    parts = [*_parts(blocks), *pictures]
-    calls = [_call(block) for block in blocks if block["type"] == "tool_use"]
+    pictures = [
+        part for block in blocks for part in _to_openai_parts(_tool_result_blocks(block)) if part["type"] != "text"
+    ]
+    parts = [*_to_openai_parts(blocks), *pictures]
+    calls = [_to_openai_tool_call(block) for block in blocks if block["type"] == "tool_use"]
     if not parts and not calls:
         return
     is_text = all(part["type"] == "text" for part in parts)
@@ -116,25 +119,25 @@ def _for_openai(role: Role, blocks: Sequence[Block]) -> Iterator[Message]:
     yield {"role": speaker, "content": content or None, **({"tool_calls": calls} if calls else {})}
 
 
-def _uncut(blocks: Sequence[Block]) -> Iterator[Block]:
+def _merge_cited_blocks(blocks: Sequence[Block]) -> Iterator[Block]:
     """Yield the blocks, joining adjacent text blocks that citations have split."""
-    for is_text, some in groupby(blocks, lambda block: block.get("type", "text") == "text"):
-        run = list(some)
+    for is_text, group in groupby(blocks, lambda block: block.get("type", "text") == "text"):
+        run = list(group)
         if is_text and any(block.get("citations") for block in run):
             yield {"type": "text", "text": "".join(block["text"] for block in run)}
         else:
             yield from run
 
 
-def _inner(block: Block) -> Sequence[Block]:
-    return _contained(block.get("content")) if block["type"] == "tool_result" else []
+def _tool_result_blocks(block: Block) -> Sequence[Block]:
+    return _content_as_blocks(block.get("content")) if block["type"] == "tool_result" else []
 
 
-def _contained(content: str | Sequence[Block] | None) -> Sequence[Block]:
+def _content_as_blocks(content: str | Sequence[Block] | None) -> Sequence[Block]:
     return [{"type": "text", "text": content}] if isinstance(content, str) else content or []
 
 
-def _call(block: Block) -> Message:
+def _to_openai_tool_call(block: Block) -> Message:
     arguments = msgspec.json.encode(block.get("input") or {}).decode()
     return {
         "id": block.get("id"),
@@ -143,26 +146,26 @@ def _call(block: Block) -> Message:
     }
 
 
-def _parts(blocks: Sequence[Block]) -> Iterator[Message]:
+def _to_openai_parts(blocks: Sequence[Block]) -> Iterator[Message]:
     for block in blocks:
         source = block["source"] if isinstance(block.get("source"), dict) else {}
         match block.get("type", "text"), source.get("type"):
             case "text", _:
                 yield from [{"type": "text", "text": block["text"]}] if block["text"].strip() else []
             case "search_result", _:
-                yield from _parts(_contained(block.get("content")))
+                yield from _to_openai_parts(_content_as_blocks(block.get("content")))
             case "document", "content":
-                yield from _parts(_contained(source.get("content")))
+                yield from _to_openai_parts(_content_as_blocks(source.get("content")))
             case "document", "text":
                 yield {"type": "text", "text": source.get("data")}
             case "image", "base64" | "url":
-                yield {"type": "image_url", "image_url": {"url": _url(source)}}
+                yield {"type": "image_url", "image_url": {"url": _source_to_url(source)}}
             case "document", "base64":
                 name = block.get("title") or "document.pdf"
-                yield {"type": "file", "file": {"filename": name, "file_data": _url(source)}}
+                yield {"type": "file", "file": {"filename": name, "file_data": _source_to_url(source)}}
             case _:
                 pass
 
 
-def _url(source: Mapping[str, Any]) -> str:
+def _source_to_url(source: Mapping[str, Any]) -> str:
     return source["url"] if source["type"] == "url" else f"data:{source['media_type']};base64,{source['data']}"

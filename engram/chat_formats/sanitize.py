@@ -13,7 +13,7 @@ from msgspec import Struct
 Message = dict[str, Any]
 
 
-class _Called(Struct):
+class _FunctionSchema(Struct):
     """The function of a tool call."""
 
     name: str | None = None
@@ -21,15 +21,15 @@ class _Called(Struct):
     input: str | dict[str, Any] | None = None
 
 
-class _Call(Struct):
+class _ToolCallSchema(Struct):
     """A call of a tool."""
 
     id: str | None = None
-    function: _Called | None = None
-    custom: _Called | None = None
+    function: _FunctionSchema | None = None
+    custom: _FunctionSchema | None = None
 
 
-class _Fields(Struct):
+class _MessageSchema(Struct):
     """The fields of a message that engram reads."""
 
     role: str = ""
@@ -41,86 +41,86 @@ class _Fields(Struct):
     reasoning: str | None = None
     reasoning_details: list[dict[str, Any]] | None = None
     audio: dict[str, Any] | None = None
-    function_call: _Called | None = None
+    function_call: _FunctionSchema | None = None
     tool_calls: list[dict[str, Any]] | None = None
     tool_call_id: str | None = None
     call_id: str | None = None
 
 
-class _Use(Struct):
+class _ToolUseSchema(Struct):
     id: str | None = None
     name: str | None = None
 
 
-class _Result(Struct):
+class _ToolResultSchema(Struct):
     tool_use_id: str | None = None
     content: str | list[Any] | None = None
 
 
-class _Container(Struct):
+class _ContainerSchema(Struct):
     content: str | list[Any] | None = None
 
 
-class _Text(Struct):
+class _TextPartSchema(Struct):
     text: str | dict[str, Any]
 
 
-class _Refusal(Struct):
+class _RefusalPartSchema(Struct):
     refusal: str
 
 
-class _Address(Struct):
+class _ImageUrlSchema(Struct):
     url: str | None = None
 
 
-class _Shown(Struct):
-    image_url: str | _Address | None = None
+class _ImagePartSchema(Struct):
+    image_url: str | _ImageUrlSchema | None = None
 
 
-class _File(Struct):
+class _FilePartSchema(Struct):
     file: dict[str, Any] | None = None
 
 
-class _Source(Struct):
+class _SourceSchema(Struct):
     type: str | None = None
 
 
-class _Encoded(Struct):
+class _Base64SourceSchema(Struct):
     media_type: str
     data: str
 
 
-class _Linked(Struct):
+class _UrlSourceSchema(Struct):
     url: str
 
 
-class _Plain(Struct):
+class _TextSourceSchema(Struct):
     data: str
 
 
-class _Media(Struct):
-    source: _Source
+class _MediaPartSchema(Struct):
+    source: _SourceSchema
 
 
-_RESULTS: Final = frozenset({"function_call_output", "custom_tool_call_output"})
+_TOOL_OUTPUT_TYPES: Final = frozenset({"function_call_output", "custom_tool_call_output"})
 """Items whose output has parts as a message has them; that of a shell has others."""
 
-_MEDIA: Final = ("image", "document")
-_PARTS: Final[Mapping[str, type[Struct]]] = {
-    **dict.fromkeys(("text", "input_text", "output_text"), _Text),
-    **dict.fromkeys(("image_url", "input_image"), _Shown),
-    **dict.fromkeys(("file", "input_file"), _File),
-    **dict.fromkeys(_MEDIA, _Media),
-    "refusal": _Refusal,
-    "search_result": _Container,
-    "tool_use": _Use,
-    "tool_result": _Result,
+_MEDIA_TYPES: Final = ("image", "document")
+_PART_SCHEMAS: Final[Mapping[str, type[Struct]]] = {
+    **dict.fromkeys(("text", "input_text", "output_text"), _TextPartSchema),
+    **dict.fromkeys(("image_url", "input_image"), _ImagePartSchema),
+    **dict.fromkeys(("file", "input_file"), _FilePartSchema),
+    **dict.fromkeys(_MEDIA_TYPES, _MediaPartSchema),
+    "refusal": _RefusalPartSchema,
+    "search_result": _ContainerSchema,
+    "tool_use": _ToolUseSchema,
+    "tool_result": _ToolResultSchema,
 }
-_SOURCES: Final[Mapping[str | None, type[Struct]]] = {
-    "base64": _Encoded,
-    "url": _Linked,
-    "text": _Plain,
-    "content": _Container,
+_SOURCE_SCHEMAS: Final[Mapping[str | None, type[Struct]]] = {
+    "base64": _Base64SourceSchema,
+    "url": _UrlSourceSchema,
+    "text": _TextSourceSchema,
+    "content": _ContainerSchema,
 }
 
 
@@ -128,47 +128,47 @@ def sanitize_message(message: object) -> Message:
     """Return a chat API message without its malformed fields and parts."""
     if not isinstance(message, dict):
         return {}
-    if not _fits(message, _Fields):
-        message = {key: value for key, value in message.items() if _fits({key: value}, _Fields)}
-    looked_into = ("content", "output") if message.get("type") in _RESULTS else ("content",)
-    parts = {key: _parts(message[key]) for key in looked_into if isinstance(message.get(key), list)}
+    if not _matches_schema(message, _MessageSchema):
+        message = {key: value for key, value in message.items() if _matches_schema({key: value}, _MessageSchema)}
+    part_fields = ("content", "output") if message.get("type") in _TOOL_OUTPUT_TYPES else ("content",)
+    parts = {key: _sanitize_parts(message[key]) for key in part_fields if isinstance(message.get(key), list)}
     calls = message.get("tool_calls")
     if calls:
-        parts["tool_calls"] = [call for call in calls if _fits(call, _Call)]
+        parts["tool_calls"] = [call for call in calls if _matches_schema(call, _ToolCallSchema)]
     return {**message, **parts} if parts else message
 
 
-def _parts(parts: Sequence[object]) -> Sequence[Message]:
-    return [_part(part) for part in parts if isinstance(part, dict) and _is_sound(part)]
+def _sanitize_parts(parts: Sequence[object]) -> Sequence[Message]:
+    return [_sanitize_part(part) for part in parts if isinstance(part, dict) and _is_valid_part(part)]
 
 
-def _is_sound(part: Message) -> bool:
+def _is_valid_part(part: Message) -> bool:
     kind = part.get("type", "text")
-    if not isinstance(kind, str) or not _fits(part, _PARTS.get(kind, Struct)):
+    if not isinstance(kind, str) or not _matches_schema(part, _PART_SCHEMAS.get(kind, Struct)):
         return False
-    source = part["source"] if kind in _MEDIA else {}
-    return _fits(source, _SOURCES.get(source.get("type"), Struct))
+    source = part["source"] if kind in _MEDIA_TYPES else {}
+    return _matches_schema(source, _SOURCE_SCHEMAS.get(source.get("type"), Struct))
 
 
-def _part(part: Message) -> Message:
+def _sanitize_part(part: Message) -> Message:
     """Sanitize the parts nested in a valid part, and convert its text to a string."""
     text, source = part.get("text"), part.get("source")
     if isinstance(text, dict):  # the form of OpenAI's Assistants API
         value = text.get("value")
         part = {**part, "text": value if isinstance(value, str) else ""}
     if isinstance(source, dict):
-        part = {**part, "source": _with_parts(source)}
-    return _with_parts(part)
+        part = {**part, "source": _sanitize_nested_content(source)}
+    return _sanitize_nested_content(part)
 
 
-def _with_parts(value: Message) -> Message:
+def _sanitize_nested_content(value: Message) -> Message:
     content = value.get("content")
-    return {**value, "content": _parts(content)} if isinstance(content, list) else value
+    return {**value, "content": _sanitize_parts(content)} if isinstance(content, list) else value
 
 
-def _fits(value: Mapping[str, Any], shape: type[Struct]) -> bool:
+def _matches_schema(value: Mapping[str, Any], schema: type[Struct]) -> bool:
     try:
-        msgspec.convert(value, shape)
+        msgspec.convert(value, schema)
     except msgspec.ValidationError:
         return False
     return True

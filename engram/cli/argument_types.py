@@ -12,31 +12,31 @@ from engram.session_ids import namespace_id
 from engram.util.addresses import PORT_MAX, parse_address
 
 
-def rights(value: str) -> list[str]:
+def parse_rights(value: str) -> list[str]:
     """Parse a comma-separated list of rights."""
-    named = value.split(",")
-    wrong = [right for right in named if right not in get_args(Right)]
-    if wrong:
+    rights = value.split(",")
+    unknown = [right for right in rights if right not in get_args(Right)]
+    if unknown:
         raise argparse.ArgumentTypeError(
-            f"{wrong[0]!r} is not a right: expected a comma-separated list of {', '.join(get_args(Right))}"
+            f"{unknown[0]!r} is not a right: expected a comma-separated list of {', '.join(get_args(Right))}"
         )
-    return named
+    return rights
 
 
-def url(value: str) -> str:
+def parse_node_url(value: str) -> str:
     """Parse the URL of a node, and return it without a trailing slash."""
-    full = value if "://" in value else f"http://{value}"
+    url = value if "://" in value else f"http://{value}"
     try:
-        parts = urlsplit(full)
-        sound = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0
+        parts = urlsplit(url)
+        is_valid = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0
     except ValueError:
-        sound = False
-    if not sound:
+        is_valid = False
+    if not is_valid:
         raise argparse.ArgumentTypeError(f"{value!r} is not the address of a node, as in http://127.0.0.1:3000")
-    return full.rstrip("/")
+    return url.rstrip("/")
 
 
-def namespace(value: str) -> str:
+def parse_namespace(value: str) -> str:
     """Parse the dot-separated labels of a namespace, and return the id of the session that stores its documents."""
     try:
         return namespace_id(check_namespace(value.split(".")))
@@ -44,7 +44,7 @@ def namespace(value: str) -> str:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def address(value: str) -> str:
+def parse_host_port(value: str) -> str:
     """Return host and port in their normal form."""
     try:
         return str(parse_address(value, port_min=1))
@@ -52,33 +52,33 @@ def address(value: str) -> str:
         raise argparse.ArgumentTypeError(f"{value!r} is not a valid address: {error}") from None
 
 
-def port(value: str) -> int:
+def parse_port(value: str) -> int:
     """Return a port, 0 for any."""
     if not value.isdecimal() or int(value) > PORT_MAX:
         raise argparse.ArgumentTypeError(f"{value!r} is not a port, 0 to {PORT_MAX}")
     return int(value)
 
 
-def after(value: str) -> int:
+def parse_index_or_zero(value: str) -> int:
     """Return a log index, or 0, which is before the first entry."""
-    return 0 if value == "0" else index(value)
+    return 0 if value == "0" else parse_positive_int(value)
 
 
-def indexes(value: str) -> list[int]:
+def parse_positive_ints(value: str) -> list[int]:
     """Parse comma-separated positive integers, and return them sorted and without duplicates."""
-    return sorted({index(each.strip()) for each in value.split(",")})
+    return sorted({parse_positive_int(each.strip()) for each in value.split(",")})
 
 
-def hours(value: str) -> int:
+def parse_token_hours(value: str) -> int:
     """Return the lifetime of a token, in hours."""
-    from engram.api.auth.tokens import LIFE_S_MAX  # noqa: PLC0415 - cryptography takes long to import
+    from engram.api.auth.tokens import TOKEN_TTL_S_MAX  # noqa: PLC0415 - cryptography takes long to import
 
-    if not value.isdecimal() or not 1 <= int(value) <= LIFE_S_MAX // 3600:
-        raise argparse.ArgumentTypeError(f"{value!r} is not a number of hours from 1 to {LIFE_S_MAX // 3600}")
+    if not value.isdecimal() or not 1 <= int(value) <= TOKEN_TTL_S_MAX // 3600:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number of hours from 1 to {TOKEN_TTL_S_MAX // 3600}")
     return int(value)
 
 
-def days(value: str) -> int:
+def parse_validity_days(value: str) -> int:
     """Return the lifetime of a certificate or key, in days."""
     from engram.tls.nodes import AUTHORITY_DAYS  # noqa: PLC0415 - cryptography takes long to import
 
@@ -87,7 +87,7 @@ def days(value: str) -> int:
     return int(value)
 
 
-def limit(value: str) -> int | None:
+def parse_limit(value: str) -> int | None:
     """Return a limit; None: no limit."""
     if value == "none":
         return None
@@ -96,21 +96,21 @@ def limit(value: str) -> int | None:
     return int(value)
 
 
-def index(value: str) -> int:
+def parse_positive_int(value: str) -> int:
     """Parse a log index, or another positive integer."""
     if not value.isdecimal() or int(value) < 1:
         raise argparse.ArgumentTypeError(f"{value!r} is not a whole number of 1 or more")
     return int(value)
 
 
-def path(value: str) -> Path:
+def parse_path(value: str) -> Path:
     """Parse the path of a file or folder. `-` (a standard stream) is not accepted."""
     if value == "-":
         raise argparse.ArgumentTypeError("'-' (standard input or output) cannot be used here: name a path")
     return Path(value).absolute() if Path(value) == Path("-") else Path(value)
 
 
-def folder(value: str) -> str:
+def parse_folder(value: str) -> str:
     """Check the path of a folder, and return it unchanged, for use as a setting."""
-    path(value)
+    parse_path(value)
     return value

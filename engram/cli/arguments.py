@@ -11,28 +11,30 @@ from engram.events import Event, Right
 from engram.import_export.importers.formats import FORMATS
 
 
-def add_moving(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def add_import_export_commands(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     """Add the commands `backup`, `export`, `restore` and `import`."""
-    backup, export = _add_backup(commands), _add_export(commands)
-    for copying in (backup, export):
-        copying.add_argument(
+    backup, export = _add_backup_command(commands), _add_export_command(commands)
+    for command in (backup, export):
+        command.add_argument(
             "--stale",
             dest="is_stale",
             action="store_true",
             help="with --url: copy that node's current state, even if it knows no leader",
         )
-    _add_restore(commands)
-    _add_import(commands)
-    _add_foreign(commands.choices["import"])
+    _add_restore_command(commands)
+    _add_import_command(commands)
+    _add_foreign_import_options(commands.choices["import"])
 
 
-def _add_backup(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
+def _add_backup_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
     backup = commands.add_parser("backup", help="write a consistent, checksummed copy of the log to a file")
-    of_running = backup.add_mutually_exclusive_group()
-    of_running.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: use the data folder of a stopped node"
+    source = backup.add_mutually_exclusive_group()
+    source.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
     )
-    of_running.add_argument(
+    source.add_argument(
         "--running", dest="is_running", action="store_true", help="back up the running node that the settings describe"
     )
     backup.add_argument(
@@ -40,21 +42,27 @@ def _add_backup(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
     )
     backup.add_argument(
         "--encrypt-to",
-        type=argument_types.path,
+        type=argument_types.parse_path,
         metavar="FILE",
         help="encrypt the backup to the public keys in FILE; `engram key pair` generates a key pair",
     )
     return backup
 
 
-def _add_export(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
+def _add_export_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> argparse.ArgumentParser:
     export = commands.add_parser("export", help="write events as JSON lines, oldest first")
     export.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: use the data folder of a stopped node"
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
     )
     export.add_argument("file", metavar="FILE", help="a new file; - for standard output")
     export.add_argument(
-        "--after", type=argument_types.after, default=0, metavar="INDEX", help="only entries after this log index"
+        "--after",
+        type=argument_types.parse_index_or_zero,
+        default=0,
+        metavar="INDEX",
+        help="only entries after this log index",
     )
     export.add_argument(
         "--only",
@@ -71,11 +79,13 @@ def _add_export(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
     return export
 
 
-def _add_restore(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_restore_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     restore = commands.add_parser("restore", help="create a standalone node from a backup, in an empty data folder")
     restore.add_argument("file", metavar="FILE", help="a file written by `engram backup`")
-    restore.add_argument("--data-dir", type=argument_types.folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
-    add_decrypt_with(restore)
+    restore.add_argument(
+        "--data-dir", type=argument_types.parse_folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR"
+    )
+    add_decrypt_option(restore)
     restore.add_argument(
         "--forgotten",
         action="append",
@@ -85,63 +95,65 @@ def _add_restore(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     )
 
 
-def add_decrypt_with(command: argparse.ArgumentParser) -> None:
+def add_decrypt_option(command: argparse.ArgumentParser) -> None:
     """Add the option for the private key of an encrypted backup."""
     command.add_argument(
         "--decrypt-with",
-        type=argument_types.path,
+        type=argument_types.parse_path,
         metavar="FILE",
         help="file with the private key of an encrypted backup",
     )
 
 
-def _add_import(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    imported = commands.add_parser(
+def _add_import_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    command = commands.add_parser(
         "import",
         help="import exports into a running node, or create a standalone node from them in an empty data folder",
     )
-    imported.add_argument(
+    command.add_argument(
         "files",
         nargs="+",
         metavar="FILE",
         help="an export, followed by any that continue it (made with --after); - for standard input",
     )
-    where = imported.add_mutually_exclusive_group()
-    where.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: create a new data folder"
+    target = command.add_mutually_exclusive_group()
+    target.add_argument(
+        "--url", type=argument_types.parse_node_url, help="URL of a running node; default: create a new data folder"
     )
-    where.add_argument("--data-dir", type=argument_types.folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR")
-    imported.add_argument(
+    target.add_argument(
+        "--data-dir", type=argument_types.parse_folder, metavar="FOLDER", help="default: ENGRAM_DATA_DIR"
+    )
+    command.add_argument(
         "--on-conflict",
         choices=("stop", "skip"),
         default="stop",
         help="with --url: stop at, or skip, a line whose id exists in the node with different content",
     )
-    imported.add_argument(
+    command.add_argument(
         "--deletions",
         choices=("apply", "skip", "undo"),
         default="apply",
         help="with --url: apply or skip the deletions in the export; undo: apply them, and restore the sessions and facts "
         "that were deleted in the node since",
     )
-    imported.add_argument(
+    command.add_argument(
         "--from-line",
-        type=argument_types.index,
+        type=argument_types.parse_positive_int,
         default=2,
         metavar="N",
         help="with --url: resume at this line of the first file",
     )
 
 
-def _add_foreign(imported: argparse.ArgumentParser) -> None:
-    imported.add_argument(
+def _add_foreign_import_options(command: argparse.ArgumentParser) -> None:
+    command.add_argument(
         "--from",
         dest="kind",
         choices=tuple(FORMATS),
         help="the program that exported the files, folders or archives; default: detected from their content",
     )
-    imported.add_argument("--user", dest="user_id", metavar="ID", help="user id for records that have none")
-    imported.add_argument(
+    command.add_argument("--user", dest="user_id", metavar="ID", help="user id for records that have none")
+    command.add_argument(
         "--rename-user",
         dest="renamed_users",
         nargs=2,
@@ -150,7 +162,7 @@ def _add_foreign(imported: argparse.ArgumentParser) -> None:
         metavar=("OLD", "NEW"),
         help="import the records of user OLD as user NEW; may be repeated",
     )
-    imported.add_argument(
+    command.add_argument(
         "--dry-run",
         dest="is_dry_run",
         action="store_true",
@@ -166,8 +178,8 @@ Settings come from the environment, and from .env in the current folder. All com
 node stopped; those that take --url then work on the running node that it names.
 """
 
-PACKAGE = Path(__file__).parents[1]
-DOCS = next(filter(Path.exists, (PACKAGE / "docs", PACKAGE.parent / "docs")), Path("docs"))
+PACKAGE_DIR = Path(__file__).parents[1]
+DOCS_DIR = next(filter(Path.exists, (PACKAGE_DIR / "docs", PACKAGE_DIR.parent / "docs")), Path("docs"))
 """The manual: inside the package when that is installed, beside it in the source repository."""
 
 SERVE_EPILOG = f"""\
@@ -180,41 +192,45 @@ Everything else is set in the environment, or in .env in the current folder. The
   REDIS_URL          also keep short-term memory in Redis
   LOG_LEVEL          off, error, warning, info or debug (info)
 
-All settings: {DOCS / "settings.md"}
+All settings: {DOCS_DIR / "settings.md"}
 """
 
 
-Wanted = TypeVar("Wanted")
+OptionsT = TypeVar("OptionsT")
 
 
-def parser(version: str) -> argparse.ArgumentParser:
+def build_parser(version: str) -> argparse.ArgumentParser:
     """Build the parser. `command` in the parsed arguments is the name of the command to run."""
     top = argparse.ArgumentParser(
         prog="engram", description="A memory service for LLM agents.", epilog=EPILOG, allow_abbrev=False
     )
     top.add_argument("--version", action="version", version=f"engram {version}")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND")
-    _add_serve(commands)
+    _add_serve_command(commands)
     verify = commands.add_parser(
         "verify",
         aliases=["check"],
         help="check the whole log and all projections, and report any damage; changes nothing",
     )
     verify.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: use the data folder of a stopped node"
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
     )
-    _add_diff(commands)
-    _add_replay(commands)
-    add_moving(commands)
-    _add_cluster(commands)
-    _add_log(commands)
-    _add_reembed(commands)
+    _add_diff_command(commands)
+    _add_replay_command(commands)
+    add_import_export_commands(commands)
+    _add_cluster_command(commands)
+    _add_log_command(commands)
+    _add_reembed_command(commands)
     rebuild = commands.add_parser("rebuild", help="drop read models and build them again from the log")
     rebuild.add_argument(
         "target", nargs="?", choices=("projections", "lancedb", "redis", "all"), default="all", help="default: all"
     )
     rebuild.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: use the data folder of a stopped node"
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
     )
     clean_ids = commands.add_parser(
         "clean-ids", help="remove user ids from the session ids that earlier versions generated, in a stopped node"
@@ -225,19 +241,19 @@ def parser(version: str) -> argparse.ArgumentParser:
         action="store_true",
         help="rename the sessions; without this option they are only listed",
     )
-    _add_key(commands)
-    _add_tenant(commands)
+    _add_key_command(commands)
+    _add_tenant_command(commands)
     for name in ("verify", "diff", "backup", "export", "import", "rebuild", "reembed"):
-        _add_identity(commands.choices[name])
+        _add_auth_options(commands.choices[name])
     return top
 
 
-def options_from(arguments: argparse.Namespace, kind: type[Wanted]) -> Wanted:
+def convert_to_options(arguments: argparse.Namespace, options_type: type[OptionsT]) -> OptionsT:
     """Convert the arguments to the options struct of a command: each field gets the argument of the same name."""
-    return msgspec.convert(vars(arguments), kind)
+    return msgspec.convert(vars(arguments), options_type)
 
 
-def _add_serve(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_serve_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     serve = commands.add_parser(
         "serve",
         help="run a node until SIGTERM or Ctrl-C",
@@ -247,11 +263,14 @@ def _add_serve(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") 
     serve.add_argument("--host", help="name or address to listen on; default: that of ENGRAM_BIND_ADDR")
     serve.add_argument(
         "--port",
-        type=argument_types.port,
+        type=argument_types.parse_port,
         help="port to listen on, 0 for any free one; default: that of ENGRAM_BIND_ADDR",
     )
     serve.add_argument(
-        "--data-dir", type=argument_types.folder, metavar="FOLDER", help="folder for all data; default: ENGRAM_DATA_DIR"
+        "--data-dir",
+        type=argument_types.parse_folder,
+        metavar="FOLDER",
+        help="folder for all data; default: ENGRAM_DATA_DIR",
     )
     serve.add_argument(
         "--while-stdin",
@@ -260,14 +279,16 @@ def _add_serve(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") 
     )
 
 
-def _add_diff(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_diff_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     diff = commands.add_parser(
         "diff", help="show what changed in a session, or in documents, between two log indexes or times"
     )
     diff.add_argument(
-        "--url", type=argument_types.url, help="URL of a running node; default: use the data folder of a stopped node"
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of a running node; default: use the data folder of a stopped node",
     )
-    _add_session(
+    _add_session_options(
         diff, "compare this session", "compare the documents of this namespace, such as `users.ann`", is_required=True
     )
     diff.add_argument("--from", dest="first", default="0", metavar="INDEX|TIME", help="default: since the beginning")
@@ -278,46 +299,50 @@ def _add_diff(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -
     )
 
 
-def _add_session(command: argparse.ArgumentParser, session: str, namespace: str, *, is_required: bool = False) -> None:
+def _add_session_options(
+    command: argparse.ArgumentParser, session_help: str, namespace_help: str, *, is_required: bool = False
+) -> None:
     """Add the mutually exclusive options `--session` and `--namespace`, with the given help texts."""
     group = command.add_mutually_exclusive_group(required=is_required)
-    group.add_argument("--session", metavar="ID", help=session)
-    group.add_argument("--namespace", dest="session", type=argument_types.namespace, metavar="LABELS", help=namespace)
+    group.add_argument("--session", metavar="ID", help=session_help)
+    group.add_argument(
+        "--namespace", dest="session", type=argument_types.parse_namespace, metavar="LABELS", help=namespace_help
+    )
 
 
-def _add_replay(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_replay_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     replay = commands.add_parser(
         "replay", help="print, or serve read-only, the memory as it was at a log index or time"
     )
     replay.add_argument("--to", required=True, metavar="INDEX|TIME", help="the last log index, or a time")
-    _add_session(
+    _add_session_options(
         replay,
         "print this session: facts and messages, with their log indexes",
         "print the documents of this namespace",
     )
     replay.add_argument("--tenant", metavar="NAME", help="tenant to show; default: the default tenant")
     replay.add_argument(
-        "--backup", type=argument_types.path, metavar="FILE", help="replay this backup; default: the data folder"
+        "--backup", type=argument_types.parse_path, metavar="FILE", help="replay this backup; default: the data folder"
     )
-    add_decrypt_with(replay)
+    add_decrypt_option(replay)
     replay.add_argument("--json", dest="is_json", action="store_true", help="print one JSON document")
     replay.add_argument("--serve", action="store_true", help="serve the HTTP API read-only until Ctrl-C")
     replay.add_argument(
         "--port",
-        type=argument_types.port,
+        type=argument_types.parse_port,
         metavar="PORT",
         default=0,
         help="with --serve: port to listen on; default: any free one",
     )
 
 
-def _add_reembed(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     reembed = commands.add_parser(
         "reembed", help="embed all messages again with another embedder; can be interrupted and resumed"
     )
     reembed.add_argument(
         "--url",
-        type=argument_types.url,
+        type=argument_types.parse_node_url,
         help="URL of a running node, which keeps serving; default: use the data folder and settings of a stopped node",
     )
     reembed.add_argument(
@@ -327,41 +352,50 @@ def _add_reembed(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     )
     reembed.add_argument("--model", metavar="NAME", help="with --embedder openai: the name of the model")
     reembed.add_argument(
-        "--dimension", type=argument_types.index, metavar="N", help="with --model: the dimension of its vectors"
+        "--dimension",
+        type=argument_types.parse_positive_int,
+        metavar="N",
+        help="with --model: the dimension of its vectors",
     )
     reembed.add_argument(
         "--base-url",
-        type=argument_types.url,
+        type=argument_types.parse_node_url,
         metavar="URL",
         help="with --model: an embedding server that needs no key; default: the node's server",
     )
 
 
-def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    where = argparse.ArgumentParser(add_help=False)
-    where.add_argument(
-        "--url", type=argument_types.url, help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR"
+def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    connection = argparse.ArgumentParser(add_help=False)
+    connection.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR",
     )
-    where.add_argument(
-        "--key-file", type=argument_types.path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
+    connection.add_argument(
+        "--key-file", type=argument_types.parse_path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
     )
     cluster = commands.add_parser("cluster", help="inspect or change a running cluster, through any of its nodes")
     actions = cluster.add_subparsers(dest="action", required=True, metavar="COMMAND")
-    status = actions.add_parser("status", parents=[where], help="show the members and the leader")
+    status = actions.add_parser("status", parents=[connection], help="show the members and the leader")
     status.add_argument("--json", dest="is_json", action="store_true", help="print the raw response of GET /cluster")
-    actions.add_parser("init", parents=[where], help="form a cluster from the node and its CLUSTER_PEERS; run once")
-    add = actions.add_parser("add", parents=[where], help="add a node, and promote it to a voter when it has caught up")
-    add.add_argument("node_id", type=argument_types.index, metavar="ID", help="its NODE_ID")
+    actions.add_parser(
+        "init", parents=[connection], help="form a cluster from the node and its CLUSTER_PEERS; run once"
+    )
+    add = actions.add_parser(
+        "add", parents=[connection], help="add a node, and promote it to a voter when it has caught up"
+    )
+    add.add_argument("node_id", type=argument_types.parse_positive_int, metavar="ID", help="its NODE_ID")
     add.add_argument(
         "address",
-        type=argument_types.address,
+        type=argument_types.parse_host_port,
         metavar="HOST:PORT",
         help="its Raft address, as in its RAFT_ADVERTISE_ADDR",
     )
     add.add_argument(
         "--http",
         dest="http_address",
-        type=argument_types.address,
+        type=argument_types.parse_host_port,
         metavar="HOST:PORT",
         help="its HTTP address for clients; default: the one that it announces",
     )
@@ -371,26 +405,38 @@ def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
         action="store_true",
         help="add it as a learner, which receives the log but does not vote",
     )
-    remove = actions.add_parser("remove", parents=[where], help="remove a node from the cluster")
-    remove.add_argument("node_id", type=argument_types.index, metavar="ID", help="its NODE_ID")
-    transfer = actions.add_parser("transfer", parents=[where], help="transfer the leadership to another node")
+    remove = actions.add_parser("remove", parents=[connection], help="remove a node from the cluster")
+    remove.add_argument("node_id", type=argument_types.parse_positive_int, metavar="ID", help="its NODE_ID")
+    transfer = actions.add_parser("transfer", parents=[connection], help="transfer the leadership to another node")
     transfer.add_argument(
-        "node_id", type=argument_types.index, nargs="?", metavar="ID", help="a voter; default: the most up-to-date one"
+        "node_id",
+        type=argument_types.parse_positive_int,
+        nargs="?",
+        metavar="ID",
+        help="a voter; default: the most up-to-date one",
     )
     certs = actions.add_parser(
         "certs", help="issue or renew the TLS certificates with which nodes authenticate one another"
     )
     certs.add_argument(
         "folder",
-        type=argument_types.path,
+        type=argument_types.parse_path,
         metavar="FOLDER",
         help="folder for the certificates and their certificate authority",
     )
     certs.add_argument(
-        "--nodes", type=argument_types.indexes, required=True, metavar="ID,...", help="the NODE_IDs of the nodes"
+        "--nodes",
+        type=argument_types.parse_positive_ints,
+        required=True,
+        metavar="ID,...",
+        help="the NODE_IDs of the nodes",
     )
     certs.add_argument(
-        "--days", type=argument_types.days, default=730, metavar="N", help="validity in days; default: 730"
+        "--days",
+        type=argument_types.parse_validity_days,
+        default=730,
+        metavar="N",
+        help="validity in days; default: 730",
     )
     recover = actions.add_parser(
         "recover", help="create a new cluster from the last surviving node, which must be stopped"
@@ -402,10 +448,10 @@ def _add_cluster(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     )
 
 
-def _add_identity(command: argparse.ArgumentParser) -> None:
+def _add_auth_options(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--key-file",
-        type=argument_types.path,
+        type=argument_types.parse_path,
         metavar="FILE",
         help="with --url: file with the API key; default: ENGRAM_KEY",
     )
@@ -413,26 +459,28 @@ def _add_identity(command: argparse.ArgumentParser) -> None:
         command.add_argument("--tenant", metavar="NAME", help="with --url and an operator's key: the tenant to act on")
 
 
-def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    where = argparse.ArgumentParser(add_help=False)
-    where.add_argument(
-        "--url", type=argument_types.url, help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR"
+def _add_key_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    connection = argparse.ArgumentParser(add_help=False)
+    connection.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR",
     )
-    where.add_argument(
-        "--key-file", type=argument_types.path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
+    connection.add_argument(
+        "--key-file", type=argument_types.parse_path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
     )
-    where.add_argument(
+    connection.add_argument(
         "--tenant", metavar="NAME", help="with an operator's key: the tenant of the keys; default: default"
     )
     key = commands.add_parser(
         "key", help="create, list and revoke the API keys of a running node; generate keys for encrypted backups"
     )
     actions = key.add_subparsers(dest="action", required=True, metavar="COMMAND")
-    make = actions.add_parser("make", parents=[where], help="create a key and print it; it is shown only once")
+    make = actions.add_parser("make", parents=[connection], help="create a key and print it; it is shown only once")
     make.add_argument("name", metavar="NAME", help="a label for the key, such as the name of its client")
     make.add_argument(
         "--rights",
-        type=argument_types.rights,
+        type=argument_types.parse_rights,
         required=True,
         metavar="RIGHT,...",
         help=f"any of {', '.join(get_args(Right))}",
@@ -441,19 +489,22 @@ def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
     make.add_argument("--agent", dest="agent_id", metavar="ID", help="restrict the key to the sessions of this agent")
     make.add_argument("--prefix", metavar="TEXT", help="restrict the key to session ids with this prefix")
     make.add_argument(
-        "--days", type=argument_types.days, metavar="N", help="validity in days; default: until it is revoked"
+        "--days",
+        type=argument_types.parse_validity_days,
+        metavar="N",
+        help="validity in days; default: until it is revoked",
     )
     token = actions.add_parser(
         "token", help="sign a short-lived token with a key, optionally with fewer rights, and print it"
     )
     token.add_argument(
         "--key-file",
-        type=argument_types.path,
+        type=argument_types.parse_path,
         metavar="FILE",
         help="file with the key to sign with; default: ENGRAM_KEY",
     )
     token.add_argument(
-        "--rights", type=argument_types.rights, default=[], metavar="RIGHT,...", help="default: those of the key"
+        "--rights", type=argument_types.parse_rights, default=[], metavar="RIGHT,...", help="default: those of the key"
     )
     token.add_argument("--user", dest="user_id", metavar="ID", help="restrict the token to the sessions of this user")
     token.add_argument(
@@ -461,14 +512,18 @@ def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
     )
     token.add_argument("--prefix", metavar="TEXT", help="restrict the token to session ids with this prefix")
     token.add_argument(
-        "--hours", type=argument_types.hours, default=1, metavar="N", help="validity in hours, up to 24; default: 1"
+        "--hours",
+        type=argument_types.parse_token_hours,
+        default=1,
+        metavar="N",
+        help="validity in hours, up to 24; default: 1",
     )
-    actions.add_parser("list", parents=[where], help="list the keys with their rights and last use")
+    actions.add_parser("list", parents=[connection], help="list the keys with their rights and last use")
     revoke = actions.add_parser(
-        "revoke", parents=[where], help="revoke a key, and wait until every node has applied that"
+        "revoke", parents=[connection], help="revoke a key, and wait until every node has applied that"
     )
     revoke.add_argument("key_id", metavar="ID", help="the key's id, as shown by `engram key list`")
-    rotate = actions.add_parser("rotate", parents=[where], help="replace a key with a new one, and print that")
+    rotate = actions.add_parser("rotate", parents=[connection], help="replace a key with a new one, and print that")
     rotate.add_argument("key_id", metavar="ID", help="the id of the old key")
     rotate.add_argument(
         "--overlap-s",
@@ -478,25 +533,30 @@ def _add_key(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
         help="how long the old key stays valid; default: a day",
     )
     pair = actions.add_parser("pair", help="generate a key pair for backups, and print the public key; needs no node")
-    pair.add_argument("file", type=argument_types.path, metavar="FILE", help="a new file for the private key")
+    pair.add_argument("file", type=argument_types.parse_path, metavar="FILE", help="a new file for the private key")
 
 
-def _add_tenant(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    where = argparse.ArgumentParser(add_help=False)
-    where.add_argument(
-        "--url", type=argument_types.url, help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR"
+def _add_tenant_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    connection = argparse.ArgumentParser(add_help=False)
+    connection.add_argument(
+        "--url",
+        type=argument_types.parse_node_url,
+        help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR",
     )
-    where.add_argument(
-        "--key-file", type=argument_types.path, metavar="FILE", help="file with an operator's key; default: ENGRAM_KEY"
+    connection.add_argument(
+        "--key-file",
+        type=argument_types.parse_path,
+        metavar="FILE",
+        help="file with an operator's key; default: ENGRAM_KEY",
     )
     tenant = commands.add_parser("tenant", help="create, limit, list and delete the tenants of a running node")
     actions = tenant.add_subparsers(dest="action", required=True, metavar="COMMAND")
     change = actions.add_parser(
         "set",
-        parents=[where],
+        parents=[connection],
         help="create a tenant or change its limits; `none` removes a limit, and omitted limits are kept",
     )
-    for option, what in (
+    for option, description in (
         ("messages", "messages"),
         ("bytes", "bytes of text in its messages"),
         ("sessions", "sessions"),
@@ -505,31 +565,38 @@ def _add_tenant(commands: "argparse._SubParsersAction[argparse.ArgumentParser]")
     ):
         change.add_argument(
             f"--{option}",
-            type=argument_types.limit,
+            type=argument_types.parse_limit,
             default=argparse.SUPPRESS,
             metavar="N",
-            help=f"maximum number of {what}",
+            help=f"maximum number of {description}",
         )
-    actions.add_parser("list", parents=[where], help="list the tenants with their usage and limits")
+    actions.add_parser("list", parents=[connection], help="list the tenants with their usage and limits")
     delete = actions.add_parser(
-        "delete", parents=[where], help="disable a tenant and its keys immediately, and delete all its data"
+        "delete", parents=[connection], help="disable a tenant and its keys immediately, and delete all its data"
     )
     for action in (change, delete):
         action.add_argument("name", metavar="NAME", help="a-z, 0-9 and -")
 
 
-def _add_log(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _add_log_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     log = commands.add_parser("log", help="inspect the log")
     show = log.add_subparsers(dest="log_command", required=True, metavar="COMMAND").add_parser(
         "show", help="print events, oldest first"
     )
     show.add_argument(
-        "--from", dest="first", type=argument_types.index, default=1, metavar="INDEX", help="first log index"
+        "--from",
+        dest="first",
+        type=argument_types.parse_positive_int,
+        default=1,
+        metavar="INDEX",
+        help="first log index",
     )
-    show.add_argument("--to", dest="last", type=argument_types.index, metavar="INDEX", help="last log index")
-    _add_session(show, "events of this session only", "events of this namespace of documents only")
+    show.add_argument(
+        "--to", dest="last", type=argument_types.parse_positive_int, metavar="INDEX", help="last log index"
+    )
+    _add_session_options(show, "events of this session only", "events of this namespace of documents only")
     show.add_argument("--type", choices=EVENT_TYPES, metavar="TYPE", help=", ".join(EVENT_TYPES))
-    show.add_argument("--limit", type=argument_types.index, metavar="N", help="print at most N events")
+    show.add_argument("--limit", type=argument_types.parse_positive_int, metavar="N", help="print at most N events")
     show.add_argument("--format", choices=("table", "json"), default="table", help="json: one object a line")
     show.add_argument(
         "--text", dest="with_text", action="store_true", help="print texts and metadata, which are left out otherwise"

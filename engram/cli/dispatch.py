@@ -9,12 +9,12 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from engram import __version__
-from engram.cli.arguments import parser
-from engram.cli.registry import COMMANDS, DONE, WRONG, exit_code
+from engram.cli.arguments import build_parser
+from engram.cli.registry import COMMANDS, EXIT_FAILURE, EXIT_OK, exit_code
 from engram.errors import ConfigError, EngramError, first_of
 from engram.observability import logs
 from engram.settings.config import Config
-from engram.settings.environment import unquoted
+from engram.settings.environment import strip_quotes
 
 new_event_loop: Callable[[], asyncio.AbstractEventLoop]
 try:
@@ -22,20 +22,22 @@ try:
 except ImportError:  # it does not exist for Windows
     from asyncio import new_event_loop
 
-INTERRUPTED = 130
+EXIT_INTERRUPTED = 130
 
 DOTENV = Path(".env")
 
 SQLITE_MIN = (3, 37, 0)
 """The first with STRICT tables. Python uses the system's SQLite, which can be older."""
 
-ASKING = frozenset({"cluster", "key", "tenant"})
+LOCAL_NODE_COMMANDS = frozenset({"cluster", "key", "tenant"})
 """Commands that send requests to the node in the settings, unless `--url` names another."""
 
-ASK_THE_NODE = "stop the node first, or name it with --url http://HOST:PORT"
+STOP_OR_USE_URL_HINT = "stop the node first, or name it with --url http://HOST:PORT"
 
-IN_USE: Mapping[str, str] = {
-    **dict.fromkeys(("backup", "verify", "check", "export", "import", "rebuild", "reembed", "diff"), ASK_THE_NODE),
+LOCKED_FOLDER_HINTS: Mapping[str, str] = {
+    **dict.fromkeys(
+        ("backup", "verify", "check", "export", "import", "rebuild", "reembed", "diff"), STOP_OR_USE_URL_HINT
+    ),
     "serve": "stop that one first, or give this one a folder of its own with --data-dir",
     "clean-ids": "stop the node first",
     "log": "stop the node first; a running one lists its events at GET /events",
@@ -50,74 +52,82 @@ def main(argv: Sequence[str], on_loaded: Callable[[], None] = lambda: None) -> i
         code = _parse_and_run(argv, on_loaded)
         sys.stdout.flush()
     except KeyboardInterrupt:
-        _complain("stopped")
-        return INTERRUPTED
+        _print_error("stopped")
+        return EXIT_INTERRUPTED
     except BrokenPipeError:  # the reader of the output has closed it
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return DONE
+        return EXIT_OK
     except EngramError as error:
-        return _failed(error, argv)
+        return _report_failure(error, argv)
     except BaseExceptionGroup as errors:
-        return _failed(_first_of_ours(errors), argv)
+        return _report_failure(_first_engram_error(errors), argv)
     except OSError as error:  # standard output is on a full disk, for one
-        _complain(str(error))
-        return WRONG
+        _print_error(str(error))
+        return EXIT_FAILURE
     return code
 
 
 def _parse_and_run(argv: Sequence[str], on_loaded: Callable[[], None]) -> int:
     try:
-        arguments = parser(__version__).parse_args(argv)
+        arguments = build_parser(__version__).parse_args(argv)
     except SystemExit as stop:  # --help, --version, or arguments that make no sense: argparse has printed the reason
         return int(stop.code or 0)
-    return _run(arguments, on_loaded)
+    return _run_command(arguments, on_loaded)
 
 
-def _run(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -> int:
-    _check_sqlite()
+def _run_command(arguments: argparse.Namespace, on_loaded: Callable[[], None]) -> int:
+    _check_sqlite_version()
     is_node = arguments.command == "serve"
     config = Config.from_env(
-        _environ(arguments),
+        _build_environment(arguments),
         DOTENV,
         host=arguments.host if is_node else None,
         port=arguments.port if is_node else None,
     )
     level = config.log_level if is_node else "warning"
     logs.configure(level=level, form=config.log_format, stream=sys.stderr)
-    _identify(arguments, config)
-    before = os.umask(config.umask)  # for all files, those of libraries too; restored for the caller
+    _configure_credentials(arguments, config)
+    previous_umask = os.umask(config.umask)  # for all files, those of libraries too; restored for the caller
     try:
         with asyncio.Runner(loop_factory=new_event_loop) as runner:
             command = COMMANDS[arguments.command](config, arguments)
             on_loaded()
             return runner.run(command)
     finally:
-        os.umask(before)
+        os.umask(previous_umask)
 
 
-def _identify(arguments: argparse.Namespace, config: Config) -> None:
+def _configure_credentials(arguments: argparse.Namespace, config: Config) -> None:
     """Authenticate requests to a running node with the key of `--key-file` or ENGRAM_KEY, else with the operator's key of the settings."""
     path: Path | None = getattr(arguments, "key_file", None)
-    key: str | None = unquoted(os.environ.get("ENGRAM_KEY", "")) if path is None else _key_in("--key-file", path)
-    is_own = arguments.command in ASKING or getattr(arguments, "is_running", False)
-    if not key and is_own and getattr(arguments, "url", "") is None:  # never send the operator's key to another node
-        said = config.operator_key
-        key = said.value if said.file is None else _key_in(f"{said.name}_FILE", said.file)
+    key: str | None = (
+        strip_quotes(os.environ.get("ENGRAM_KEY", "")) if path is None else _read_key_file("--key-file", path)
+    )
+    targets_local_node = arguments.command in LOCAL_NODE_COMMANDS or getattr(arguments, "is_running", False)
+    if (
+        not key and targets_local_node and getattr(arguments, "url", "") is None
+    ):  # never send the operator's key to another node
+        operator_key = config.operator_key
+        key = (
+            operator_key.value
+            if operator_key.file is None
+            else _read_key_file(f"{operator_key.name}_FILE", operator_key.file)
+        )
     if key and not (key.isascii() and key.isprintable()):
         raise ConfigError(f"{'ENGRAM_KEY' if path is None else path} does not contain a valid key")
     from engram.cli import node_client  # noqa: PLC0415 - it takes half a second, which `--help` need not wait for
 
-    node_client.identify(key, getattr(arguments, "tenant", None))
+    node_client.set_credentials(key, getattr(arguments, "tenant", None))
 
 
-def _key_in(said_by: str, path: Path) -> str:
+def _read_key_file(option_name: str, path: Path) -> str:
     try:
         return path.read_text(encoding="utf-8").strip()
     except (OSError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{said_by} is {path}, which cannot be read: {error}") from None
+        raise ConfigError(f"{option_name} is {path}, which cannot be read: {error}") from None
 
 
-def _check_sqlite() -> None:
+def _check_sqlite_version() -> None:
     if sqlite3.sqlite_version_info < SQLITE_MIN:
         raise ConfigError(
             f"engram needs SQLite 3.37 or newer, and this Python ({sys.executable}) has {sqlite3.sqlite_version}: "
@@ -125,27 +135,27 @@ def _check_sqlite() -> None:
         )
 
 
-def _environ(arguments: argparse.Namespace) -> Mapping[str, str]:
+def _build_environment(arguments: argparse.Namespace) -> Mapping[str, str]:
     """Return the environment; `--data-dir` overrides its ENGRAM_DATA_DIR."""
     data_dir = getattr(arguments, "data_dir", None)
     return os.environ if data_dir is None else {**os.environ, "ENGRAM_DATA_DIR": data_dir}
 
 
-def _failed(error: EngramError, argv: Sequence[str]) -> int:
+def _report_failure(error: EngramError, argv: Sequence[str]) -> int:
     text = str(error)
-    _complain(f"{text}: {IN_USE.get(argv[0], 'stop the node first')}" if "is locked" in text else text)
+    _print_error(f"{text}: {LOCKED_FOLDER_HINTS.get(argv[0], 'stop the node first')}" if "is locked" in text else text)
     return exit_code(error)
 
 
-def _first_of_ours(errors: BaseExceptionGroup[BaseException]) -> EngramError:
+def _first_engram_error(errors: BaseExceptionGroup[BaseException]) -> EngramError:
     """Return the first error in a group. Any error that is not an EngramError is a bug: the group is raised again with its traceback."""
-    ours, others = errors.split(EngramError)
-    if ours is None or others is not None:
+    engram_errors, others = errors.split(EngramError)
+    if engram_errors is None or others is not None:
         raise errors
-    error = first_of(ours)
+    error = first_of(engram_errors)
     assert isinstance(error, EngramError)
     return error
 
 
-def _complain(text: str) -> None:
+def _print_error(text: str) -> None:
     sys.stderr.write(f"engram: {text}\n")

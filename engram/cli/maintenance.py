@@ -7,84 +7,91 @@ from typing import Final, TypeVar
 import aiohttp
 
 from engram.api.handlers.admin import FindingView, JobView, MoveView
-from engram.cli.node_client import CONNECT_S, RemoteError, ask, open_client, silence
-from engram.cli.progress import ShownProgress
+from engram.cli.node_client import CONNECT_TIMEOUT_S, RemoteError, open_client, request_json, unreachable_error
+from engram.cli.progress import ProgressReporter
 from engram.projections.maintenance.comparison import StoreDifference
 
 POLL_S: Final = 0.5
-ANSWER_S: Final = 30.0
+RESPONSE_TIMEOUT_S: Final = 30.0
 """Timeout for a request about a job."""
 
-Watched = TypeVar("Watched", JobView, MoveView)
+JobStatusT = TypeVar("JobStatusT", JobView, MoveView)
 
-_WRITTEN: Final = {"projections": "the read models are", "lancedb": "lancedb is", "redis": "redis is"}
+_REBUILT_SUBJECTS: Final = {"projections": "the read models are", "lancedb": "lancedb is", "redis": "redis is"}
 
 
-async def verify(url: str, progress: ShownProgress) -> int:
+async def verify_running_node(url: str, progress: ProgressReporter) -> int:
     """Let the node at `url` verify itself, and print what differs; return 1 if anything does.
 
     Raises:
         RemoteError: It does not answer, refuses, or the job failed.
     """
-    job = await _job(url, "/admin/verify", None, progress)
+    job = await _run_remote_job(url, "/admin/verify", None, progress)
     for finding in job.findings:
-        progress.say(str(_difference(finding)))
+        progress.report(str(_finding_to_difference(finding)))
     if job.findings:
-        progress.say("1 problem" if len(job.findings) == 1 else f"{len(job.findings)} problems")
+        progress.report("1 problem" if len(job.findings) == 1 else f"{len(job.findings)} problems")
         return 1
-    progress.say(f"everything is as the log says, up to entry {job.index}")
+    progress.report(f"everything is as the log says, up to entry {job.index}")
     return 0
 
 
-async def rebuild(url: str, what: str, progress: ShownProgress) -> int:
+async def rebuild_running_node(url: str, target: str, progress: ProgressReporter) -> int:
     """Let the node at `url` drop a projection and write it again.
 
     Raises:
         RemoteError: It does not answer, refuses, or the job failed.
     """
-    await _job(url, "/admin/rebuild", {"what": what}, progress)
-    progress.say("everything is written again" if what == "all" else f"{_WRITTEN[what]} written again")
+    await _run_remote_job(url, "/admin/rebuild", {"what": target}, progress)
+    progress.report("everything is written again" if target == "all" else f"{_REBUILT_SUBJECTS[target]} written again")
     return 0
 
 
-async def _job(url: str, path: str, body: object, progress: ShownProgress) -> JobView:
-    timeout = aiohttp.ClientTimeout(total=ANSWER_S, connect=CONNECT_S)
+async def _run_remote_job(url: str, path: str, body: object, progress: ProgressReporter) -> JobView:
+    timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)
     try:
         async with open_client(url, timeout) as client:
-            job = await ask(client, "POST", url, path, JobView, body)
-            job = await watched(job, lambda: ask(client, "GET", url, path, JobView), lambda job: job.step, progress)
+            job = await request_json(client, "POST", url, path, JobView, body)
+            job = await watch_job(
+                job, lambda: request_json(client, "GET", url, path, JobView), lambda job: job.step, progress
+            )
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise silence(url + path, error) from None
+        raise unreachable_error(url + path, error) from None
     for note in job.notes:
-        progress.say(note)
+        progress.report(note)
     if job.state != "done":
         raise RemoteError(f"the job of {url} failed: {job.error or 'the node was restarted meanwhile'}")
     return job
 
 
-async def watched(
-    job: Watched, look: Callable[[], Awaitable[Watched]], step: Callable[[Watched], str], progress: ShownProgress
-) -> Watched:
+async def watch_job(
+    job: JobStatusT,
+    fetch_status: Callable[[], Awaitable[JobStatusT]],
+    step_name: Callable[[JobStatusT], str],
+    progress: ProgressReporter,
+) -> JobStatusT:
     """Show the progress of a job until it ends, and return its final status. `step_name` returns the name of the current step."""
-    told = None
+    reported_error = None
     while job.state == "running" and job.total == 0:  # it has not begun
         await asyncio.sleep(POLL_S / 10)
-        job = await look()
+        job = await fetch_status()
     while job.state == "running":
-        name, done = step(job), 0
+        name, done = step_name(job), 0
         with progress.step(name, job.total) as advance:
-            while step(job) == name:
+            while step_name(job) == name:
                 advance(job.done - done)
                 done = job.done
                 if job.state != "running":
                     break
                 await asyncio.sleep(POLL_S)
-                job = await look()
-                if job.error != told and job.state != "failed":
-                    told = job.error
-                    progress.say(f"paused: {told}" if told else "resumed")
+                job = await fetch_status()
+                if job.error != reported_error and job.state != "failed":
+                    reported_error = job.error
+                    progress.report(f"paused: {reported_error}" if reported_error else "resumed")
     return job
 
 
-def _difference(found: FindingView) -> StoreDifference:
-    return StoreDifference(found.projection, found.model, found.session_id, found.key, found.index, found.what)
+def _finding_to_difference(finding: FindingView) -> StoreDifference:
+    return StoreDifference(
+        finding.projection, finding.model, finding.session_id, finding.key, finding.index, finding.what
+    )

@@ -15,20 +15,20 @@ from engram.api.auth.authenticator import KEY_HEADER, TENANT_HEADER
 from engram.api.http.common_schemas import Problem
 from engram.errors import ConfigError, EngramError
 
-CONNECT_S = 5.0
-CA_FILE = "ENGRAM_CA_FILE"
-FAREWELL_S = 0.25
+CONNECT_TIMEOUT_S = 5.0
+CA_FILE_VARIABLE = "ENGRAM_CA_FILE"
+TLS_SHUTDOWN_S = 0.25
 """Time for TLS connections to shut down, as aiohttp's manual recommends."""
 
-SILENCE_S = 60.0
+READ_TIMEOUT_S = 60.0
 """Timeout for the next bytes of a response."""
 
 # OpenSSL's X509_V_ERR_* codes, from x509_vfy.h; the ssl module has no names for them.
-_OTHER_NAME = frozenset({62, 64})
-_OUT_OF_DATE = {9: "is not valid yet", 10: "has expired"}
-_UNKNOWN_AUTHORITY = frozenset({2, 7, 18, 19, 20, 21})
+_NAME_MISMATCH_CODES = frozenset({62, 64})
+_VALIDITY_PROBLEMS = {9: "is not valid yet", 10: "has expired"}
+_UNKNOWN_AUTHORITY_CODES = frozenset({2, 7, 18, 19, 20, 21})
 
-View = TypeVar("View")
+ResponseT = TypeVar("ResponseT")
 
 
 _headers: ContextVar[Mapping[str, str]] = ContextVar("headers", default={})  # noqa: B039 - nobody changes it
@@ -38,25 +38,25 @@ class RemoteError(EngramError):
     """A node rejected a request, or is unreachable."""
 
 
-def identify(key: str | None, tenant: str | None) -> None:
+def set_credentials(key: str | None, tenant: str | None) -> None:
     """Send a key, and name a tenant, with every request of this command.
 
     Not as `Authorization`: the client drops that header when it is redirected to the leader.
     """
-    said = {KEY_HEADER: key, TENANT_HEADER: tenant}
-    _headers.set({name: value for name, value in said.items() if value})
+    headers = {KEY_HEADER: key, TENANT_HEADER: tenant}
+    _headers.set({name: value for name, value in headers.items() if value})
 
 
-def own_key() -> str | None:
+def current_api_key() -> str | None:
     """Return the API key of this command; None if it has none."""
     return _headers.get().get(KEY_HEADER)
 
 
 @asynccontextmanager
 async def open_client(
-    url: str, limits: aiohttp.ClientTimeout, *, is_kept: bool = True
+    url: str, client_timeout: aiohttp.ClientTimeout, *, keep_alive: bool = True
 ) -> AsyncIterator[aiohttp.ClientSession]:
-    """Open an HTTP client for the node at `url`, with the key of this command. `is_kept`: connections are reused.
+    """Open an HTTP client for the node at `url`, with the key of this command. `keep_alive`: connections are reused.
 
     Over TLS it trusts the authorities in ENGRAM_CA_FILE, else those of this machine.
 
@@ -64,46 +64,48 @@ async def open_client(
         ConfigError: That file has no certificates.
     """
     has_tls = url.startswith("https:")
-    connector = aiohttp.TCPConnector(ssl=_trusted() if has_tls else True, force_close=not is_kept)
+    connector = aiohttp.TCPConnector(ssl=_build_ssl_context() if has_tls else True, force_close=not keep_alive)
     try:
-        async with aiohttp.ClientSession(timeout=limits, connector=connector, headers=_headers.get()) as client:
+        async with aiohttp.ClientSession(timeout=client_timeout, connector=connector, headers=_headers.get()) as client:
             yield client
     finally:
         if has_tls:  # aiohttp does not wait for the TLS shutdown, and a loop that ends before it fails
-            await asyncio.sleep(FAREWELL_S)
+            await asyncio.sleep(TLS_SHUTDOWN_S)
 
 
-def _trusted() -> ssl.SSLContext | bool:
-    path = os.environ.get(CA_FILE)
+def _build_ssl_context() -> ssl.SSLContext | bool:
+    path = os.environ.get(CA_FILE_VARIABLE)
     if not path:
         return True
     try:
         return ssl.create_default_context(cafile=path)
     except OSError as error:  # ssl.SSLError is one
-        raise ConfigError(f"{CA_FILE} is {path!r}, which has no certificates: {error.strerror or error}") from None
+        raise ConfigError(
+            f"{CA_FILE_VARIABLE} is {path!r}, which has no certificates: {error.strerror or error}"
+        ) from None
 
 
 @asynccontextmanager
-async def stream_from(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
+async def stream_get(url: str, path: str) -> AsyncIterator[AsyncGenerator[bytes]]:
     """GET a path of the node at `url`, and stream the response.
 
     Raises:
         RemoteError: It does not answer, refuses, or breaks off.
     """
-    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_S, sock_read=SILENCE_S)
+    timeout = aiohttp.ClientTimeout(total=None, connect=CONNECT_TIMEOUT_S, sock_read=READ_TIMEOUT_S)
     try:
-        async with open_client(url, timeout) as client, client.get(url + path) as answer:
-            if not answer.ok:
-                raise refusal(url, answer.status, await answer.read())
-            async with aclosing(_parts(answer, url)) as parts:
+        async with open_client(url, timeout) as client, client.get(url + path) as response:
+            if not response.ok:
+                raise error_from_response(url, response.status, await response.read())
+            async with aclosing(_iter_response_chunks(response, url)) as parts:
                 yield parts
     except (aiohttp.ClientError, OSError) as error:
-        raise silence(url + path, error) from None
+        raise unreachable_error(url + path, error) from None
 
 
-def silence(url: str, error: Exception) -> RemoteError:
+def unreachable_error(url: str, error: Exception) -> RemoteError:
     """Return the error for a request to `url` that got no response, with the reason in plain words."""
-    return RemoteError(f"no node answers at {url}: {reason(error)}{connection_hint(error)}")
+    return RemoteError(f"no node answers at {url}: {describe_connection_error(error)}{connection_hint(error)}")
 
 
 def connection_hint(error: Exception) -> str:
@@ -112,82 +114,80 @@ def connection_hint(error: Exception) -> str:
     return "; start the node, or name another with --url" if is_refused else ""
 
 
-def reason(error: Exception) -> str:
+def describe_connection_error(error: Exception) -> str:
     """Return why a connection failed."""
     match error:
         case TimeoutError():
             return "it takes too long"
         case aiohttp.ClientConnectorCertificateError():
-            return _certificate_problem(error.certificate_error, error.host)
+            return _describe_certificate_error(error.certificate_error, error.host)
         case aiohttp.ClientConnectorSSLError():
             return "it does not speak TLS; try http://"
         case aiohttp.ClientConnectorError():
-            number, said = error.os_error.errno, error.os_error.strerror
-            return os.strerror(number) if number is not None and number > 0 else said or str(error)
+            errno, message = error.os_error.errno, error.os_error.strerror
+            return os.strerror(errno) if errno is not None and errno > 0 else message or str(error)
         case aiohttp.ServerDisconnectedError():
             return "it closed the connection"
         case _:
             return str(error) or type(error).__name__
 
 
-def _certificate_problem(error: Exception, host: str) -> str:
+def _describe_certificate_error(error: Exception, host: str) -> str:
     code, message = getattr(error, "verify_code", None), getattr(error, "verify_message", None) or str(error)
-    if code in _OTHER_NAME:
+    if code in _NAME_MISMATCH_CODES:
         return (
             f"its certificate is for another name than {host!r}; use a name that is in it, or issue one for this name"
         )
-    if code in _OUT_OF_DATE:
-        return f"its certificate, or that of its authority, {_OUT_OF_DATE[code]}; check this machine's clock, too"
-    if code not in _UNKNOWN_AUTHORITY:
+    if code in _VALIDITY_PROBLEMS:
+        return f"its certificate, or that of its authority, {_VALIDITY_PROBLEMS[code]}; check this machine's clock, too"
+    if code not in _UNKNOWN_AUTHORITY_CODES:
         return f"its certificate is not accepted: {message}"
-    if path := os.environ.get(CA_FILE):
-        return f"its certificate is not from an authority in {path}, which {CA_FILE} names ({message})"
-    return (
-        f"its certificate is not one that this machine trusts; {CA_FILE} can name the file of its authority ({message})"
-    )
+    if path := os.environ.get(CA_FILE_VARIABLE):
+        return f"its certificate is not from an authority in {path}, which {CA_FILE_VARIABLE} names ({message})"
+    return f"its certificate is not one that this machine trusts; {CA_FILE_VARIABLE} can name the file of its authority ({message})"
 
 
-def refusal(url: str, status: int, data: bytes) -> RemoteError:
+def error_from_response(url: str, status: int, data: bytes) -> RemoteError:
     """Return the error for a response with an error status."""
     try:
         problem = msgspec.json.decode(data, type=Problem)
     except msgspec.MsgspecError:
         return RemoteError(f"the server at {url} is not an engram node (status {status})")
-    if problem.code == "unauthenticated" and own_key() is None:  # the node's own text is about headers
+    if problem.code == "unauthenticated" and current_api_key() is None:  # the node's own text is about headers
         return RemoteError(f"this node requires a key: set ENGRAM_KEY, or name a file with --key-file ({problem.code})")
     return RemoteError(f"{problem.detail} ({problem.code})")
 
 
-def decoded(url: str, data: bytes, kind: type[View]) -> View:
+def decode_response(url: str, data: bytes, response_type: type[ResponseT]) -> ResponseT:
     """Decode a response of the node at `url` as one of the API's types.
 
     Raises:
         RemoteError: It does not have that type: another program listens there.
     """
     try:
-        return msgspec.json.decode(data, type=kind)
+        return msgspec.json.decode(data, type=response_type)
     except msgspec.MsgspecError:
         raise RemoteError(f"the server at {url} is not an engram node") from None
 
 
-async def ask(
-    client: aiohttp.ClientSession, method: str, url: str, path: str, kind: type[View], body: object = None
-) -> View:
+async def request_json(
+    client: aiohttp.ClientSession, method: str, url: str, path: str, response_type: type[ResponseT], body: object = None
+) -> ResponseT:
     """Send a request to the node at `url`, and decode the response with `decode_response`.
 
     Raises:
         RemoteError: The server rejects the request, or is not an engram node.
     """
-    async with client.request(method, url + path, json=body) as answer:
-        data = await answer.read()
-        if not answer.ok:
-            raise refusal(url, answer.status, data)
-    return decoded(url, data, kind)
+    async with client.request(method, url + path, json=body) as response:
+        data = await response.read()
+        if not response.ok:
+            raise error_from_response(url, response.status, data)
+    return decode_response(url, data, response_type)
 
 
-async def _parts(answer: aiohttp.ClientResponse, url: str) -> AsyncGenerator[bytes]:
+async def _iter_response_chunks(response: aiohttp.ClientResponse, url: str) -> AsyncGenerator[bytes]:
     try:
-        async for part in answer.content.iter_any():
+        async for part in response.content.iter_any():
             yield part
     except (aiohttp.ClientError, TimeoutError) as error:
-        raise RemoteError(f"the answer of {url} broke off: {reason(error)}") from None
+        raise RemoteError(f"the answer of {url} broke off: {describe_connection_error(error)}") from None

@@ -5,21 +5,21 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from engram.cli.progress import ShownProgress
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
 from engram.log.consensus.types import ConfState, Entry
 from engram.log.disk.restore import discard_unfinished
 from engram.log.disk.sqlite import SqliteLog
 from engram.node.storage import open_log as open_log_of
-from engram.projections.entries import in_batches
+from engram.projections.entries import read_in_batches
 from engram.projections.eraser import Eraser
-from engram.projections.lance.table_name import is_inside
-from engram.projections.maintenance.replay import fold
+from engram.projections.lance.table_name import is_inside_folder
+from engram.projections.maintenance.replay import replay_up_to
 from engram.projections.primary.store import PrimaryStore
 from engram.settings.config import Config
 
 
-class StoppedLog:
+class OfflineLog:
     """A log up to an index, with the same methods to read it as in a running node."""
 
     def __init__(self, log: SqliteLog, up_to: int) -> None:
@@ -27,9 +27,9 @@ class StoppedLog:
         self.applied_index = up_to
 
     @property
-    def rewrites(self) -> int:
+    def rewrite_count(self) -> int:
         """How often rows were rewritten."""
-        return self._log.rewrites
+        return self._log.rewrite_count
 
     async def read(self, after: int, limit: int) -> Sequence[Entry]:
         """Return up to `limit` entries above `after`."""
@@ -37,7 +37,7 @@ class StoppedLog:
 
     def entries(self, after: int) -> AsyncIterator[Sequence[Entry]]:
         """Yield the entries above `after`, and end."""
-        return in_batches(self.read, after)
+        return read_in_batches(self.read, after)
 
     async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
         """Replace payloads, by log index."""
@@ -62,10 +62,10 @@ async def open_log(config: Config, *, read_only: bool) -> AsyncIterator[SqliteLo
         await log.close()
 
 
-def committed(log: SqliteLog) -> StoppedLog:
+def committed_prefix(log: SqliteLog) -> OfflineLog:
     """Return a log up to the commit index: a running node decides on the entries after it."""
     hard_state, _ = log.initial_state()
-    return StoppedLog(log, hard_state.commit)
+    return OfflineLog(log, hard_state.commit)
 
 
 async def acknowledged_index(log: SqliteLog) -> int:
@@ -75,13 +75,15 @@ async def acknowledged_index(log: SqliteLog) -> int:
     """
     state = log.state
     is_alone = state.base_members == ConfState(voters=(state.node_id,))
-    if is_alone and not await log.membership_changes(state.last_index):
+    if is_alone and not await log.read_membership_changes(state.last_index):
         return state.last_index
-    return committed(log).applied_index
+    return committed_prefix(log).applied_index
 
 
 @asynccontextmanager
-async def open_folded(config: Config, log: StoppedLog, progress: ShownProgress) -> AsyncIterator[PrimaryStore]:
+async def open_caught_up_store(
+    config: Config, log: OfflineLog, progress: ProgressReporter
+) -> AsyncIterator[PrimaryStore]:
     """Open the read models, and apply the entries of `log` that they lack.
 
     Raises:
@@ -90,18 +92,18 @@ async def open_folded(config: Config, log: StoppedLog, progress: ShownProgress) 
     await asyncio.to_thread(config.projections_path.parent.mkdir, parents=True, exist_ok=True)
     store = await PrimaryStore.open(config.projections_path)
     try:
-        if (waiting := log.applied_index - store.applied_index) > 0:
-            with progress.step("folding the log", waiting) as advance:
-                await fold(log.read, store, log.applied_index, advance)
+        if (unapplied := log.applied_index - store.applied_index) > 0:
+            with progress.step("folding the log", unapplied) as advance:
+                await replay_up_to(log.read, store, log.applied_index, advance)
         yield store
     finally:
         await store.close()
 
 
 @asynccontextmanager
-async def open_clean_log(
-    config: Config, progress: ShownProgress
-) -> AsyncIterator[tuple[SqliteLog, StoppedLog, PrimaryStore]]:
+async def open_log_after_erasure(
+    config: Config, progress: ProgressReporter
+) -> AsyncIterator[tuple[SqliteLog, OfflineLog, PrimaryStore]]:
     """Open and check the log, bring the read models up to date, and finish pending erasures.
 
     Raises:
@@ -110,12 +112,12 @@ async def open_clean_log(
         StorageError: A node runs, or the disk failed.
     """
     async with open_log(config, read_only=False) as log:
-        stopped = StoppedLog(log, await acknowledged_index(log))
-        async with open_folded(config, stopped, progress) as store:
-            eraser = Eraser(stopped, store, None)
-            while await eraser.clean_log():
+        offline_log = OfflineLog(log, await acknowledged_index(log))
+        async with open_caught_up_store(config, offline_log, progress) as store:
+            eraser = Eraser(offline_log, store, None)
+            while await eraser.erase_log_batch():
                 pass
-            yield log, stopped, store
+            yield log, offline_log, store
 
 
 def sqlite_files(path: Path) -> list[Path]:
@@ -123,25 +125,31 @@ def sqlite_files(path: Path) -> list[Path]:
     return [path.with_name(path.name + suffix) for suffix in ("", "-wal", "-shm")]
 
 
-def check_empty(config: Config, or_else: str = "") -> None:
-    """Check that the data folder is empty; `or_else` is more advice for the error.
+def check_data_dir_empty(config: Config, extra_hint: str = "") -> None:
+    """Check that the data folder is empty; `extra_hint` is more advice for the error.
 
     Raises:
         ConfigError: There is a log, or a read model.
     """
-    taken = [path for path in (*sqlite_files(config.log_path), *sqlite_files(config.projections_path)) if path.exists()]
+    existing = [
+        path for path in (*sqlite_files(config.log_path), *sqlite_files(config.projections_path)) if path.exists()
+    ]
     lance = Path(config.lance_uri)
     # Tables outside the data folder may belong to other nodes, so they are ignored.
-    if is_inside(config.lance_uri, config.data_dir) and lance.exists() and (not lance.is_dir() or any(lance.iterdir())):
-        taken.append(lance)
-    if taken:
+    if (
+        is_inside_folder(config.lance_uri, config.data_dir)
+        and lance.exists()
+        and (not lance.is_dir() or any(lance.iterdir()))
+    ):
+        existing.append(lance)
+    if existing:
         raise ConfigError(
-            f"there is data already: {', '.join(map(str, taken))}. The data folder must be empty; name "
-            f"another folder with --data-dir{or_else}"
+            f"there is data already: {', '.join(map(str, existing))}. The data folder must be empty; name "
+            f"another folder with --data-dir{extra_hint}"
         )
 
 
-def prepare(config: Config) -> None:
+def prepare_data_dir(config: Config) -> None:
     """Make the folders, and remove the files of a killed attempt.
 
     Raises:

@@ -11,7 +11,7 @@ from engram.errors import ConfigError
 _READ_BYTES = 4096
 
 
-def stop_at_end() -> None:
+def stop_when_stdin_closes() -> None:
     """Send SIGTERM to this process when its standard input ends; input before that is discarded.
 
     Raises:
@@ -19,10 +19,10 @@ def stop_at_end() -> None:
     """
     if sys.stdin is None:
         raise ConfigError("--while-stdin needs a standard input, and this process was started without one")
-    Thread(target=_wait_and_stop, args=(sys.stdin.fileno(),), name="standard input", daemon=True).start()
+    Thread(target=_terminate_at_eof, args=(sys.stdin.fileno(),), name="standard input", daemon=True).start()
 
 
-def _wait_and_stop(descriptor: int) -> None:
+def _terminate_at_eof(descriptor: int) -> None:
     with suppress(OSError):  # one that cannot be read has ended
         while os.read(descriptor, _READ_BYTES):
             pass

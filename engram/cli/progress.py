@@ -7,13 +7,13 @@ from rich import progress
 from rich.console import Console
 
 
-class ShownProgress:
+class ProgressReporter:
     """Prints messages, and the progress of one step at a time."""
 
     def __init__(self, console: Console | None = None) -> None:
         self._console = console or Console(stderr=True, highlight=False, soft_wrap=True)
 
-    def say(self, text: str) -> None:
+    def report(self, text: str) -> None:
         """Print a line."""
         self._console.print(text, markup=False)
 
@@ -21,7 +21,7 @@ class ShownProgress:
     def step(self, name: str, total: int) -> Iterator[Callable[[int], None]]:
         """Show a step of `total` parts; call the yielded function with the number of parts done since the last call."""
         if not self._console.is_terminal:
-            self.say(f"{name}: {total}")
+            self.report(f"{name}: {total}")
             yield lambda _: None
             return
         columns = (

@@ -5,25 +5,25 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import NamedTuple
 
-from engram.cli.files import chunks
-from engram.cli.progress import ShownProgress
+from engram.cli.files import read_file_chunks
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
 from engram.events import Event, encode
-from engram.import_export.backup_format import Head, Tail
-from engram.import_export.export_format import ExportEntry, ExportHead, ExportReader
+from engram.import_export.backup_format import BackupHeader, BackupTrailer
+from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader
 from engram.log.consensus.types import Entry
-from engram.projections.redacted_log import deletions_in
+from engram.projections.redacted_log import filter_deletions
 
 
-class LaterDeletions(NamedTuple):
+class PostBackupDeletions(NamedTuple):
     """The deletions in `files` that are later than the backup with this head and tail."""
 
     files: Sequence[str]
     private_key: Path | None
-    head: Head
-    tail: Tail
+    head: BackupHeader
+    tail: BackupTrailer
 
-    async def check(self, progress: ShownProgress) -> None:
+    async def check_files(self, progress: ProgressReporter) -> None:
         """Check all files, and print how many deletions they have.
 
         Raises:
@@ -32,48 +32,48 @@ class LaterDeletions(NamedTuple):
         """
         for file in self.files:
             count = 0
-            async with aclosing(self._in(file)) as deletions:
+            async with aclosing(self._read_deletions(file)) as deletions:
                 async for events in deletions:
                     count += len(events)
-            progress.say(f"{file} has {count} deletions that are later than the backup: they are reapplied")
+            progress.report(f"{file} has {count} deletions that are later than the backup: they are reapplied")
 
-    async def behind(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
+    async def append_to_entries(self, entries: AsyncIterable[Sequence[Entry]]) -> AsyncGenerator[Sequence[Entry]]:
         """Yield the entries of the backup, and then one for each deletion."""
         async for batch in entries:
             yield batch
         index = self.tail.index
         for file in self.files:
-            async with aclosing(self._in(file)) as deletions:
+            async with aclosing(self._read_deletions(file)) as deletions:
                 async for events in deletions:
                     index += 1
                     yield [Entry(term=self.tail.term, index=index, data=encode(events))]
 
-    async def _in(self, file: str) -> AsyncGenerator[Sequence[Event]]:
+    async def _read_deletions(self, file: str) -> AsyncGenerator[Sequence[Event]]:
         """Yield the deletions of each entry of a file."""
         reader = ExportReader()
-        async with aclosing(chunks(file, private_key=self.private_key)) as parts:
+        async with aclosing(read_file_chunks(file, private_key=self.private_key)) as parts:
             async for data in parts:
                 for entry in reader.feed(data):
                     assert reader.head is not None
-                    if self._is_later(reader.head, entry) and (events := deletions_in(entry.events)):
+                    if self._is_after_backup(reader.head, entry) and (events := filter_deletions(entry.events)):
                         yield events
         reader.finish()
         assert reader.head is not None
-        if self._is_of_same_log(reader.head) and reader.head.after > self.tail.index:
+        if self._is_from_same_log(reader.head) and reader.head.after > self.tail.index:
             raise ConfigError(
                 f"{file} begins after log entry {reader.head.after}, and the backup ends with entry {self.tail.index}: what was "
                 "deleted between them is missing. Export the deletions again, without --after"
             )
 
-    def _is_later(self, export: ExportHead, entry: ExportEntry) -> bool:
+    def _is_after_backup(self, export: ExportHeader, entry: ExportEntry) -> bool:
         """Return whether an entry is not in the backup.
 
         Deletions in the backup are not repeated: something new may have got the same id since. Indexes of different logs cannot be
         compared, so entries of another log are compared by time.
         """
-        if self._is_of_same_log(export):
+        if self._is_from_same_log(export):
             return entry.index > self.tail.index
         return entry.events[0].at_ms >= self.head.created_at_ms
 
-    def _is_of_same_log(self, export: ExportHead) -> bool:
+    def _is_from_same_log(self, export: ExportHeader) -> bool:
         return export.store_id == self.head.store_id or export.cluster_id == self.head.cluster_id != ""

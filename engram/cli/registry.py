@@ -7,16 +7,16 @@ from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
 from engram import __version__
-from engram.cli.arguments import options_from
-from engram.cli.progress import ShownProgress
+from engram.cli.arguments import convert_to_options
+from engram.cli.progress import ProgressReporter
 from engram.errors import AddressError, ConfigError, EngramError, FatalError
 from engram.settings.config import Config
 
-DONE = 0
-WRONG = 1
-MISCONFIGURED = 2
+EXIT_OK = 0
+EXIT_FAILURE = 1
+EXIT_MISCONFIGURED = 2
 
-Run = Coroutine[Any, Any, int]
+CommandCoroutine = Coroutine[Any, Any, int]
 
 _log = logging.getLogger(__name__)
 
@@ -24,152 +24,154 @@ _log = logging.getLogger(__name__)
 def exit_code(error: EngramError) -> int:
     """Return the exit code of a command that fails with `error`."""
     if isinstance(error, AddressError):  # the address may be available at a later start, with the same settings
-        return WRONG
-    return MISCONFIGURED if isinstance(error, ConfigError) else WRONG
+        return EXIT_FAILURE
+    return EXIT_MISCONFIGURED if isinstance(error, ConfigError) else EXIT_FAILURE
 
 
-def _serve(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_serve(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli import parent_watch
     from engram.node import server
 
     async def serve() -> int:
         if arguments.while_stdin:
-            parent_watch.stop_at_end()
+            parent_watch.stop_when_stdin_closes()
         try:
-            await server.serve(config, _announce)
+            await server.serve(config, _print_serving_address)
         except FatalError as error:
             if config.log_format == "pretty":
                 raise
             _log.critical("%s", error, extra={"code": error.code})  # as JSON, like all lines of this node's log
             return exit_code(error)
-        return DONE
+        return EXIT_OK
 
     return serve()
 
 
-def _announce(address: str) -> None:
+def _print_serving_address(address: str) -> None:
     sys.stdout.write(f"engram {__version__} serves {address}\n")
     sys.stdout.flush()
 
 
-def _backup(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_backup(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import backup
 
-    return backup.run(config, options_from(arguments, backup.BackupOptions), ShownProgress())
+    return backup.run(config, convert_to_options(arguments, backup.BackupOptions), ProgressReporter())
 
 
-def _verify(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_verify(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli import maintenance
     from engram.cli.commands import verify
 
     return (
-        verify.run(config, ShownProgress())
+        verify.run(config, ProgressReporter())
         if arguments.url is None
-        else maintenance.verify(arguments.url, ShownProgress())
+        else maintenance.verify_running_node(arguments.url, ProgressReporter())
     )
 
 
-def _cluster(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_cluster(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     if arguments.action == "recover":
         from engram.cli.commands import recover
 
-        return recover.run(config, options_from(arguments, recover.RecoverOptions), ShownProgress())
+        return recover.run(config, convert_to_options(arguments, recover.RecoverOptions), ProgressReporter())
     if arguments.action == "certs":
         from engram.cli.commands import certs
 
-        return certs.run(options_from(arguments, certs.CertsOptions), ShownProgress())
+        return certs.run(convert_to_options(arguments, certs.CertsOptions), ProgressReporter())
     from engram.cli.commands import cluster
 
-    return cluster.run(config, options_from(arguments, cluster.ClusterOptions), sys.stdout, ShownProgress())
+    return cluster.run(config, convert_to_options(arguments, cluster.ClusterOptions), sys.stdout, ProgressReporter())
 
 
-def _diff(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_diff(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import diff
 
-    return diff.run(config, options_from(arguments, diff.DiffOptions), sys.stdout, ShownProgress())
+    return diff.run(config, convert_to_options(arguments, diff.DiffOptions), sys.stdout, ProgressReporter())
 
 
-def _export(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_export(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import export
 
-    return export.run(config, options_from(arguments, export.ExportOptions), ShownProgress())
+    return export.run(config, convert_to_options(arguments, export.ExportOptions), ProgressReporter())
 
 
-def _import(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_import(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import import_foreign
 
-    return import_foreign.run(config, options_from(arguments, import_foreign.ForeignImportOptions), ShownProgress())
+    return import_foreign.run(
+        config, convert_to_options(arguments, import_foreign.ForeignImportOptions), ProgressReporter()
+    )
 
 
-def _key(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_key(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import key
 
     if arguments.action == "pair":
-        return key.pair(arguments.file, sys.stdout, ShownProgress())
-    return key.run(config, options_from(arguments, key.KeyOptions), sys.stdout, ShownProgress())
+        return key.generate_backup_key_pair(arguments.file, sys.stdout, ProgressReporter())
+    return key.run(config, convert_to_options(arguments, key.KeyOptions), sys.stdout, ProgressReporter())
 
 
-def _show(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_log_show(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import log_show
 
-    return log_show.run(config, options_from(arguments, log_show.LogShowOptions), sys.stdout)
+    return log_show.run(config, convert_to_options(arguments, log_show.LogShowOptions), sys.stdout)
 
 
-def _clean_ids(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_clean_ids(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import clean_ids
 
-    return clean_ids.run(config, options_from(arguments, clean_ids.CleanIdsOptions), ShownProgress())
+    return clean_ids.run(config, convert_to_options(arguments, clean_ids.CleanIdsOptions), ProgressReporter())
 
 
-def _rebuild(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_rebuild(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     if arguments.url is not None:
         from engram.cli import maintenance
 
-        return maintenance.rebuild(arguments.url, arguments.target, ShownProgress())
+        return maintenance.rebuild_running_node(arguments.url, arguments.target, ProgressReporter())
     from engram.cli.commands import rebuild
 
-    return rebuild.run(config, arguments.target, ShownProgress())
+    return rebuild.run(config, arguments.target, ProgressReporter())
 
 
-def _replay(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_replay(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import replay
 
-    return replay.run(config, options_from(arguments, replay.ReplayOptions), sys.stdout, ShownProgress())
+    return replay.run(config, convert_to_options(arguments, replay.ReplayOptions), sys.stdout, ProgressReporter())
 
 
-def _reembed(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_reembed(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import reembed
 
-    return reembed.run(config, options_from(arguments, reembed.ReembedOptions), ShownProgress())
+    return reembed.run(config, convert_to_options(arguments, reembed.ReembedOptions), ProgressReporter())
 
 
-def _tenant(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_tenant(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import tenant
 
-    return tenant.run(config, options_from(arguments, tenant.TenantOptions), sys.stdout, ShownProgress())
+    return tenant.run(config, convert_to_options(arguments, tenant.TenantOptions), sys.stdout, ProgressReporter())
 
 
-def _restore(config: Config, arguments: argparse.Namespace) -> Run:
+def _run_restore(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     from engram.cli.commands import restore
 
-    return restore.run(config, options_from(arguments, restore.RestoreOptions), ShownProgress())
+    return restore.run(config, convert_to_options(arguments, restore.RestoreOptions), ProgressReporter())
 
 
-COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], Run]] = {
-    "serve": _serve,
-    "backup": _backup,
-    "check": _verify,
-    "clean-ids": _clean_ids,
-    "verify": _verify,
-    "cluster": _cluster,
-    "diff": _diff,
-    "export": _export,
-    "import": _import,
-    "key": _key,
-    "log": _show,
-    "rebuild": _rebuild,
-    "replay": _replay,
-    "reembed": _reembed,
-    "tenant": _tenant,
-    "restore": _restore,
+COMMANDS: Mapping[str, Callable[[Config, argparse.Namespace], CommandCoroutine]] = {
+    "serve": _run_serve,
+    "backup": _run_backup,
+    "check": _run_verify,
+    "clean-ids": _run_clean_ids,
+    "verify": _run_verify,
+    "cluster": _run_cluster,
+    "diff": _run_diff,
+    "export": _run_export,
+    "import": _run_import,
+    "key": _run_key,
+    "log": _run_log_show,
+    "rebuild": _run_rebuild,
+    "replay": _run_replay,
+    "reembed": _run_reembed,
+    "tenant": _run_tenant,
+    "restore": _run_restore,
 }

@@ -13,25 +13,25 @@ from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, Sess
 from engram.projections.primary.store import PrimaryStore
 from engram.session_ids import is_of_client, title_of
 
-PAGE: Final = 200
+PAGE_SIZE: Final = 200
 """Rows that are held at a time."""
 
 
-class Replayed(NamedTuple):
+class ReplayedState(NamedTuple):
     """A store with the log applied up to that index, and the tenant whose sessions to show."""
 
     store: PrimaryStore
     tenant: str
 
 
-async def print_all(replayed: Replayed, out: TextIO, *, is_json: bool) -> None:
+async def print_overview(replayed: ReplayedState, out: TextIO, *, is_json: bool) -> None:
     """Print every session with its counts, the totals, and the digest of each read model."""
     store = replayed.store
     counts, digests = await store.counts(), await store.digest()
     if is_json:
         head = {
             "index": store.applied_index,
-            "at": _time(store.now_ms),
+            "at": _format_optional_time(store.now_ms),
             "counts": {
                 "sessions": counts.sessions,
                 "messages": counts.messages,
@@ -40,13 +40,13 @@ async def print_all(replayed: Replayed, out: TextIO, *, is_json: bool) -> None:
             },
             "digests": digests,
         }
-        out.write(_json(head)[:-1] + ',"sessions":[')
-        await _write_list((view_session(row) async for row in _sessions(replayed)), out)
+        out.write(_to_json(head)[:-1] + ',"sessions":[')
+        await _write_json_items((view_session(row) async for row in _iter_sessions(replayed)), out)
         out.write("]}\n")
         return
-    out.write(_moment(store))
+    out.write(_format_log_position(store))
     out.write(f"{'index':>8} {'messages':>8} {'facts':>6} {'tokens':>8} {'last change':<24} session\n")
-    async for row in _sessions(replayed):
+    async for row in _iter_sessions(replayed):
         changed = format_time(row.updated_at_ms)
         numbers = f"{row.session_key:>8} {row.message_count:>8} {row.fact_count:>6} {row.token_count:>8}"
         records = f": {row.record_count} records" if row.record_count else ""
@@ -56,7 +56,7 @@ async def print_all(replayed: Replayed, out: TextIO, *, is_json: bool) -> None:
     out.writelines(f"digest of {name:<10} {digest}\n" for name, digest in digests.items())
 
 
-async def print_session(replayed: Replayed, session_id: str, out: TextIO, *, is_json: bool) -> None:
+async def print_session(replayed: ReplayedState, session_id: str, out: TextIO, *, is_json: bool) -> None:
     """Print a session, its facts, summaries, messages and documents, each with the entry that it comes from.
 
     Raises:
@@ -70,81 +70,81 @@ async def print_session(replayed: Replayed, session_id: str, out: TextIO, *, is_
     if is_json:
         head = {
             "index": store.applied_index,
-            "at": _time(store.now_ms),
+            "at": _format_optional_time(store.now_ms),
             "session": view_session(row),
             "facts": [view_fact(fact) for fact in facts],
         }
         lists = {
-            "summaries": _summary_views(store, row),
-            "messages": (view_message(message) async for message in _messages(store, row)),
-            "documents": (_document_view(document) async for document in _documents(store, row)),
+            "summaries": _iter_summary_views(store, row),
+            "messages": (view_message(message) async for message in _iter_messages(store, row)),
+            "documents": (_document_to_json(document) async for document in _iter_documents(store, row)),
         }
-        out.write(_json(head)[:-1])
+        out.write(_to_json(head)[:-1])
         for name, views in lists.items():
             out.write(f',"{name}":[')
-            await _write_list(views, out)
+            await _write_json_items(views, out)
             out.write("]")
         out.write("}\n")
         return
-    out.write(_moment(store))
-    out.writelines(_described(row))
-    out.writelines(map(_fact, facts))
-    async for summaries in _summaries(store, row):
-        out.writelines(map(_summary, summaries))
-    async for message in _messages(store, row):
-        out.write(_message(message))
-    async for document in _documents(store, row):
+    out.write(_format_log_position(store))
+    out.writelines(_format_session_header(row))
+    out.writelines(map(_format_fact, facts))
+    async for summaries in _iter_summary_pages(store, row):
+        out.writelines(map(_format_summary, summaries))
+    async for message in _iter_messages(store, row):
+        out.write(_format_message(message))
+    async for document in _iter_documents(store, row):
         about = f"{document.log_index:>8} {format_time(document.at_ms)}"
-        out.write(f"{about} document {document.key}: {_line(document.value)}\n")
+        out.write(f"{about} document {document.key}: {_to_printable_line(document.value)}\n")
 
 
-async def _write_list(views: AsyncIterator[object], out: TextIO) -> None:
+async def _write_json_items(views: AsyncIterator[object], out: TextIO) -> None:
     separator = ""
     async for view in views:
-        out.write(separator + _json(view))
+        out.write(separator + _to_json(view))
         separator = ","
 
 
-async def _summary_views(store: PrimaryStore, row: SessionRow) -> AsyncIterator[SummaryView]:
-    async for summaries in _summaries(store, row):
+async def _iter_summary_views(store: PrimaryStore, row: SessionRow) -> AsyncIterator[SummaryView]:
+    async for summaries in _iter_summary_pages(store, row):
         ids = await store.summarized_ids(row.session_key, summaries)
         for summary, message_ids in zip(summaries, ids, strict=True):
             yield view_summary(summary, message_ids)
 
 
-async def _sessions(replayed: Replayed) -> AsyncIterator[SessionRow]:
+async def _iter_sessions(replayed: ReplayedState) -> AsyncIterator[SessionRow]:
     after: int | None = None
-    while page := await replayed.store.sessions(tenant=replayed.tenant, after=after, limit=PAGE):
+    while page := await replayed.store.sessions(tenant=replayed.tenant, after=after, limit=PAGE_SIZE):
         for row in page:
             yield row
         after = page[-1].session_key
 
 
-async def _messages(store: PrimaryStore, row: SessionRow) -> AsyncIterator[MessageRow]:
+async def _iter_messages(store: PrimaryStore, row: SessionRow) -> AsyncIterator[MessageRow]:
     after: int | None = None
-    while page := await store.messages(row.session_key, after=after, limit=PAGE):
+    while page := await store.messages(row.session_key, after=after, limit=PAGE_SIZE):
         for message in page:
             yield message
         after = page[-1].ordinal
 
 
-async def _summaries(store: PrimaryStore, row: SessionRow) -> AsyncIterator[list[SummaryRow]]:
+async def _iter_summary_pages(store: PrimaryStore, row: SessionRow) -> AsyncIterator[list[SummaryRow]]:
     after: int | None = None
-    while page := await store.summaries(row.session_key, after=after, limit=PAGE):
+    while page := await store.summaries(row.session_key, after=after, limit=PAGE_SIZE):
         yield page
         after = page[-1].first_ordinal
 
 
-async def _documents(store: PrimaryStore, row: SessionRow) -> AsyncIterator[RecordRow]:
+async def _iter_documents(store: PrimaryStore, row: SessionRow) -> AsyncIterator[RecordRow]:
     after = 0
-    while page := await store.record_rows(row.session_key, after=after, limit=PAGE):
+    while page := await store.record_rows(row.session_key, after=after, limit=PAGE_SIZE):
         for record in page:
             if not record.collection:
                 yield record
         after = page[-1].slot
 
 
-def _document_view(row: RecordRow) -> dict[str, object]:
+def _document_to_json(row: RecordRow) -> dict[str, object]:
     return {
         "key": row.key,
         "value": msgspec.Raw(row.value),
@@ -154,16 +154,16 @@ def _document_view(row: RecordRow) -> dict[str, object]:
     }
 
 
-def _moment(store: PrimaryStore) -> str:
-    at = _time(store.now_ms)
+def _format_log_position(store: PrimaryStore) -> str:
+    at = _format_optional_time(store.now_ms)
     return f"entry {store.applied_index}" + ("\n" if at is None else f" ({at})\n")
 
 
-def _time(at_ms: int) -> str | None:
+def _format_optional_time(at_ms: int) -> str | None:
     return format_time(at_ms) if at_ms else None
 
 
-def _described(row: SessionRow) -> Sequence[str]:
+def _format_session_header(row: SessionRow) -> Sequence[str]:
     owners = [f"{name} {value}" for name, value in (("agent", row.agent_id), ("user", row.user_id)) if value]
     about = ", ".join([*owners, row.visibility, f"made {format_time(row.created_at_ms)}"])
     counts = f"{row.message_count} messages, {row.fact_count} facts, {row.token_count} tokens"
@@ -173,24 +173,24 @@ def _described(row: SessionRow) -> Sequence[str]:
     return [f"{title}: {about}\n", f"{counts}{records}{waiting}\n"]
 
 
-def _fact(fact: FactRow) -> str:
-    return f"{fact.log_index:>8} {format_time(fact.at_ms)} fact {fact.fact_id}: {_line(fact.text)}\n"
+def _format_fact(fact: FactRow) -> str:
+    return f"{fact.log_index:>8} {format_time(fact.at_ms)} fact {fact.fact_id}: {_to_printable_line(fact.text)}\n"
 
 
-def _summary(summary: SummaryRow) -> str:
-    of = f"{summary.message_count} messages from {format_time(summary.first_when_ms)}"
-    return f"{summary.log_index:>8} {format_time(summary.at_ms)} summary of {of}: {_line(summary.text)}\n"
+def _format_summary(summary: SummaryRow) -> str:
+    coverage = f"{summary.message_count} messages from {format_time(summary.first_when_ms)}"
+    return f"{summary.log_index:>8} {format_time(summary.at_ms)} summary of {coverage}: {_to_printable_line(summary.text)}\n"
 
 
-def _message(message: MessageRow) -> str:
-    said = message.text or message.original or message.data or ""
-    return f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}: {_line(said)}\n"
+def _format_message(message: MessageRow) -> str:
+    text = message.text or message.original or message.data or ""
+    return f"{message.log_index:>8} {format_time(message.when_ms)} {message.role} {message.message_id}: {_to_printable_line(text)}\n"
 
 
-def _line(text: str) -> str:
+def _to_printable_line(text: str) -> str:
     """Return a text as one line without control characters."""
     return "".join(each if each.isprintable() else " " for each in text)
 
 
-def _json(value: object) -> str:
+def _to_json(value: object) -> str:
     return msgspec.json.encode(value).decode()

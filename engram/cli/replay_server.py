@@ -7,23 +7,23 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram import __version__
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.auth.origin_guard import OriginGuard
-from engram.api.handler_services import Dependency
+from engram.api.handler_services import DependencyStatus
 from engram.api.http.errors import ReadOnlyError
 from engram.api.http.times import format_time
 from engram.api.server import HttpServer
-from engram.api.services import Services
-from engram.cli.progress import ShownProgress
+from engram.api.services import NodeServices
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, NotReadyError
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.factory import AnyEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import Ingest
-from engram.log.proposals import Position
-from engram.node.storage import guard_of, make_embedder
+from engram.log.proposals import LogPosition
+from engram.node.storage import create_origin_guard, make_embedder
 from engram.observability.metrics import Metrics
-from engram.projections.entries import Log
+from engram.projections.entries import ReadableLog
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Verdict
 from engram.recall.as_of import AsOfReader
@@ -33,11 +33,11 @@ from engram.recorder import Recorder
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
-STOP_S: Final = 2.0
+SHUTDOWN_TIMEOUT_S: Final = 2.0
 """Timeout for requests in flight when the server stops."""
 
 
-class PastClock(SystemClock):
+class FrozenClock(SystemClock):
     """A clock fixed at the time of the last event, so that "last week" in a query is relative to that time."""
 
     def __init__(self, at_ms: int) -> None:
@@ -47,23 +47,23 @@ class PastClock(SystemClock):
         return self._at_ms
 
 
-class _ReadOnly:
+class _ReadOnlyNodeStub:
     """Replaces the parts of a node that write, or wait for writes: this one is read-only."""
 
     def __init__(self, applied_index: int, reason: str) -> None:
         self._applied_index = applied_index
         self._reason = reason
-        self.due_index = 0
+        self.catch_up_index = 0
         """No later entry will be applied."""
 
-    def propose(self, data: bytes) -> Position:  # noqa: ARG002
+    def propose(self, data: bytes) -> LogPosition:  # noqa: ARG002
         """Refuse."""
         raise ReadOnlyError(self._reason)
 
-    async def wait_handed_over(self, timeout_s: float) -> None:
+    async def wait_leadership_transfer(self, timeout_s: float) -> None:
         """Return: there is no leader."""
 
-    def expect(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:  # noqa: ARG002
+    def expect_verdicts(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:  # noqa: ARG002
         """Refuse."""
         raise ReadOnlyError(self._reason)
 
@@ -78,12 +78,14 @@ class _ReadOnly:
     async def wait_erased(self, index: int) -> None:
         """Return: nothing is deleted here."""
 
-    async def readiness(self) -> Sequence[Dependency]:
+    async def readiness(self) -> Sequence[DependencyStatus]:
         """Return the state of the store."""
-        return [Dependency("projections", ready=True, detail=self._reason)]
+        return [DependencyStatus("projections", ready=True, detail=self._reason)]
 
 
-async def serve(config: Config, log: Log, store: PrimaryStore, port: int, progress: ShownProgress) -> None:
+async def serve_read_only(
+    config: Config, log: ReadableLog, store: PrimaryStore, port: int, progress: ProgressReporter
+) -> None:
     """Serve `store`, which was built from `log`, until SIGTERM or SIGINT.
 
     Raises:
@@ -93,25 +95,25 @@ async def serve(config: Config, log: Log, store: PrimaryStore, port: int, progre
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     embedder = await asyncio.to_thread(make_embedder, config, SystemClock(), await store.embedding_space())
-    await _check_space(store, embedder)
+    await _check_embedding_space(store, embedder)
     metrics = Metrics(version=__version__)
     searcher = Searcher(
         store,
         embedder,
         cache_bytes_max=config.recall_cache_bytes_max,
         metrics=metrics,
-        clock=PastClock(store.now_ms),
+        clock=FrozenClock(store.now_ms),
     )
     tokens = await asyncio.to_thread(TokenCounter)
-    guard = await asyncio.to_thread(guard_of, config)
-    services = _services(config, log, store, embedder, searcher, tokens, guard, metrics)
-    server = HttpServer(build(services), host=config.bind_host, port=port, stop_s=STOP_S)
+    guard = await asyncio.to_thread(create_origin_guard, config)
+    services = _build_services(config, log, store, embedder, searcher, tokens, guard, metrics)
+    server = HttpServer(build_application(services), host=config.bind_host, port=port, stop_s=SHUTDOWN_TIMEOUT_S)
     try:
         await server.start()
     except OSError as error:
         raise ConfigError(f"cannot listen on {config.bind_host}:{port}: {error.strerror}; see --port") from error
     try:
-        progress.say(f"memory as of entry {store.applied_index}, read-only: {server.url} (stop with Ctrl-C)")
+        progress.report(f"memory as of entry {store.applied_index}, read-only: {server.url} (stop with Ctrl-C)")
         await stopping.wait()
     finally:
         await server.stop()
@@ -120,43 +122,45 @@ async def serve(config: Config, log: Log, store: PrimaryStore, port: int, progre
             await embedder.close()
 
 
-def _services(
+def _build_services(
     config: Config,
-    log: Log,
+    log: ReadableLog,
     store: PrimaryStore,
     embedder: AnyEmbedder,
     searcher: Searcher,
     tokens: TokenCounter,
     guard: OriginGuard,
     metrics: Metrics,
-) -> Services:
-    clock = PastClock(store.now_ms)
+) -> NodeServices:
+    clock = FrozenClock(store.now_ms)
     at = f" ({format_time(store.now_ms)})" if store.now_ms else ""
     reason = f"memory is served here as of entry {store.applied_index}{at}, to be read only"
-    nothing = _ReadOnly(store.applied_index, reason)
+    stub = _ReadOnlyNodeStub(store.applied_index, reason)
     count = config.short_term_count
-    return Services(
-        recorder=Recorder(nothing, nothing, clock, last_at_ms=lambda: 0, timeout_s=1.0),
+    return NodeServices(
+        recorder=Recorder(stub, stub, clock, last_at_ms=lambda: 0, timeout_s=1.0),
         log=log,
         reads=store,
-        core=store,
-        applied=nothing,
-        erased=nothing,
-        searches=searcher,
-        lookback=AsOfReader(store, log, searcher, tokens, model=embedder.model, short_term_count=count, clock=clock),
-        contexts=ContextReader(store, searcher, tokens, short_term_count=count),
+        core_memory=store,
+        applied=stub,
+        erased=stub,
+        searcher=searcher,
+        as_of_reader=AsOfReader(
+            store, log, searcher, tokens, model=embedder.model, short_term_count=count, clock=clock
+        ),
+        context_reader=ContextReader(store, searcher, tokens, short_term_count=count),
         ingest=Ingest(embedder=None, tokens=tokens, clock=clock, metrics=metrics),
         clock=clock,
         metrics=metrics,
         new_id=lambda: str(uuid.uuid4()),
-        readiness=nothing.readiness,
+        readiness=stub.readiness,
         version=__version__,
-        read_only=reason,
-        guard=guard,
+        read_only_reason=reason,
+        origin_guard=guard,
     )
 
 
-async def _check_space(store: PrimaryStore, embedder: AnyEmbedder) -> None:
+async def _check_embedding_space(store: PrimaryStore, embedder: AnyEmbedder) -> None:
     space = await store.embedding_space()
     if space is not None and (space.model, space.dimension) != (embedder.model, embedder.dimension):
         raise ConfigError(

@@ -6,25 +6,25 @@ from typing import NamedTuple
 from engram.disk.database import Connection, Database
 
 
-class Copied(NamedTuple):
+class CheckpointResult(NamedTuple):
     """Result of a WAL checkpoint."""
 
     frames: int
     """Frames in the write-ahead log."""
-    in_file: int
+    checkpointed_frames: int
     """Frames that are checkpointed into the file; readers can hold the others back."""
 
 
-async def copy_wal(database: Database) -> Copied:
+async def checkpoint_wal(database: Database) -> CheckpointResult:
     """Run a passive checkpoint: copy as many frames as possible without waiting for readers."""
-    return await database.run(_copy)
+    return await database.run(_run_passive_checkpoint)
 
 
-def _copy(connection: Connection) -> Copied:
+def _run_passive_checkpoint(connection: Connection) -> CheckpointResult:
     try:
-        (_, frames, in_file) = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+        (_, frames, checkpointed_frames) = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
     except (
         sqlite3.Error
     ):  # ignored, as in SQLite's automatic checkpoints: nothing is lost, and the next one copies all frames
-        return Copied(0, 0)
-    return Copied(frames, in_file)
+        return CheckpointResult(0, 0)
+    return CheckpointResult(frames, checkpointed_frames)

@@ -36,16 +36,16 @@ _STORAGE_CODES = frozenset(
 _FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
 """SQLITE_IOERR_SHMSIZE: no disk space for the index of the write-ahead log (the -shm file)."""
 
-STATEMENTS_MAX = 256
+CACHED_STATEMENTS_MAX = 256
 """Prepared statements cached for each connection: enough for every size of the multi-row statements."""
 
-_MISSING = ("no such column", "no such table")
+_MISSING_SCHEMA_MESSAGES = ("no such column", "no such table")
 """SQLite's errors when the stored schema is damaged: all our statements fit the schema that we create."""
 
-_DAMAGED = ("unsupported file format", "Could not decode to UTF-8")
+_CORRUPTION_MESSAGES = ("unsupported file format", "Could not decode to UTF-8")
 """Errors of SQLite and of Python's driver for corrupt bytes; they come with the generic error code, or none."""
 
-_PRIMARY_CODE = 0xFF
+_PRIMARY_CODE_MASK = 0xFF
 """The lower byte of SQLite's extended result codes."""
 
 
@@ -73,11 +73,11 @@ class Database(aiosqlite.Connection):
     def __init__(self, path: Path, connector: Callable[[], Connection]) -> None:
         super().__init__(connector, iter_chunk_size=1)
         self._thread.daemon = True  # a process that fails must end; to SQLite that is a crash like any other
-        self._thread.run = _until_nobody_waits(self._thread.run)  # type: ignore[method-assign]
+        self._thread.run = _ignore_closed_loop(self._thread.run)  # type: ignore[method-assign]
         self.path = path
         self._failure: FatalError | None = None
         self._stopped: asyncio.Future[Any] | None = None
-        self.outlives_full_disk = False
+        self.survives_full_disk = False
         """Whether it stays usable after a write failed on a full disk: SQLite rolls that back. Only if all writes are retried."""
 
     @classmethod
@@ -99,14 +99,14 @@ class Database(aiosqlite.Connection):
             StorageError: Another process has it locked, the disk failed, or SQLite did not accept a setting.
             CorruptionError: It is not a SQLite file.
         """
-        wanted = tuple(settings)
+        pragmas = tuple(settings)
 
         def connect() -> Connection:
             before()
             try:
-                return _connect(path, wanted, busy_timeout_s, read_only=read_only)
+                return _connect(path, pragmas, busy_timeout_s, read_only=read_only)
             except sqlite3.Error as error:
-                translated = _translated(path, error)
+                translated = _translate_error(path, error)
                 if path.is_dir():
                     translated = StorageError(f"{path} is a folder; expected a file, such as {path / 'engram.db'}")
                 elif isinstance(translated, StorageError) and not os.access(path.parent, os.W_OK):
@@ -134,7 +134,7 @@ class Database(aiosqlite.Connection):
         """
         if self._failure is not None:
             raise self._failure
-        return await self._execute(alone, self._connection, function)
+        return await self._execute(run_and_end_transaction, self._connection, function)
 
     async def transact(
         self, function: Callable[[Connection], Result], *, after: Callable[[], None] = lambda: None
@@ -155,13 +155,13 @@ class Database(aiosqlite.Connection):
         """
 
         def checkpoint(connection: Connection) -> bool:
-            (usual_ms,) = connection.execute("PRAGMA busy_timeout").fetchone()
+            (previous_timeout_ms,) = connection.execute("PRAGMA busy_timeout").fetchone()
             if within_s is not None:
                 connection.execute(f"PRAGMA busy_timeout = {1000 * within_s:.0f}")
             try:
                 (busy, _, _) = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
             finally:
-                connection.execute(f"PRAGMA busy_timeout = {usual_ms:d}")
+                connection.execute(f"PRAGMA busy_timeout = {previous_timeout_ms:d}")
             if int(busy):
                 return False
             _sync_wal(self.path)
@@ -169,32 +169,32 @@ class Database(aiosqlite.Connection):
 
         return await self.run(checkpoint)
 
-    async def settle_wal(self) -> None:
+    async def rewrite_and_sync_wal(self) -> None:
         """Rewrite the write-ahead log in place with its own bytes and sync it; only while this process has the file locked.
 
         After a failed sync, a process that ended may have left pages in it that the kernel takes for clean although they are not
         on the disk. SQLite would read them, and a power cut would lose them and all frames written after them.
         """
-        await self.run(lambda _: disk.write_anew(wal_of(self.path)))
+        await self.run(lambda _: disk.rewrite_in_place(get_wal_path(self.path)))
 
-    async def close_leaving_wal(self) -> None:
+    async def close_keeping_wal(self) -> None:
         """Close the file's only connection, but keep the write-ahead log, which SQLite would delete.
 
         Raises:
             StorageError: The disk failed.
         """
-        wal = wal_of(self.path)
+        wal = get_wal_path(self.path)
         # SQLite checkpoints the log through its open handle, and then deletes it by name.
-        aside = wal.with_name(wal.name + ".kept")
+        temporary_path = wal.with_name(wal.name + ".kept")
 
-        def close_without(connection: Connection) -> None:
-            disk.move(wal, aside)
+        def close_with_wal_renamed(connection: Connection) -> None:
+            disk.move(wal, temporary_path)
             try:
                 connection.close()
             finally:
-                disk.move(aside, wal)
+                disk.move(temporary_path, wal)
 
-        await self._execute(close_without, self._connection)
+        await self._execute(close_with_wal_renamed, self._connection)
 
     def stop(self) -> asyncio.Future[Any] | None:
         """Stop the thread after the queued calls. Prefer `close`."""
@@ -206,9 +206,9 @@ class Database(aiosqlite.Connection):
         try:
             result: Result = await super()._execute(fn, *args, **kwargs)  # type: ignore[no-untyped-call]
         except sqlite3.Error as error:
-            translated = _translated(self.path, error)
-            outlived = self.outlives_full_disk and isinstance(translated, NoRoomError)
-            if isinstance(translated, FatalError) and not _is_locked(error) and not outlived:
+            translated = _translate_error(self.path, error)
+            is_retryable = self.survives_full_disk and isinstance(translated, NoRoomError)
+            if isinstance(translated, FatalError) and not _is_locked(error) and not is_retryable:
                 self._failure = translated
             raise translated from error
         except StorageError as error:
@@ -217,7 +217,7 @@ class Database(aiosqlite.Connection):
         return result
 
 
-def _until_nobody_waits(work: Callable[[], None]) -> Callable[[], None]:
+def _ignore_closed_loop(work: Callable[[], None]) -> Callable[[], None]:
     """Wrap the main function of a connection's thread to exit quietly if the event loop is closed; call errors go to their callers."""
 
     def run() -> None:
@@ -227,9 +227,9 @@ def _until_nobody_waits(work: Callable[[], None]) -> Callable[[], None]:
     return run
 
 
-async def rename_durably(path: Path, wanted: Path) -> None:
+async def rename_durably(path: Path, target: Path) -> None:
     """Rename a closed file, durably when this returns; an existing file of that name is replaced."""
-    await asyncio.to_thread(disk.move_durably, path, wanted)
+    await asyncio.to_thread(disk.move_durably, path, target)
 
 
 def transact(
@@ -243,12 +243,12 @@ def transact(
         connection.execute("COMMIT")
         return result
 
-    result = alone(connection, write)
+    result = run_and_end_transaction(connection, write)
     after()
     return result
 
 
-def alone(connection: Connection, function: Callable[[Connection], Result]) -> Result:
+def run_and_end_transaction(connection: Connection, function: Callable[[Connection], Result]) -> Result:
     """Call `function` and return its result; end any transaction or cursor that it leaves open.
 
     Otherwise the connection would keep reading an old snapshot, and miss later writes of other connections.
@@ -264,18 +264,18 @@ def alone(connection: Connection, function: Callable[[Connection], Result]) -> R
             connection.execute("ROLLBACK")
 
 
-def wal_of(path: Path) -> Path:
+def get_wal_path(path: Path) -> Path:
     """Return the path of the write-ahead log of the database at `path`."""
     return path.with_name(path.name + "-wal")
 
 
-def recovered_frames(connection: Connection) -> int:
+def count_recovered_frames(connection: Connection) -> int:
     """Checkpoint the write-ahead log; return how many frames SQLite has recovered from it."""
     (_, frames, _) = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
     return max(int(frames), 0)
 
 
-def look_into(path: Path, function: Callable[[Connection], Result]) -> Result | None:
+def try_read_database(path: Path, function: Callable[[Connection], Result]) -> Result | None:
     """Open the file at `path` read-only and return the result of `function`; None if the file cannot be read.
 
     Raises:
@@ -288,50 +288,50 @@ def look_into(path: Path, function: Callable[[Connection], Result]) -> Result | 
         return None
     except sqlite3.Error as error:
         if _is_locked(error):
-            raise _translated(path, error) from error
+            raise _translate_error(path, error) from error
         return None
 
 
-def file_format(connection: Connection) -> FileFormat:
+def read_file_format(connection: Connection) -> FileFormat:
     """Return the application id and the layout version from the file's header."""
     (application_id,) = connection.execute("PRAGMA application_id").fetchone()
     (version,) = connection.execute("PRAGMA user_version").fetchone()
     return FileFormat(application_id, version)
 
 
-def stamp(connection: Connection, wanted: FileFormat) -> None:
+def write_file_format(connection: Connection, file_format: FileFormat) -> None:
     """Write the file's format into its header; part of the transaction, if one is open."""
-    connection.execute(f"PRAGMA application_id = {wanted.application_id:d}")
-    connection.execute(f"PRAGMA user_version = {wanted.version:d}")
+    connection.execute(f"PRAGMA application_id = {file_format.application_id:d}")
+    connection.execute(f"PRAGMA user_version = {file_format.version:d}")
 
 
-def is_empty(connection: Connection) -> bool:
+def has_no_tables(connection: Connection) -> bool:
     """Return whether the file has no table yet."""
     return connection.execute("SELECT 1 FROM sqlite_schema LIMIT 1").fetchone() is None
 
 
-def quick_check(connection: Connection) -> list[str]:
+def run_quick_check(connection: Connection) -> list[str]:
     """Return the structural problems that SQLite's quick check reports, at most 100; empty if the file is intact."""
-    return _complaints(connection, "PRAGMA quick_check(100)")
+    return _run_check_pragma(connection, "PRAGMA quick_check(100)")
 
 
-def broken_indexes(connection: Connection, table: str | None = None) -> list[str]:
+def run_integrity_check(connection: Connection, table: str | None = None) -> list[str]:
     """Return the problems that SQLite's integrity check reports for the file or one table; it also compares indexes with tables.
 
     If the check is interrupted, that is the last problem.
     """
-    return _complaints(connection, f"PRAGMA integrity_check({'100' if table is None else table})")
+    return _run_check_pragma(connection, f"PRAGMA integrity_check({'100' if table is None else table})")
 
 
-def _complaints(connection: Connection, check: str) -> list[str]:
-    found: list[str] = []
+def _run_check_pragma(connection: Connection, pragma: str) -> list[str]:
+    problems: list[str] = []
     try:
-        found.extend(str(row[0]) for row in connection.execute(check))
+        problems.extend(str(row[0]) for row in connection.execute(pragma))
     except sqlite3.DatabaseError as error:
-        if error.sqlite_errorcode & _PRIMARY_CODE not in _CORRUPTION_CODES | {sqlite3.SQLITE_INTERRUPT}:
+        if error.sqlite_errorcode & _PRIMARY_CODE_MASK not in _CORRUPTION_CODES | {sqlite3.SQLITE_INTERRUPT}:
             raise
-        return [*found, str(error)]  # too damaged for the whole check
-    return [] if found == ["ok"] else found
+        return [*problems, str(error)]  # too damaged for the whole check
+    return [] if problems == ["ok"] else problems
 
 
 def _connect(path: Path, settings: Iterable[Pragma], busy_timeout_s: float, *, read_only: bool) -> Connection:
@@ -342,12 +342,12 @@ def _connect(path: Path, settings: Iterable[Pragma], busy_timeout_s: float, *, r
         timeout=busy_timeout_s,
         isolation_level=None,
         uri=True,
-        cached_statements=STATEMENTS_MAX,
+        cached_statements=CACHED_STATEMENTS_MAX,
         check_same_thread=False,  # `Reader` uses it in two, one after the other
     )
     try:
         for setting in settings:
-            _apply(connection, setting)
+            _apply_pragma(connection, setting)
         connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()  # a lock or a foreign file shows here
         if is_new:
             disk.sync(path.parent)
@@ -357,35 +357,35 @@ def _connect(path: Path, settings: Iterable[Pragma], busy_timeout_s: float, *, r
     return connection
 
 
-def _apply(connection: Connection, setting: Pragma) -> None:
+def _apply_pragma(connection: Connection, setting: Pragma) -> None:
     connection.execute(f"PRAGMA {setting.name} = {setting.value}").fetchall()  # its commit comes last, and may fail
     row = connection.execute(f"PRAGMA {setting.name}").fetchone()
-    got = None if row is None else row[0]
-    if str(got).lower() != str(setting.value).lower():
-        raise StorageError(f"SQLite keeps {setting.name} at {got!r}, but {setting.value!r} is required")
+    actual = None if row is None else row[0]
+    if str(actual).lower() != str(setting.value).lower():
+        raise StorageError(f"SQLite keeps {setting.name} at {actual!r}, but {setting.value!r} is required")
 
 
 def _sync_wal(path: Path) -> None:
     """Make it durable that the write-ahead log is empty: SQLite does not, and a power cut would bring old pages back."""
-    if (wal := wal_of(path)).exists():
+    if (wal := get_wal_path(path)).exists():
         disk.sync(wal)
 
 
 def _is_locked(error: sqlite3.Error) -> bool:
-    return getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE in _LOCKED_CODES
+    return getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE_MASK in _LOCKED_CODES
 
 
-def _translated(path: Path, error: sqlite3.Error) -> Exception:
+def _translate_error(path: Path, error: sqlite3.Error) -> Exception:
     """Map a driver error to ours if the disk or the file is at fault; return it unchanged if it is a bug in our SQL."""
-    code = getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE
+    code = getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE_MASK
     name = getattr(error, "sqlite_errorname", type(error).__name__)
     if _is_locked(error):
         return StorageError(f"{path} is locked: another engram uses this data folder")
     if code in _CORRUPTION_CODES:
         return CorruptionError(f"{path}: {error} ({name})")
-    if str(error).startswith(_DAMAGED):
+    if str(error).startswith(_CORRUPTION_MESSAGES):
         return CorruptionError(f"{path}: {error}")
-    if str(error).startswith(_MISSING):
+    if str(error).startswith(_MISSING_SCHEMA_MESSAGES):
         return CorruptionError(f"{path}: {error}: the stored schema is damaged")
     if code in _STORAGE_CODES:
         is_full = getattr(error, "sqlite_errorcode", 0) in _FULL_CODES

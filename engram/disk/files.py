@@ -13,10 +13,10 @@ from pathlib import Path
 
 from engram.errors import StorageError
 
-_COPY_BYTES = 1024 * 1024
+_REWRITE_CHUNK_BYTES = 1024 * 1024
 
 
-class PlainFile:
+class RandomAccessFile:
     """An open file. Writes are not synced: they survive a crash of the process, but perhaps not one of the system."""
 
     def __init__(self, path: Path, descriptor: int) -> None:
@@ -44,35 +44,35 @@ class PlainFile:
         os.close(self._descriptor)
 
 
-def opened(path: Path, *, create: bool = False) -> PlainFile | None:
+def open_file(path: Path, *, create: bool = False) -> RandomAccessFile | None:
     """Open `path`, read-only unless `create`; return None if it does not exist."""
     flags = os.O_RDWR | os.O_CREAT if create else os.O_RDONLY
-    with _named(path):
+    with _translate_os_errors(path):
         try:
-            return PlainFile(path, os.open(path, flags | os.O_CLOEXEC, 0o644))
+            return RandomAccessFile(path, os.open(path, flags | os.O_CLOEXEC, 0o644))
         except FileNotFoundError:
             return None
 
 
 def sync(path: Path) -> None:
     """Make a file, or the names of the files in a folder, durable."""
-    with _named(path):
+    with _translate_os_errors(path):
         descriptor = os.open(path, os.O_RDONLY)
         try:
-            _flush(descriptor)
+            _fsync(descriptor)
         finally:
             os.close(descriptor)
 
 
-def move(path: Path, wanted: Path) -> None:
+def move(path: Path, target: Path) -> None:
     """Rename a file; an existing file of that name is replaced."""
-    with _named(wanted):
-        path.replace(wanted)
+    with _translate_os_errors(target):
+        path.replace(target)
 
 
 def append(path: Path, data: bytes) -> None:
     """Append to a file that only this user may read; concurrent appends of several processes are not interleaved."""
-    with _named(path):
+    with _translate_os_errors(path):
         descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             while data:
@@ -83,7 +83,7 @@ def append(path: Path, data: bytes) -> None:
 
 def remove(path: Path) -> None:
     """Remove a file, if it exists."""
-    with _named(path):
+    with _translate_os_errors(path):
         path.unlink(missing_ok=True)
 
 
@@ -92,44 +92,44 @@ def remove_all(path: Path) -> None:
     shutil.rmtree(path, ignore_errors=True) if path.is_dir() else remove(path)
 
 
-def move_durably(path: Path, wanted: Path) -> None:
+def move_durably(path: Path, target: Path) -> None:
     """Rename a closed file atomically, and durably when this returns."""
     sync(path)
-    move(path, wanted)
-    sync(wanted.parent)
+    move(path, target)
+    sync(target.parent)
 
 
 def write_durably(path: Path, data: bytes) -> None:
     """Replace a file's contents atomically, and durably when this returns."""
-    fresh = path.with_name(f"{path.name}.new")
-    with _named(fresh):
-        fresh.write_bytes(data)
-    move_durably(fresh, path)
+    temporary_path = path.with_name(f"{path.name}.new")
+    with _translate_os_errors(temporary_path):
+        temporary_path.write_bytes(data)
+    move_durably(temporary_path, path)
 
 
-def size_bytes(path: Path) -> int:
+def file_size_bytes(path: Path) -> int:
     """Return the size of a file; 0 if it does not exist."""
-    with _named(path):
+    with _translate_os_errors(path):
         return path.stat().st_size if path.exists() else 0
 
 
 def free_bytes(folder: Path) -> int:
     """Return how many bytes this process can still write on the disk of a folder."""
-    with _named(folder):
-        found = os.statvfs(folder)
-        return found.f_bavail * found.f_frsize
+    with _translate_os_errors(folder):
+        stats = os.statvfs(folder)
+        return stats.f_bavail * stats.f_frsize
 
 
 def total_bytes(folder: Path) -> int:
     """Return the capacity of the disk that holds `folder`."""
-    with _named(folder):
-        found = os.statvfs(folder)
-        return found.f_blocks * found.f_frsize
+    with _translate_os_errors(folder):
+        stats = os.statvfs(folder)
+        return stats.f_blocks * stats.f_frsize
 
 
 def allocate(path: Path, size_bytes: int) -> None:
     """Create a file of zeros whose disk space is allocated."""
-    with _named(path):
+    with _translate_os_errors(path):
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             if sys.platform == "linux":
@@ -140,33 +140,33 @@ def allocate(path: Path, size_bytes: int) -> None:
             os.close(descriptor)
 
 
-def write_anew(path: Path) -> None:
+def rewrite_in_place(path: Path) -> None:
     """Rewrite a file in place with its own contents, and sync it; does nothing if there is no file."""
-    with _named(path):
+    with _translate_os_errors(path):
         try:
             file = path.open("r+b")
         except FileNotFoundError:
             return
         with file:
-            while data := file.read(_COPY_BYTES):
+            while data := file.read(_REWRITE_CHUNK_BYTES):
                 file.seek(-len(data), os.SEEK_CUR)
                 file.write(data)
             file.flush()
-            _flush(file.fileno())
+            _fsync(file.fileno())
 
 
-def _flush(descriptor: int) -> None:
+def _fsync(descriptor: int) -> None:
     """Make a file durable. On macOS fsync leaves data in the drive's volatile cache; F_FULLFSYNC flushes that too."""
-    fully = getattr(fcntl, "F_FULLFSYNC", None)
-    if fully is not None:
+    full_fsync = getattr(fcntl, "F_FULLFSYNC", None)
+    if full_fsync is not None:
         with suppress(OSError):  # not every file system there has it
-            fcntl.fcntl(descriptor, fully)
+            fcntl.fcntl(descriptor, full_fsync)
             return
     os.fsync(descriptor)  # noqa: TID251  here only
 
 
 @contextmanager
-def _named(path: Path) -> Iterator[None]:
+def _translate_os_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:

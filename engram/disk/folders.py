@@ -7,15 +7,15 @@ from stat import S_IMODE, S_ISVTX
 
 from engram.errors import ConfigError
 
-GROUP, OTHERS = 0o070, 0o007
+GROUP_BITS, OTHERS_BITS = 0o070, 0o007
 
-NAMES = "ENGRAM_DATA_DIR and RAFT_DB_PATH"
+FOLDER_SETTINGS = "ENGRAM_DATA_DIR and RAFT_DB_PATH"
 """The settings that configure the folders, for error messages."""
 
 _log = logging.getLogger(__name__)
 
 
-def check_lance(uri: str) -> None:
+def check_lance_folder(uri: str) -> None:
     """Refuse a file where LanceDB needs a folder: opening it would be retried for ever.
 
     Raises:
@@ -25,7 +25,7 @@ def check_lance(uri: str) -> None:
         raise ConfigError(f"{uri} is a file, where a folder is needed: see LANCE_DB_PATH")
 
 
-def prepare(folders: Collection[Path], umask: int) -> None:
+def create_data_folders(folders: Collection[Path], umask: int) -> None:
     """Create missing `folders`. An existing one keeps its mode, with a warning if `umask` would restrict it.
 
     Raises:
@@ -34,18 +34,20 @@ def prepare(folders: Collection[Path], umask: int) -> None:
     for folder in dict.fromkeys(folders):
         try:
             if folder.exists() and not folder.is_dir():
-                raise ConfigError(f"{folder} is a file, where a folder is needed: see {NAMES}")
+                raise ConfigError(f"{folder} is a file, where a folder is needed: see {FOLDER_SETTINGS}")
             if not folder.exists():
                 folder.mkdir(mode=0o777 & ~umask, parents=True, exist_ok=True)
             mode = S_IMODE(folder.stat().st_mode)
-            open_to = mode & umask
+            excess_permissions = mode & umask
         except OSError as error:
-            raise ConfigError(f"cannot create the folder {folder}: {error.strerror}; see {NAMES}") from error
+            raise ConfigError(f"cannot create the folder {folder}: {error.strerror}; see {FOLDER_SETTINGS}") from error
         if mode & S_ISVTX:  # as /tmp is: to close it would lock out everybody else
             _log.warning("all users of this machine can write to the folder %s: give the node its own folder", folder)
-        elif open_to & (GROUP | OTHERS):
-            who = ("g" if open_to & GROUP else "") + ("o" if open_to & OTHERS else "")
+        elif excess_permissions & (GROUP_BITS | OTHERS_BITS):
+            chmod_classes = ("g" if excess_permissions & GROUP_BITS else "") + (
+                "o" if excess_permissions & OTHERS_BITS else ""
+            )
             _log.warning(
                 "other users can read the folder %s: run `chmod %s-rwx %s`, or allow it with ENGRAM_UMASK",
-                folder, who, folder,
+                folder, chmod_classes, folder,
             )  # fmt: skip

@@ -13,64 +13,64 @@ from pathlib import Path
 from typing import Final, Self, TypeVar
 
 from engram.disk import files as disk
-from engram.disk.checkpoint import copy_wal
+from engram.disk.checkpoint import checkpoint_wal
 from engram.disk.database import Database
 from engram.errors import DiskFullError, NoRoomError, StorageError
 
-LOOK_S: Final = 1.0
+CHECK_INTERVAL_S: Final = 1.0
 """How often the free space is checked: a few system calls, in another thread."""
 
-ROOM_S: Final = 0.2
+FULL_DISK_RETRY_S: Final = 0.2
 """Retry interval of a write that failed on a full disk."""
 
-READERS_S: Final = 0.05
+READER_WAIT_S: Final = 0.05
 """How long writes wait for readers that block the truncation of a write-ahead log."""
 
-COPIES: Final = 5
+WRITE_AMPLIFICATION: Final = 5
 """Copies of each written byte: in the log, the read models, the write-ahead log of each, and the long-term store."""
 
 SPARE_BYTES_MAX: Final = 16 * 1024 * 1024
-SPARE_PART: Final = 4
-"""The spare file takes 1/SPARE_PART of the reserve, at most SPARE_BYTES_MAX."""
+SPARE_DIVISOR: Final = 4
+"""The spare file takes 1/SPARE_DIVISOR of the reserve, at most SPARE_BYTES_MAX."""
 
 MEBIBYTE: Final = 1024 * 1024
 
 RESERVE_BYTES: Final = 256 * MEBIBYTE
-RESERVE_PART: Final = 20
-"""Default reserve: RESERVE_BYTES, or 1/RESERVE_PART of a smaller disk, which may never have had as much free."""
+RESERVE_DIVISOR: Final = 20
+"""Default reserve: RESERVE_BYTES, or 1/RESERVE_DIVISOR of a smaller disk, which may never have had as much free."""
 
-START_BYTES: Final = MEBIBYTE
+STARTUP_FREE_BYTES: Final = MEBIBYTE
 """Free space needed to open a node's files; a tenth of it was measured."""
 
-ERASE_BYTES: Final = 8 * MEBIBYTE
+ERASE_FREE_BYTES: Final = 8 * MEBIBYTE
 """Free space needed to delete something, whatever its size: log and read models are erased in parts."""
 
-SPARE: Final = "spare"
+SPARE_FILE_NAME: Final = "spare"
 
 Result = TypeVar("Result")
 
-MakeWay = Callable[[], Awaitable[None]]
+TransferLeadership = Callable[[], Awaitable[None]]
 """Transfers leadership to another node, if there is one."""
 
 _log = logging.getLogger(__name__)
 
 
-def usual_reserve_bytes(folder: Path) -> int:
+def default_reserve_bytes(folder: Path) -> int:
     """Return the default reserve for the disk of `folder`."""
-    return min(RESERVE_BYTES, disk.total_bytes(folder) // RESERVE_PART)
+    return min(RESERVE_BYTES, disk.total_bytes(folder) // RESERVE_DIVISOR)
 
 
-def make_room(log_folder: Path, dispensable: Path, wanted_bytes: int = START_BYTES) -> None:
-    """Free `wanted_bytes` on a full disk: delete the spare file, and if that is not enough, `dispensable`.
+def free_disk_space(log_folder: Path, rebuildable_folder: Path, needed_bytes: int = STARTUP_FREE_BYTES) -> None:
+    """Free `needed_bytes` on a full disk: delete the spare file, and if that is not enough, `rebuildable_folder`.
 
-    `dispensable` is a folder that can be rebuilt. `wanted_bytes` defaults to what it takes to open the log. Blocks.
+    `rebuildable_folder` is a folder that can be rebuilt. `needed_bytes` defaults to what it takes to open the log. Blocks.
     """
-    for doomed in (log_folder / SPARE, dispensable):
-        if not log_folder.exists() or disk.free_bytes(log_folder) >= wanted_bytes:
+    for path in (log_folder / SPARE_FILE_NAME, rebuildable_folder):
+        if not log_folder.exists() or disk.free_bytes(log_folder) >= needed_bytes:
             return
-        if doomed.exists():
-            _log.warning("the disk is full: deleting data that can be rebuilt", extra={"path": str(doomed)})
-            disk.remove_all(doomed)
+        if path.exists():
+            _log.warning("the disk is full: deleting data that can be rebuilt", extra={"path": str(path)})
+            disk.remove_all(path)
 
 
 class FreeSpaceGuard:
@@ -81,150 +81,152 @@ class FreeSpaceGuard:
         folders: Mapping[str, Path],
         reserve_bytes: int,
         *,
-        dispensable: Path | None = None,
+        rebuildable_folder: Path | None = None,
         free_bytes: Callable[[Path], int] = disk.free_bytes,
     ) -> None:
         self._folders = folders
         self._reserve_bytes = reserve_bytes
-        self._dispensable = dispensable or folders["log"] / SPARE
-        self._read = free_bytes
-        self._spare = folders["log"] / SPARE
-        self._spare_bytes = min(reserve_bytes // SPARE_PART, SPARE_BYTES_MAX)
-        self.is_ending = False
+        self._rebuildable_folder = rebuildable_folder or folders["log"] / SPARE_FILE_NAME
+        self._read_free_bytes = free_bytes
+        self._spare_path = folders["log"] / SPARE_FILE_NAME
+        self._spare_bytes = min(reserve_bytes // SPARE_DIVISOR, SPARE_BYTES_MAX)
+        self.is_stopping = False
         """Whether the node is stopping: writes no longer wait for free space, and the next start completes what is left."""
         self._databases: dict[Path, Database] = {}
         self._written_bytes = 0
         """Bytes written since the last check."""
-        self._refusal: str | None = None
-        self._is_ample = asyncio.Event()
+        self._refusal_reason: str | None = None
+        self._accepts_writes = asyncio.Event()
         """Set once writes have been accepted for the first time."""
         self.free_bytes: Mapping[str, int] = {}
         """Free bytes of each folder at the last check."""
 
     @classmethod
-    async def of(cls, folders: Mapping[str, Path], reserve_bytes: int | None, dispensable: Path | None = None) -> Self:
+    async def create(
+        cls, folders: Mapping[str, Path], reserve_bytes: int | None, rebuildable_folder: Path | None = None
+    ) -> Self:
         """Create a guard for `folders`; without `reserve_bytes`, use the default reserve for the log's disk.
 
-        `dispensable` is a folder that can be rebuilt, and is deleted if a deletion finds no free space.
+        `rebuildable_folder` is a folder that can be rebuilt, and is deleted if a deletion finds no free space.
         """
         if reserve_bytes is None:
-            reserve_bytes = await asyncio.to_thread(usual_reserve_bytes, folders["log"])
-        return cls(folders, reserve_bytes, dispensable=dispensable)
+            reserve_bytes = await asyncio.to_thread(default_reserve_bytes, folders["log"])
+        return cls(folders, reserve_bytes, rebuildable_folder=rebuildable_folder)
 
     @property
-    def refusal(self) -> str | None:
+    def refusal_reason(self) -> str | None:
         """Why writes are refused; None: they are accepted."""
-        return self._refusal
+        return self._refusal_reason
 
-    def check(self, size_bytes: int = 0) -> None:
+    def check_write(self, size_bytes: int = 0) -> None:
         """Check that there is enough free space for a write of `size_bytes`, and count it.
 
         Raises:
             DiskFullError: Less than the reserve is free, or would be, counting what was written since the last check.
         """
-        if self._refusal is not None:
-            raise DiskFullError(self._refusal)
-        taken_bytes = COPIES * (self._written_bytes + size_bytes)
-        if taken_bytes > MEBIBYTE and (refusal := self._why_not(taken_bytes)) is not None:
+        if self._refusal_reason is not None:
+            raise DiskFullError(self._refusal_reason)
+        used_bytes = WRITE_AMPLIFICATION * (self._written_bytes + size_bytes)
+        if used_bytes > MEBIBYTE and (refusal := self._find_refusal_reason(used_bytes)) is not None:
             raise DiskFullError(refusal)
         self._written_bytes += size_bytes
 
-    async def look(self, make_way: MakeWay | None = None) -> None:
-        """Check the free space; `make_way` is awaited before writes begin to be refused.
+    async def refresh(self, transfer_leadership: TransferLeadership | None = None) -> None:
+        """Check the free space; `transfer_leadership` is awaited before writes begin to be refused.
 
         Raises:
             StorageError: A folder no longer exists.
         """
         written_bytes = self._written_bytes
-        self.free_bytes = await asyncio.to_thread(self._measure)
+        self.free_bytes = await asyncio.to_thread(self._measure_free_bytes)
         self._written_bytes -= written_bytes
-        refusal = self._why_not()
-        if (refusal is None) != (self._refusal is None):
+        refusal = self._find_refusal_reason()
+        if (refusal is None) != (self._refusal_reason is None):
             _log.warning("%s", refusal or "the disk has free space again: writes are accepted")
-            if refusal is not None and make_way is not None:
-                await make_way()
-        self._refusal = refusal
+            if refusal is not None and transfer_leadership is not None:
+                await transfer_leadership()
+        self._refusal_reason = refusal
         if refusal is None:
-            self._is_ample.set()
-        if self._why_not(self._reserve_bytes) is not None:
-            await self._settle()
+            self._accepts_writes.set()
+        if self._find_refusal_reason(self._reserve_bytes) is not None:
+            await self._checkpoint_databases()
 
-    async def make_for_erasing(self) -> None:
+    async def free_space_for_erase(self) -> None:
         """Make sure that something can be erased: with too little free space, delete the spare file or what can be rebuilt."""
-        await asyncio.to_thread(make_room, self._folders["log"], self._dispensable, ERASE_BYTES)
+        await asyncio.to_thread(free_disk_space, self._folders["log"], self._rebuildable_folder, ERASE_FREE_BYTES)
 
-    def serve(self, database: Database) -> None:
-        """Keep a database usable after a write failed on a full disk; all writes to it must go through `outlast` then."""
-        database.outlives_full_disk = True
+    def register_database(self, database: Database) -> None:
+        """Keep a database usable after a write failed on a full disk; all writes to it must go through `retry_while_full` then."""
+        database.survives_full_disk = True
         self._databases[database.path] = database
 
-    async def outlast(self, write: Callable[[], Awaitable[Result]]) -> Result:
+    async def retry_while_full(self, write: Callable[[], Awaitable[Result]]) -> Result:
         """Return what `write` returns, retried as long as the disk is full; a failed attempt must have no effect.
 
         Raises:
             NoRoomError: The node stops.
         """
-        for tries in count():
+        for retries in count():
             try:
                 return await write()
             except NoRoomError as error:
-                if self.is_ending:
+                if self.is_stopping:
                     raise
                 _log.warning("a write is waiting for free disk space", extra={"error": str(error)})
-                await self.make_more(tries)
+                await self.free_space_for_retry(retries)
         raise AssertionError("unreachable: the loop ends only by return or raise")
 
-    async def make_more(self, tries: int) -> None:
-        """Free some space, and return when a write may be retried; `tries` is the number of its earlier retries.
+    async def free_space_for_retry(self, retries: int) -> None:
+        """Free some space, and return when a write may be retried; `retries` is the number of its earlier retries.
 
         First the write-ahead logs are truncated, which can hold all recent writes. If that was not enough, each call deletes the
         spare file, or else the rebuildable folder.
         """
         for database in list(self._databases.values()):
             with suppress(StorageError):  # the error occurs again in the database's writers, which raise it
-                await database.truncate_wal(within_s=READERS_S)
-        if tries:
-            await asyncio.to_thread(self._give_up_one)
-            await asyncio.sleep(ROOM_S)
+                await database.truncate_wal(within_s=READER_WAIT_S)
+        if retries:
+            await asyncio.to_thread(self._delete_spare_or_rebuildable)
+            await asyncio.sleep(FULL_DISK_RETRY_S)
 
-    async def begin(self, work: Callable[[], Awaitable[None]]) -> None:
+    async def run_when_writable(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run `work` once writes are accepted: it rebuilds what was deleted to open the log."""
-        await self._is_ample.wait()
+        await self._accepts_writes.wait()
         await work()
 
-    async def run(self, make_way: MakeWay | None = None) -> None:
-        """Check the free space every LOOK_S, until cancelled."""
+    async def run(self, transfer_leadership: TransferLeadership | None = None) -> None:
+        """Check the free space every CHECK_INTERVAL_S, until cancelled."""
         while True:
-            await asyncio.sleep(LOOK_S)
-            await self.look(make_way)
+            await asyncio.sleep(CHECK_INTERVAL_S)
+            await self.refresh(transfer_leadership)
 
-    async def _settle(self) -> None:
+    async def _checkpoint_databases(self) -> None:
         """Checkpoint the write-ahead logs while their files can still grow. A deletion can then reuse the space in the logs."""
         for database in list(self._databases.values()):
             with suppress(StorageError):  # the error occurs again in the database's writers, which raise it
-                await copy_wal(database)
+                await checkpoint_wal(database)
 
-    def _give_up_one(self) -> None:
+    def _delete_spare_or_rebuildable(self) -> None:
         log_folder = self._folders["log"]
-        make_room(log_folder, self._dispensable, disk.free_bytes(log_folder) + 1)
+        free_disk_space(log_folder, self._rebuildable_folder, disk.free_bytes(log_folder) + 1)
 
-    def _measure(self) -> Mapping[str, int]:
+    def _measure_free_bytes(self) -> Mapping[str, int]:
         """Return the free bytes of each folder, after deleting or creating the spare file as needed."""
-        free_bytes = self._read(self._folders["log"])
+        free_bytes = self._read_free_bytes(self._folders["log"])
         if free_bytes < self._spare_bytes:
-            disk.remove(self._spare)
-        elif free_bytes >= self._reserve_bytes + 2 * self._spare_bytes > 0 and not self._spare.exists():
+            disk.remove(self._spare_path)
+        elif free_bytes >= self._reserve_bytes + 2 * self._spare_bytes > 0 and not self._spare_path.exists():
             try:
-                disk.allocate(self._spare, self._spare_bytes)
+                disk.allocate(self._spare_path, self._spare_bytes)
             except StorageError as error:
                 _log.warning("cannot create the spare file", extra={"error": str(error)})
-                disk.remove(self._spare)
-        return {name: self._read(folder) for name, folder in self._folders.items()}
+                disk.remove(self._spare_path)
+        return {name: self._read_free_bytes(folder) for name, folder in self._folders.items()}
 
-    def _why_not(self, taken_bytes: int = 0) -> str | None:
-        """Return why writes are refused, counting `taken_bytes` written since the last check; None: they are accepted."""
+    def _find_refusal_reason(self, used_bytes: int = 0) -> str | None:
+        """Return why writes are refused, counting `used_bytes` written since the last check; None: they are accepted."""
         for name, folder in self._folders.items():
-            free_bytes = max(0, self.free_bytes[name] - taken_bytes) if name in self.free_bytes else self._reserve_bytes
+            free_bytes = max(0, self.free_bytes[name] - used_bytes) if name in self.free_bytes else self._reserve_bytes
             if free_bytes < self._reserve_bytes:
                 return (
                     f"{folder} has {free_bytes // MEBIBYTE} MiB free, and {self._reserve_bytes // MEBIBYTE} MiB "

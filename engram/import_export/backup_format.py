@@ -28,16 +28,16 @@ FRAME_BYTES = 512 * 1024
 FRAME_BYTES_MAX = 16 * 1024 * 1024
 """An entry has at most 4 MiB: a greater length is damaged, and the reader must not wait for so many bytes."""
 
-ROW_BYTES = 32
+ROW_OVERHEAD_BYTES = 32
 """Size of a row without its payload, about."""
 
-BEGINNING_BYTES = 1024
+SNIFF_BYTES = 1024
 """Bytes that are enough to detect what a file is that is no backup."""
 
-_PREFIX = struct.Struct(">II")
+_FRAME_PREFIX = struct.Struct(">II")
 
 
-class Head(msgspec.Struct, frozen=True, kw_only=True, tag="head"):
+class BackupHeader(msgspec.Struct, frozen=True, kw_only=True, tag="head"):
     """The first frame of a backup: its origin."""
 
     engram: str
@@ -48,12 +48,12 @@ class Head(msgspec.Struct, frozen=True, kw_only=True, tag="head"):
     node_id: int
 
 
-class Rows(msgspec.Struct, frozen=True, kw_only=True, tag="rows"):
+class RowsFrame(msgspec.Struct, frozen=True, kw_only=True, tag="rows"):
     """Rows of the log, in order: index, term, kind, payload."""
 
     rows: Sequence[tuple[int, int, int, bytes]]
 
-    def entries(self) -> list[Entry]:
+    def to_entries(self) -> list[Entry]:
         """Return them as entries.
 
         Raises:
@@ -67,7 +67,7 @@ class Rows(msgspec.Struct, frozen=True, kw_only=True, tag="rows"):
             raise CorruptionError(f"a row of the backup is not a valid log entry: {error}") from None
 
 
-class Tail(msgspec.Struct, frozen=True, kw_only=True, tag="tail"):
+class BackupTrailer(msgspec.Struct, frozen=True, kw_only=True, tag="tail"):
     """The last frame of a complete backup."""
 
     index: int
@@ -80,7 +80,7 @@ class Tail(msgspec.Struct, frozen=True, kw_only=True, tag="tail"):
 
 
 _encoder = msgspec.msgpack.Encoder()
-Frame = Head | Rows | Tail
+Frame = BackupHeader | RowsFrame | BackupTrailer
 
 _decoder: msgspec.msgpack.Decoder[Frame] = msgspec.msgpack.Decoder(Frame)
 
@@ -90,27 +90,29 @@ class BackupWriter:
 
     def __init__(self) -> None:
         self._sha256 = hashlib.sha256()
-        self._rows = 0
-        self._last = (0, 0)
+        self._row_count = 0
+        self._last_index_and_term = (0, 0)
 
-    def begin(self, head: Head) -> bytes:
+    def encode_header(self, head: BackupHeader) -> bytes:
         """Return the first bytes."""
-        return self._sum(MAGIC + _frame(head))
+        return self._add_to_checksum(MAGIC + _encode_frame(head))
 
-    def add(self, entries: Sequence[LogEntry]) -> Iterator[bytes]:
+    def encode_entries(self, entries: Sequence[LogEntry]) -> Iterator[bytes]:
         """Yield the bytes of `entries`, which continue the previous ones."""
-        for part in _parts(entries):
-            assert part[0].index > self._last[0], "rows are added in order"
-            self._rows += len(part)
-            self._last = (part[-1].index, part[-1].term)
-            yield self._sum(_frame(Rows(rows=[(row.index, row.term, int(row.kind), row.data) for row in part])))
+        for part in _split_into_frames(entries):
+            assert part[0].index > self._last_index_and_term[0], "rows are added in order"
+            self._row_count += len(part)
+            self._last_index_and_term = (part[-1].index, part[-1].term)
+            yield self._add_to_checksum(
+                _encode_frame(RowsFrame(rows=[(row.index, row.term, int(row.kind), row.data) for row in part]))
+            )
 
-    def end(self) -> bytes:
+    def encode_trailer(self) -> bytes:
         """Return the last bytes."""
-        index, term = self._last
-        return _frame(Tail(index=index, term=term, rows=self._rows, sha256=self._sha256.digest()))
+        index, term = self._last_index_and_term
+        return _encode_frame(BackupTrailer(index=index, term=term, rows=self._row_count, sha256=self._sha256.digest()))
 
-    def _sum(self, data: bytes) -> bytes:
+    def _add_to_checksum(self, data: bytes) -> bytes:
         self._sha256.update(data)
         return data
 
@@ -122,127 +124,131 @@ class BackupReader:
     """
 
     def __init__(self) -> None:
-        self.head: Head | None = None
-        self.tail: Tail | None = None
+        self.head: BackupHeader | None = None
+        self.tail: BackupTrailer | None = None
         self._sha256 = hashlib.sha256()
         self._pending = bytearray()
-        self._at = 0
+        self._offset = 0
         """Position of the first pending byte in the file."""
-        self._rows = 0
-        self._last = (0, 0)
+        self._row_count = 0
+        self._last_index_and_term = (0, 0)
 
-    def feed(self, data: bytes) -> Iterator[Rows]:
+    def feed(self, data: bytes) -> Iterator[RowsFrame]:
         """Take the next bytes, and yield the rows that are complete by then.
 
         Raises:
             CorruptionError: They are not those of a backup.
         """
         self._pending += data
-        if self._at == 0 and not self._take_magic():
+        if self._offset == 0 and not self._consume_magic():
             return
         while (payload := self._next_frame()) is not None:
-            rows = self._take(payload)
+            rows = self._process_frame(payload)
             if rows is not None:
                 yield rows
 
-    def finish(self) -> Tail:
+    def finish(self) -> BackupTrailer:
         """Return the tail, once every byte was fed.
 
         Raises:
             CorruptionError: It ends too early.
         """
-        if self._at + len(self._pending) == 0:
+        if self._offset + len(self._pending) == 0:
             raise CorruptionError(f"this is not an engram backup: {describe_file_type(b'')}")
         if self.tail is None:
-            raise CorruptionError(f"the backup ends too early, at byte {self._at + len(self._pending)}: it was cut off")
+            raise CorruptionError(
+                f"the backup ends too early, at byte {self._offset + len(self._pending)}: it was cut off"
+            )
         if self._pending:
-            raise self._damaged("something follows its end")
+            raise self._corruption_error("something follows its end")
         return self.tail
 
-    def _take_magic(self) -> bool:
+    def _consume_magic(self) -> bool:
         if len(self._pending) < len(MAGIC) and MAGIC.startswith(self._pending):
             return False
         if not self._pending.startswith(MAGIC):
             if self._pending.startswith(MAGIC.rstrip(b"1\n")):
                 raise CorruptionError("this backup has an unknown format version: a newer engram wrote it")
             raise CorruptionError(
-                f"this is not an engram backup: {describe_file_type(bytes(self._pending[:BEGINNING_BYTES]))}"
+                f"this is not an engram backup: {describe_file_type(bytes(self._pending[:SNIFF_BYTES]))}"
             )
-        self._pass(len(MAGIC))
+        self._consume(len(MAGIC))
         return True
 
     def _next_frame(self) -> bytes | None:
         """Return the payload of the next frame; None when it is not complete yet."""
-        if len(self._pending) < _PREFIX.size:
+        if len(self._pending) < _FRAME_PREFIX.size:
             return None
         if self.tail is not None:
-            raise self._damaged("something follows its end")
-        length, crc = _PREFIX.unpack_from(self._pending)
+            raise self._corruption_error("something follows its end")
+        length, crc = _FRAME_PREFIX.unpack_from(self._pending)
         if length > FRAME_BYTES_MAX:
-            raise self._damaged(f"a part claims to have {length} bytes; the limit is {FRAME_BYTES_MAX}")
-        end = _PREFIX.size + length
+            raise self._corruption_error(f"a part claims to have {length} bytes; the limit is {FRAME_BYTES_MAX}")
+        end = _FRAME_PREFIX.size + length
         if len(self._pending) < end:
             return None
-        payload = bytes(self._pending[_PREFIX.size : end])
+        payload = bytes(self._pending[_FRAME_PREFIX.size : end])
         if int(google_crc32c.value(payload)) != crc:
-            raise self._damaged("a part fails its checksum")
+            raise self._corruption_error("a part fails its checksum")
         return payload
 
-    def _take(self, payload: bytes) -> Rows | None:
+    def _process_frame(self, payload: bytes) -> RowsFrame | None:
         try:
             frame: Frame = _decoder.decode(payload)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-            raise self._damaged(f"a part cannot be read: {error}") from None
-        if (self.head is None) is not isinstance(frame, Head):
-            raise self._damaged("its parts are not in order")
-        rows: Rows | None = None
+            raise self._corruption_error(f"a part cannot be read: {error}") from None
+        if (self.head is None) is not isinstance(frame, BackupHeader):
+            raise self._corruption_error("its parts are not in order")
+        rows: RowsFrame | None = None
         match frame:
-            case Head():
+            case BackupHeader():
                 self.head = frame
-            case Rows():
+            case RowsFrame():
                 self._check_order(frame)
                 rows = frame
-            case Tail():
-                self._check_tail(frame)
+            case BackupTrailer():
+                self._check_trailer(frame)
                 self.tail = frame
-        self._pass(_PREFIX.size + len(payload))
+        self._consume(_FRAME_PREFIX.size + len(payload))
         return rows
 
-    def _check_order(self, frame: Rows) -> None:
+    def _check_order(self, frame: RowsFrame) -> None:
         for index, term, _, _ in frame.rows:
-            if index <= self._last[0] or term < self._last[1]:
-                raise self._damaged(f"log entry {index} of term {term} comes after entry {self._last[0]}")
-            self._last = (index, term)
-        self._rows += len(frame.rows)
+            if index <= self._last_index_and_term[0] or term < self._last_index_and_term[1]:
+                raise self._corruption_error(
+                    f"log entry {index} of term {term} comes after entry {self._last_index_and_term[0]}"
+                )
+            self._last_index_and_term = (index, term)
+        self._row_count += len(frame.rows)
 
-    def _check_tail(self, tail: Tail) -> None:
+    def _check_trailer(self, tail: BackupTrailer) -> None:
         if tail.sha256 != self._sha256.digest():
-            raise self._damaged("it fails its SHA-256")
-        if (tail.index, tail.term, tail.rows) != (*self._last, self._rows):
-            raise self._damaged(f"it has {self._rows} rows, and says {tail.rows}")
+            raise self._corruption_error("it fails its SHA-256")
+        if (tail.index, tail.term, tail.rows) != (*self._last_index_and_term, self._row_count):
+            raise self._corruption_error(f"it has {self._row_count} rows, and says {tail.rows}")
 
-    def _pass(self, size: int) -> None:
+    def _consume(self, size: int) -> None:
         self._sha256.update(self._pending[:size])
         del self._pending[:size]
-        self._at += size
+        self._offset += size
 
-    def _damaged(self, reason: str) -> CorruptionError:
-        return CorruptionError(f"the backup is damaged at byte {self._at}: {reason}")
+    def _corruption_error(self, reason: str) -> CorruptionError:
+        return CorruptionError(f"the backup is damaged at byte {self._offset}: {reason}")
 
 
-def _frame(content: Frame) -> bytes:
+def _encode_frame(content: Frame) -> bytes:
     payload = _encoder.encode(content)
-    return _PREFIX.pack(len(payload), int(google_crc32c.value(payload))) + payload
+    return _FRAME_PREFIX.pack(len(payload), int(google_crc32c.value(payload))) + payload
 
 
-def _parts(entries: Sequence[LogEntry]) -> Iterator[Sequence[LogEntry]]:
+def _split_into_frames(entries: Sequence[LogEntry]) -> Iterator[Sequence[LogEntry]]:
     part: list[LogEntry] = []
     size = 0
     for entry in entries:
-        if part and size + len(entry.data) + ROW_BYTES > FRAME_BYTES:
+        if part and size + len(entry.data) + ROW_OVERHEAD_BYTES > FRAME_BYTES:
             yield part
             part, size = [], 0
         part.append(entry)
-        size += len(entry.data) + ROW_BYTES
+        size += len(entry.data) + ROW_OVERHEAD_BYTES
     if part:
         yield part

@@ -14,14 +14,14 @@ import msgspec
 
 from engram.errors import NotReadyError, OverloadedError
 from engram.events import Event, UserForgotten
-from engram.import_export.backup_format import BackupWriter, Head
-from engram.import_export.export_format import ExportHead, ExportWriter
-from engram.import_export.user_export import EntriesOfUser
-from engram.projections.entries import Log, LogEntry, decoded, has_events
-from engram.projections.primary.event_effects import without_effect
+from engram.import_export.backup_format import BackupHeader, BackupWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter
+from engram.import_export.user_export import UserFilteredLog
+from engram.projections.entries import LogEntry, ReadableLog, decode_entry, has_events
+from engram.projections.primary.event_effects import find_entries_without_effect
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redacted_log import deletions_in
-from engram.projections.state_machine.fold import Decoded
+from engram.projections.redacted_log import filter_deletions
+from engram.projections.state_machine.fold import DecodedEntry
 
 CHUNK_ROWS = 512
 """Rows read at a time: an append waits for a few milliseconds at most."""
@@ -30,7 +30,7 @@ ROUNDS_MAX = 1000
 """Each round continues the one before, and is short after the first. Continuous deletions could make it endless."""
 
 
-class CopiedLog(Log, Protocol):
+class DumpableLog(ReadableLog, Protocol):
     """A log that may be rewritten while it is copied."""
 
     @property
@@ -38,83 +38,83 @@ class CopiedLog(Log, Protocol):
         """The last index that is known to be committed."""
 
     @property
-    def rewrites(self) -> int:
+    def rewrite_count(self) -> int:
         """How often rows were rewritten; increased before the rows change."""
 
 
-async def rows_at_one_index(log: CopiedLog, after: int = 0) -> AsyncGenerator[Sequence[LogEntry]]:
+async def read_consistent_rows(log: DumpableLog, after: int = 0) -> AsyncGenerator[Sequence[LogEntry]]:
     """Yield the committed rows above `after`; at the end, all of them together are the log as of the last one.
 
     Raises:
         OverloadedError: Rows were erased in each of ROUNDS_MAX rounds.
     """
     for _ in range(ROUNDS_MAX):
-        rewrites, up_to = log.rewrites, log.applied_index
+        rewrites, up_to = log.rewrite_count, log.applied_index
         while after < up_to:
             rows = [row for row in await log.read(after, CHUNK_ROWS) if row.index <= up_to]
             if not rows:
                 break
             yield rows
             after = rows[-1].index
-        if log.rewrites == rewrites:
+        if log.rewrite_count == rewrites:
             return
     raise OverloadedError("rows keep being erased during the copy: try again when fewer deletions are under way")
 
 
-class Erased(Protocol):
+class ErasureWaiter(Protocol):
     """Waits for erasures: the eraser, alone or with Redis."""
 
     async def wait_erased(self, index: int) -> None:
         """Return when the deletion at `index` is erased from the files of the log and the projections."""
 
 
-async def wait_clean(store: PrimaryStore, erased: Erased, up_to: int) -> None:
+async def wait_for_erasures(store: PrimaryStore, erasure_waiter: ErasureWaiter, up_to: int) -> None:
     """Return when all deletions up to the applied index `up_to` are erased from the log."""
-    while oldest := await store.erasures(limit=1, log_is_clean=False):
+    while oldest := await store.pending_erasures(limit=1, log_is_clean=False):
         if oldest[0].log_index > up_to:
             return
-        await erased.wait_erased(oldest[0].log_index)
+        await erasure_waiter.wait_erased(oldest[0].log_index)
 
 
-async def backup(log: CopiedLog, head: Head) -> AsyncGenerator[bytes]:
+async def stream_backup(log: DumpableLog, head: BackupHeader) -> AsyncGenerator[bytes]:
     """Yield the bytes of a backup of `log`, up to its applied index at the start or later, in parts of a MiB or less.
 
     Appends continue meanwhile. Data that was erased from the log before is not in it.
     """
     writer = BackupWriter()
-    yield writer.begin(head)
-    async with aclosing(rows_at_one_index(log)) as batches:
+    yield writer.encode_header(head)
+    async with aclosing(read_consistent_rows(log)) as batches:
         async for rows in batches:
-            for part in writer.add(rows):
+            for part in writer.encode_entries(rows):
                 yield part
-    yield writer.end()
+    yield writer.encode_trailer()
 
 
 PART_BYTES = 256 * 1024
 """Lines are handed out in parts of about this size."""
 
 
-class _Folded:
+class _AppliedLog:
     """A log up to the index that the read models have applied."""
 
-    def __init__(self, log: CopiedLog, ledger: PrimaryStore) -> None:
+    def __init__(self, log: DumpableLog, store: PrimaryStore) -> None:
         self._log = log
-        self._ledger = ledger
+        self._store = store
         self.read = log.read
 
     @property
     def applied_index(self) -> int:
         """The last index that both the log and the read models have applied."""
-        return min(self._log.applied_index, self._ledger.applied_index)
+        return min(self._log.applied_index, self._store.applied_index)
 
     @property
-    def rewrites(self) -> int:
+    def rewrite_count(self) -> int:
         """How often rows were rewritten."""
-        return self._log.rewrites
+        return self._log.rewrite_count
 
 
-async def export(
-    log: CopiedLog, ledger: PrimaryStore, head: ExportHead, tenant: str, *, only_deletions: bool = False
+async def stream_export(
+    log: DumpableLog, store: PrimaryStore, head: ExportHeader, tenant: str, *, only_deletions: bool = False
 ) -> AsyncGenerator[bytes]:
     """Yield the bytes of an export of one tenant's events in `log` as selected by `head`, up to the applied index at the start or later.
 
@@ -126,26 +126,28 @@ async def export(
         CorruptionError: An entry cannot be decoded.
     """
     writer = ExportWriter()
-    part = bytearray(writer.begin(head))
-    folded = _Folded(log, ledger)
-    copied = folded if head.user_id is None else EntriesOfUser(folded, ledger, tenant, head.user_id)
-    index = head.after if head.user_id is None else max(head.after, folded.applied_index)
-    async with aclosing(rows_at_one_index(copied, head.after)) as batches:
+    part = bytearray(writer.encode_header(head))
+    applied_log = _AppliedLog(log, store)
+    source = applied_log if head.user_id is None else UserFilteredLog(applied_log, store, tenant, head.user_id)
+    index = head.after if head.user_id is None else max(head.after, applied_log.applied_index)
+    async with aclosing(read_consistent_rows(source, head.after)) as batches:
         async for rows in batches:
-            entries = _wanted(rows, tenant, head.session_id)
-            idle = await ledger.ask(partial(without_effect, entries=entries)) if entries else ()
+            entries = _select_entries(rows, tenant, head.session_id)
+            no_op_indexes = (
+                await store.run_query(partial(find_entries_without_effect, entries=entries)) if entries else ()
+            )
             for entry in entries:
-                events = deletions_in(entry.events) if only_deletions else entry.events
-                if events and entry.log_index not in idle:
-                    part += writer.add(entry.log_index, without_key(events))
+                events = filter_deletions(entry.events) if only_deletions else entry.events
+                if events and entry.log_index not in no_op_indexes:
+                    part += writer.encode_entry(entry.log_index, strip_api_key(events))
                 if len(part) >= PART_BYTES:
                     yield bytes(part)
                     part.clear()
             index = max(index, rows[-1].index)
-    yield bytes(part) + writer.end(index)
+    yield bytes(part) + writer.encode_trailer(index)
 
 
-def without_key(events: Sequence[Event]) -> Sequence[Event]:
+def strip_api_key(events: Sequence[Event]) -> Sequence[Event]:
     """Return the events of an entry without the API key that wrote it: that key does not exist elsewhere."""
     first = events[0]
     return (
@@ -155,9 +157,9 @@ def without_key(events: Sequence[Event]) -> Sequence[Event]:
     )
 
 
-def _wanted(rows: Sequence[LogEntry], tenant: str, session_id: str | None) -> list[Decoded]:
-    named = b"" if session_id is None else session_id.encode("utf-8", "surrogatepass")
-    entries = [decoded(row) for row in rows if has_events(row) and named in row.data]
+def _select_entries(rows: Sequence[LogEntry], tenant: str, session_id: str | None) -> list[DecodedEntry]:
+    session_id_bytes = b"" if session_id is None else session_id.encode("utf-8", "surrogatepass")
+    entries = [decode_entry(row) for row in rows if has_events(row) and session_id_bytes in row.data]
     events = ((entry, entry.events[0]) for entry in entries)
     return [
         entry
@@ -168,10 +170,10 @@ def _wanted(rows: Sequence[LogEntry], tenant: str, session_id: str | None) -> li
     ]
 
 
-COPIES_MAX = 2
+CONCURRENT_DUMPS_MAX = 2
 """Concurrent copies: each reads the whole log, and holds a few MiB of it."""
 
-CLEAN_S = 10.0
+ERASURE_TIMEOUT_S = 10.0
 """How long a copy waits until earlier deletions are erased from the log."""
 
 
@@ -184,12 +186,18 @@ class LogDumper:
         head: Makes the first frame of a backup: where it comes from.
     """
 
-    def __init__(self, log: CopiedLog, store: PrimaryStore, erased: Erased, head: Callable[[], Head]) -> None:
+    def __init__(
+        self,
+        log: DumpableLog,
+        store: PrimaryStore,
+        erasure_waiter: ErasureWaiter,
+        make_header: Callable[[], BackupHeader],
+    ) -> None:
         self._log = log
         self._store = store
-        self._erased = erased
-        self._head = head
-        self._copies = 0
+        self._erasure_waiter = erasure_waiter
+        self._make_header = make_header
+        self._active_dumps = 0
 
     def backup(self) -> AsyncGenerator[bytes]:
         """Return the bytes of a backup, up to the index that is applied now or later.
@@ -197,7 +205,7 @@ class LogDumper:
         Reading the first part raises OverloadedError when too many copies are under way, and NotReadyError when earlier
         deletions are not erased in time.
         """
-        return self._one_of_few(lambda: backup(self._log, self._head()))
+        return self._run_with_limit(lambda: stream_backup(self._log, self._make_header()))
 
     def export(
         self,
@@ -210,12 +218,12 @@ class LogDumper:
     ) -> AsyncGenerator[bytes]:
         """Return the bytes of an export of a tenant's entries above `after`: of one session, those of a user, or all.
 
-        Raises like `backup`.
+        Raises like `stream_backup`.
         """
 
         def begin() -> AsyncGenerator[bytes]:
-            origin = self._head()
-            head = ExportHead(
+            origin = self._make_header()
+            head = ExportHeader(
                 engram=origin.engram,
                 created_at_ms=origin.created_at_ms,
                 store_id=origin.store_id,
@@ -224,27 +232,29 @@ class LogDumper:
                 session_id=session_id,
                 user_id=user_id,
             )
-            return export(self._log, self._store, head, tenant, only_deletions=only_deletions)
+            return stream_export(self._log, self._store, head, tenant, only_deletions=only_deletions)
 
-        return self._one_of_few(begin)
+        return self._run_with_limit(begin)
 
-    async def _one_of_few(self, begin: Callable[[], AsyncGenerator[bytes]]) -> AsyncGenerator[bytes]:
-        if self._copies >= COPIES_MAX:
-            raise OverloadedError(f"{COPIES_MAX} copies of the log are under way, which is the limit: try again later")
-        self._copies += 1
+    async def _run_with_limit(self, begin: Callable[[], AsyncGenerator[bytes]]) -> AsyncGenerator[bytes]:
+        if self._active_dumps >= CONCURRENT_DUMPS_MAX:
+            raise OverloadedError(
+                f"{CONCURRENT_DUMPS_MAX} copies of the log are under way, which is the limit: try again later"
+            )
+        self._active_dumps += 1
         try:
-            await self._wait_clean()
+            await self._wait_for_erasures()
             async with aclosing(begin()) as parts:
                 async for part in parts:
                     yield part
         finally:
-            self._copies -= 1
+            self._active_dumps -= 1
 
-    async def _wait_clean(self) -> None:
+    async def _wait_for_erasures(self) -> None:
         try:
-            async with asyncio.timeout(CLEAN_S):
-                await wait_clean(self._store, self._erased, self._log.applied_index)
+            async with asyncio.timeout(ERASURE_TIMEOUT_S):
+                await wait_for_erasures(self._store, self._erasure_waiter, self._log.applied_index)
         except TimeoutError:
             raise NotReadyError(
-                f"what was deleted is not erased from the log within {CLEAN_S:g} s: try again"
+                f"what was deleted is not erased from the log within {ERASURE_TIMEOUT_S:g} s: try again"
             ) from None

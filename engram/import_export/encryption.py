@@ -20,29 +20,29 @@ import pyrage
 
 from engram.errors import ConfigError, CorruptionError
 
-BEGINNING: Final = b"age-encryption.org/v1\n"
+AGE_MAGIC: Final = b"age-encryption.org/v1\n"
 """The first line of an encrypted file."""
 
-PUBLIC: Final = "public key, which begins with age1"
-PRIVATE: Final = "private key, which begins with AGE-SECRET-KEY-1"
+PUBLIC_KEY_LABEL: Final = "public key, which begins with age1"
+PRIVATE_KEY_LABEL: Final = "private key, which begins with AGE-SECRET-KEY-1"
 
 
-def new_pair() -> tuple[str, str]:
+def generate_key_pair() -> tuple[str, str]:
     """Return a private key and its public key, in the text form of key files."""
     private = pyrage.x25519.Identity.generate()
     return str(private), str(private.to_public())
 
 
-def public_keys(path: Path) -> Sequence[Any]:
+def load_public_keys(path: Path) -> Sequence[Any]:
     """Return the keys in a file.
 
     Raises:
         ConfigError: There is none, or something else than public keys. The error does not quote it: it may be a private key.
     """
-    return _keys(path, PUBLIC, pyrage.x25519.Recipient.from_str)
+    return _load_keys(path, PUBLIC_KEY_LABEL, pyrage.x25519.Recipient.from_str)
 
 
-def _keys(path: Path, what: str, made: Callable[[str], Any]) -> Sequence[Any]:
+def _load_keys(path: Path, label: str, parse_key: Callable[[str], Any]) -> Sequence[Any]:
     try:
         lines = path.read_text(encoding="utf-8").splitlines()
     except (OSError, UnicodeDecodeError) as error:
@@ -51,15 +51,15 @@ def _keys(path: Path, what: str, made: Callable[[str], Any]) -> Sequence[Any]:
     for number, line in enumerate(map(str.strip, lines), 1):
         if line and not line.startswith("#"):
             try:
-                keys.append(made(line))
+                keys.append(parse_key(line))
             except (pyrage.RecipientError, pyrage.IdentityError) as error:
-                raise ConfigError(f"line {number} of {path} is not a {what}: {error}") from None
+                raise ConfigError(f"line {number} of {path} is not a {label}: {error}") from None
     if not keys:
-        raise ConfigError(f"{path} has no {what}")
+        raise ConfigError(f"{path} has no {label}")
     return keys
 
 
-class _Sealed:
+class _CiphertextBuffer:
     """Buffer of encrypted data that was not fetched yet."""
 
     def __init__(self) -> None:
@@ -72,29 +72,29 @@ class _Sealed:
     def flush(self) -> None:
         """Do nothing."""
 
-    def fetch(self) -> bytes:
+    def drain(self) -> bytes:
         return b"".join([self._parts.get() for _ in range(self._parts.qsize())])
 
 
-async def encrypted(parts: AsyncIterable[bytes], keys: Sequence[Any]) -> AsyncGenerator[bytes]:
+async def encrypt_stream(parts: AsyncIterable[bytes], keys: Sequence[Any]) -> AsyncGenerator[bytes]:
     """Yield the bytes of a file that holds `parts`, encrypted to each of the public keys."""
-    reading, writing = _pipe()
-    sealed = _Sealed()
-    done = asyncio.get_running_loop().run_in_executor(None, _encrypt, reading, sealed, keys)
-    with suppress(BrokenPipeError), writing:  # `done` raises the reason
+    read_end, write_end = _open_pipe()
+    ciphertext = _CiphertextBuffer()
+    encryption = asyncio.get_running_loop().run_in_executor(None, _encrypt, read_end, ciphertext, keys)
+    with suppress(BrokenPipeError), write_end:  # `done` raises the reason
         async for part in parts:
-            await asyncio.to_thread(writing.write, part)
-            yield sealed.fetch()
-    await done
-    yield sealed.fetch()
+            await asyncio.to_thread(write_end.write, part)
+            yield ciphertext.drain()
+    await encryption
+    yield ciphertext.drain()
 
 
-def _encrypt(reading: BufferedReader, sealed: _Sealed, keys: Sequence[Any]) -> None:
-    with reading:
-        pyrage.encrypt_io(reading, sealed, keys)
+def _encrypt(read_end: BufferedReader, ciphertext: _CiphertextBuffer, keys: Sequence[Any]) -> None:
+    with read_end:
+        pyrage.encrypt_io(read_end, ciphertext, keys)
 
 
-class Decrypted:
+class DecryptingReader:
     """The content of an encrypted file; it returns authenticated data only. Close it before the file."""
 
     def __init__(self, stream: BufferedReader, name: str, private_key: Path) -> None:
@@ -103,10 +103,10 @@ class Decrypted:
         Raises:
             ConfigError: That file has no private key.
         """
-        keys = _keys(private_key, PRIVATE, pyrage.x25519.Identity.from_str)
-        self._content, writing = _pipe()
+        keys = _load_keys(private_key, PRIVATE_KEY_LABEL, pyrage.x25519.Identity.from_str)
+        self._plaintext, write_end = _open_pipe()
         self._thread = ThreadPoolExecutor(1)
-        self._done = self._thread.submit(_decrypt, stream, name, writing, keys)
+        self._decryption = self._thread.submit(_decrypt, stream, name, write_end, keys)
 
     def read(self, size_bytes: int) -> bytes:
         """Return the next bytes, fewer than `size_bytes` only at the end.
@@ -116,21 +116,21 @@ class Decrypted:
             CorruptionError: It was cut off, or is damaged.
             OSError: The disk failed.
         """
-        data = self._content.read(size_bytes)
+        data = self._plaintext.read(size_bytes)
         if len(data) < size_bytes:
-            self._done.result()
+            self._decryption.result()
         return data
 
     def close(self) -> None:
         """Stop reading the file."""
-        self._content.close()
+        self._plaintext.close()
         self._thread.shutdown()
 
 
-def _decrypt(stream: BufferedReader, name: str, writing: BufferedWriter, keys: Sequence[Any]) -> None:
-    with writing:
+def _decrypt(stream: BufferedReader, name: str, write_end: BufferedWriter, keys: Sequence[Any]) -> None:
+    with write_end:
         try:
-            pyrage.decrypt_io(stream, writing, keys)
+            pyrage.decrypt_io(stream, write_end, keys)
         except pyrage.DecryptError as error:
             if "No matching keys" in str(error):
                 raise ConfigError(f"{name} is encrypted to other keys than the one that was given") from None
@@ -143,6 +143,6 @@ def _decrypt(stream: BufferedReader, name: str, writing: BufferedWriter, keys: S
             ) from None
 
 
-def _pipe() -> tuple[BufferedReader, BufferedWriter]:
-    reading, writing = os.pipe()
-    return os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
+def _open_pipe() -> tuple[BufferedReader, BufferedWriter]:
+    read_end, write_end = os.pipe()
+    return os.fdopen(read_end, "rb"), os.fdopen(write_end, "wb")

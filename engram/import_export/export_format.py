@@ -17,10 +17,10 @@ import msgspec
 
 from engram.errors import CorruptionError
 from engram.events import Event
-from engram.import_export.line_reader import Lines, describe_file_type
+from engram.import_export.line_reader import LineReader, describe_file_type
 
 FORMAT: Literal["engram-export"] = "engram-export"
-FOREIGN: Final = "foreign"
+FOREIGN_STORE_ID: Final = "foreign"
 """The store id of an export that was converted from another program's files. The conversion changes with the versions of engram, so
 there a message with a known id counts as the same, whatever its text is."""
 
@@ -28,7 +28,7 @@ VERSION = 1
 """The version of the format: raised with every change that a reader must know."""
 
 
-class ExportHead(msgspec.Struct, frozen=True, kw_only=True):
+class ExportHeader(msgspec.Struct, frozen=True, kw_only=True):
     """The first line: where the events come from, and which they are."""
 
     format: Literal["engram-export"] = FORMAT
@@ -55,7 +55,7 @@ class ExportEntry(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """In a foreign export: the session that earlier versions imported this into. What exists there is not imported again."""
 
 
-class ExportEnd(msgspec.Struct, frozen=True, kw_only=True):
+class ExportTrailer(msgspec.Struct, frozen=True, kw_only=True):
     """The last line."""
 
     end: Literal[True] = True
@@ -67,19 +67,19 @@ class ExportEnd(msgspec.Struct, frozen=True, kw_only=True):
     """SHA-256 of all bytes before this line."""
 
 
-class _Line(msgspec.Struct, frozen=True, kw_only=True):
+class _TrailerProbe(msgspec.Struct, frozen=True, kw_only=True):
     """Any line, to detect the last one: only that has `end`."""
 
     end: bool = False
 
 
-_BEGINNING = b'{"format":"engram-export"'
+_HEADER_PREFIX = b'{"format":"engram-export"'
 
 _encoder = msgspec.json.Encoder()
-_head_decoder = msgspec.json.Decoder(ExportHead)
+_head_decoder = msgspec.json.Decoder(ExportHeader)
 _entry_decoder = msgspec.json.Decoder(ExportEntry)
-_end_decoder = msgspec.json.Decoder(ExportEnd)
-_line_decoder = msgspec.json.Decoder(_Line)
+_end_decoder = msgspec.json.Decoder(ExportTrailer)
+_line_decoder = msgspec.json.Decoder(_TrailerProbe)
 
 
 class ExportWriter:
@@ -90,22 +90,22 @@ class ExportWriter:
         self._entries = 0
         self._events = 0
 
-    def begin(self, head: ExportHead) -> bytes:
+    def encode_header(self, head: ExportHeader) -> bytes:
         """Return the first line."""
-        return self._line(head)
+        return self._encode_line(head)
 
-    def add(self, index: int, events: Sequence[Event], formerly: str = "") -> bytes:
+    def encode_entry(self, index: int, events: Sequence[Event], formerly: str = "") -> bytes:
         """Return the line of an entry."""
         self._entries += 1
         self._events += len(events)
-        return self._line(ExportEntry(index=index, events=events, formerly=formerly))
+        return self._encode_line(ExportEntry(index=index, events=events, formerly=formerly))
 
-    def end(self, index: int) -> bytes:
+    def encode_trailer(self, index: int) -> bytes:
         """Return the last line of an export that goes up to `index`."""
         digest = self._sha256.hexdigest()
-        return self._line(ExportEnd(index=index, entries=self._entries, events=self._events, sha256=digest))
+        return self._encode_line(ExportTrailer(index=index, entries=self._entries, events=self._events, sha256=digest))
 
-    def _line(self, content: ExportHead | ExportEntry | ExportEnd) -> bytes:
+    def _encode_line(self, content: ExportHeader | ExportEntry | ExportTrailer) -> bytes:
         line = _encoder.encode(content) + b"\n"
         self._sha256.update(line)
         return line
@@ -116,9 +116,9 @@ class ExportReader:
 
     def __init__(self, *, first_line: int = 2) -> None:
         """`first_line`: number of the line after the head; more than 2 where the lines are part of a longer export."""
-        self.head: ExportHead | None = None
-        self.end: ExportEnd | None = None
-        self._lines = Lines()
+        self.head: ExportHeader | None = None
+        self.end: ExportTrailer | None = None
+        self._lines = LineReader()
         self._skipped = first_line - 2
         self._sha256 = hashlib.sha256()
         self._index = 0
@@ -126,14 +126,14 @@ class ExportReader:
         self._events = 0
 
     @property
-    def line(self) -> int:
+    def next_line_number(self) -> int:
         """Number of the line that is read next; that of an entry which was just yielded is one less."""
-        return self._number + 1
+        return self._last_line_number + 1
 
     @property
-    def _number(self) -> int:
+    def _last_line_number(self) -> int:
         """Number of the line that was read last."""
-        return self._lines.number + (self._skipped if self.head is not None else 0)
+        return self._lines.line_number + (self._skipped if self.head is not None else 0)
 
     def feed(self, data: bytes) -> Iterator[ExportEntry]:
         """Take the next bytes, and yield the entries that are complete by then.
@@ -142,11 +142,11 @@ class ExportReader:
             CorruptionError: They are not those of an export.
         """
         for line in self._lines.feed(data):
-            entry = self._take(line)
+            entry = self._process_line(line)
             if entry is not None:
                 yield entry
 
-    def finish(self) -> ExportEnd:
+    def finish(self) -> ExportTrailer:
         """Return the last line, once every byte was fed.
 
         Raises:
@@ -154,28 +154,28 @@ class ExportReader:
         """
         for line in self._lines.finish():  # a last line without a line end
             if self.head is not None and not line.endswith(b"}"):
-                raise self._damaged("ends too early: it was cut off")
-            self._take(line)
+                raise self._corruption_error("ends too early: it was cut off")
+            self._process_line(line)
         if self.head is None:
             raise CorruptionError(f"this is not an engram export: {describe_file_type(b'')}")
         if self.end is None:
-            raise CorruptionError(f"the export ends too early, after line {self._number}: it was cut off")
+            raise CorruptionError(f"the export ends too early, after line {self._last_line_number}: it was cut off")
         return self.end
 
-    def _take(self, line: bytes) -> ExportEntry | None:
+    def _process_line(self, line: bytes) -> ExportEntry | None:
         if self.end is not None:
-            raise self._damaged("follows the end of the export")
+            raise self._corruption_error("follows the end of the export")
         try:
-            entry = self._decode(line)
+            entry = self._decode_line(line)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-            if self.head is None and not line.startswith(_BEGINNING):
+            if self.head is None and not line.startswith(_HEADER_PREFIX):
                 raise CorruptionError(f"this is not an engram export: {describe_file_type(line)}") from None
-            raise self._damaged(f"cannot be read: {_reason(line, error)}") from None
+            raise self._corruption_error(f"cannot be read: {_describe_decode_error(line, error)}") from None
         self._sha256.update(line)
         self._sha256.update(b"\n")
         return entry
 
-    def _decode(self, line: bytes) -> ExportEntry | None:
+    def _decode_line(self, line: bytes) -> ExportEntry | None:
         if self.head is None:
             self.head = _head_decoder.decode(line)
             if self.head.version != VERSION:
@@ -185,39 +185,43 @@ class ExportReader:
             self._index = self.head.after
             return None
         if _line_decoder.decode(line).end:
-            self.end = self._checked(_end_decoder.decode(line))
+            self.end = self._check_trailer(_end_decoder.decode(line))
             return None
         entry = _entry_decoder.decode(line)
-        self._check(entry)
+        self._check_entry(entry)
         return entry
 
-    def _check(self, entry: ExportEntry) -> None:
+    def _check_entry(self, entry: ExportEntry) -> None:
         if entry.index <= self._index:
-            raise self._damaged(f"has entry {entry.index}, after entry {self._index}")
+            raise self._corruption_error(f"has entry {entry.index}, after entry {self._index}")
         if len({(event.tenant, event.session_id) for event in entry.events}) != 1:
-            raise self._damaged("does not have exactly one session: all events of an entry belong to the same")
+            raise self._corruption_error("does not have exactly one session: all events of an entry belong to the same")
         if len({event.at_ms for event in entry.events}) != 1:
-            raise self._damaged("does not have exactly one time: the events of an entry were recorded together")
+            raise self._corruption_error(
+                "does not have exactly one time: the events of an entry were recorded together"
+            )
         self._index = entry.index
         self._entries += 1
         self._events += len(entry.events)
 
-    def _checked(self, end: ExportEnd) -> ExportEnd:
+    def _check_trailer(self, end: ExportTrailer) -> ExportTrailer:
         if end.sha256 != self._sha256.hexdigest():
-            raise self._damaged("has a SHA-256 that does not match the lines before it: one of them was changed")
+            raise self._corruption_error(
+                "has a SHA-256 that does not match the lines before it: one of them was changed"
+            )
         if (end.entries, end.events) != (self._entries, self._events) or end.index < self._index:
-            raise self._damaged(
+            raise self._corruption_error(
                 f"says {end.entries} entries and {end.events} events; there are {self._entries} and {self._events}"
             )
         return end
 
-    def _damaged(self, reason: str) -> CorruptionError:
-        return CorruptionError(f"line {self._number} of the export {reason}")
+    def _corruption_error(self, reason: str) -> CorruptionError:
+        return CorruptionError(f"line {self._last_line_number} of the export {reason}")
 
 
-def _reason(line: bytes, error: Exception) -> str:
+def _describe_decode_error(line: bytes, error: Exception) -> str:
     try:
         line.decode()
-    except UnicodeDecodeError as wrong:
-        return f"byte {wrong.start + 1} of it is not UTF-8, as the file was saved in an older encoding"
+    except UnicodeDecodeError as unicode_error:
+        return f"byte {unicode_error.start + 1} of it is not UTF-8, as the file was saved in an older encoding"
     return str(error)

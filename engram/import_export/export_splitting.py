@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from engram.import_export.export_format import ExportEntry, ExportHead, ExportReader, ExportWriter
+from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader, ExportWriter
 from engram.import_export.import_plan import TimestampCorrector
 
 PART_LINES: Final = 512
@@ -26,7 +26,7 @@ class ExportSplitter:
         """`from_line`: the first line to send. Times after `now_ms` are corrected here, since that needs the entries before a part."""
         self._reader = reader
         self._now_ms = now_ms
-        self._dating = TimestampCorrector()
+        self._timestamp_corrector = TimestampCorrector()
         self._from_line = from_line
         self._writer = ExportWriter()
         self._data = bytearray()
@@ -38,36 +38,36 @@ class ExportSplitter:
         """Take the next bytes, and yield the parts that are complete by then.
 
         Raises:
-            CorruptionError: They are not those of an export. `rest` returns the lines before the error.
+            CorruptionError: They are not those of an export. `flush` returns the lines before the error.
         """
         for entry in self._reader.feed(data):
-            events = self._dating.corrected(entry.events, self._now_ms)
-            number = self._reader.line - 1
+            events = self._timestamp_corrector.correct(entry.events, self._now_ms)
+            number = self._reader.next_line_number - 1
             if number >= self._from_line:
-                self._add(number, ExportEntry(index=entry.index, events=events, formerly=entry.formerly))
+                self._append_entry(number, ExportEntry(index=entry.index, events=events, formerly=entry.formerly))
             if self._lines >= PART_LINES or len(self._data) >= PART_BYTES:
-                yield self.rest()
+                yield self.flush()
 
-    def rest(self) -> ExportPart:
+    def flush(self) -> ExportPart:
         """Return a part with the lines that are in no part yet; it may have none."""
         assert self._reader.head is not None, "entries come after a head"
         if not self._data:
-            self._begin(self._reader.head)
-        data = bytes(self._data) + self._writer.end(max(self._index, self._reader.head.after))
+            self._start_part(self._reader.head)
+        data = bytes(self._data) + self._writer.encode_trailer(max(self._index, self._reader.head.after))
         part = ExportPart(self._from_line, self._last_line, data)
         self._from_line, self._lines = self._last_line + 1, 0
         self._data.clear()
         return part
 
-    def _add(self, number: int, entry: ExportEntry) -> None:
+    def _append_entry(self, number: int, entry: ExportEntry) -> None:
         assert self._reader.head is not None, "entries come after a head"
         if not self._data:
-            self._begin(self._reader.head)
+            self._start_part(self._reader.head)
         self._data += b"\n" * (number - self._last_line - 1)  # keeps empty lines, so that errors name the right line
-        self._data += self._writer.add(entry.index, entry.events, entry.formerly)
+        self._data += self._writer.encode_entry(entry.index, entry.events, entry.formerly)
         self._last_line, self._index = number, entry.index
         self._lines += 1
 
-    def _begin(self, head: ExportHead) -> None:
+    def _start_part(self, head: ExportHeader) -> None:
         self._writer = ExportWriter()
-        self._data += self._writer.begin(head)
+        self._data += self._writer.encode_header(head)

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from engram.errors import CorruptionError, InvalidError
 from engram.events import encode
-from engram.import_export.export_format import ExportEnd, ExportHead, ExportReader
+from engram.import_export.export_format import ExportHeader, ExportReader, ExportTrailer
 from engram.import_export.import_plan import TimestampCorrector
 from engram.log.consensus.types import Entry, EntryKind
 
@@ -19,15 +19,15 @@ GAP_ROWS_MAX = 1024
 """Rows without events that are made at a time."""
 
 
-class Importer:
+class OfflineImporter:
     """Makes rows from one export, and from others that continue it."""
 
     def __init__(self, now_ms: int) -> None:
         """`now_ms` is the clock's time: no event can be of a later one."""
         self._now_ms = now_ms
-        self._dating = TimestampCorrector()
+        self._timestamp_corrector = TimestampCorrector()
         self.events = 0
-        self._checked: ExportHead | None = None
+        self._checked_header: ExportHeader | None = None
         """The head of the export that is read, or was read last."""
         self._reader = ExportReader()
         self._index = 0
@@ -40,11 +40,11 @@ class Importer:
             InvalidError: The export does not continue the previous one.
         """
         for entry in self._reader.feed(data):
-            self._check_begins()
-            yield from self._gap(entry.index - 1)
+            self._check_continuity()
+            yield from self._fill_gap(entry.index - 1)
             self._index = entry.index
             self.events += len(entry.events)
-            events = self._dating.corrected(entry.events, self._now_ms)
+            events = self._timestamp_corrector.correct(entry.events, self._now_ms)
             yield [Entry(term=TERM, index=entry.index, kind=EntryKind.NORMAL, data=encode(events))]
 
     def finish(self) -> Iterator[Sequence[Entry]]:
@@ -54,33 +54,33 @@ class Importer:
             CorruptionError: It ends too early.
             InvalidError: As in `feed`.
         """
-        end: ExportEnd = self._reader.finish()
-        self._check_begins()
-        yield from self._gap(end.index)
+        end: ExportTrailer = self._reader.finish()
+        self._check_continuity()
+        yield from self._fill_gap(end.index)
         self._reader = ExportReader()
 
-    def _check_begins(self) -> None:
+    def _check_continuity(self) -> None:
         """Check, once for each export, that nothing is missing before it."""
         head = self._reader.head
         if head is None:
             raise CorruptionError("the export has no first line")
-        if head is self._checked:
+        if head is self._checked_header:
             return
-        before = self._checked or head
+        previous = self._checked_header or head
         if head.after > self._index:
             raise InvalidError(
                 f"the export begins after log entry {head.after}, but the earlier exports end at entry "
                 f"{self._index}: name the exports before it first"
             )
-        if (head.store_id, head.session_id, head.user_id) != (before.store_id, before.session_id, before.user_id):
+        if (head.store_id, head.session_id, head.user_id) != (previous.store_id, previous.session_id, previous.user_id):
             raise InvalidError("the exports are not of the same store and the same sessions: they do not go together")
         if head.after < self._index:
             raise InvalidError(
                 f"the export begins after log entry {head.after}, but entry {self._index} is already imported"
             )
-        self._checked = head
+        self._checked_header = head
 
-    def _gap(self, up_to: int) -> Iterator[Sequence[Entry]]:
+    def _fill_gap(self, up_to: int) -> Iterator[Sequence[Entry]]:
         while self._index < up_to:
             last = min(up_to, self._index + GAP_ROWS_MAX)
             yield [Entry(term=TERM, index=index) for index in range(self._index + 1, last + 1)]

@@ -36,47 +36,47 @@ from engram.events import (
     UserForgotten,
 )
 from engram.import_export.import_plan import (
-    Deletions,
+    DeletionPolicy,
     EntryPlan,
     ImportStatus,
     TargetState,
     TimestampCorrector,
     check_event,
-    forgotten_in,
-    needs_earlier,
-    owners_in,
+    depends_on_unrecorded_message,
+    find_forgotten_sessions,
+    find_session_owners,
     plan_entry,
-    sort_known,
-    sort_user,
-    with_graves,
+    plan_forgotten_user,
+    plan_if_already_imported,
+    prepend_tombstones,
 )
 from engram.ingest import Ingest, Prepared
 from engram.observability.metrics import Metrics
 from engram.projections.primary import tombstones
-from engram.projections.primary.load_state import load
+from engram.projections.primary.load_state import load_batch_state
 from engram.projections.primary.queries import snapshot
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.fold import RULES, Decoded, fold, needs
-from engram.projections.state_machine.state import BatchState, Outcome, Subject, Verdict
+from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs, fold
+from engram.projections.state_machine.state import BatchState, Outcome, TombstoneSubject, Verdict
 from engram.recorder import Receipt, Recorder, signed
 from engram.util.clock import Clock
 
-LINES: Final = 128
+BATCH_LINES: Final = 128
 """Lines compared in one query, and recorded with one or two flushes."""
 
-CHARACTERS: Final = 1024 * 1024
+BATCH_CHARACTERS: Final = 1024 * 1024
 """Characters of texts and vectors in the lines held at a time; one line may have more."""
 
-BUSY_S: Final = 30.0
+OVERLOAD_WAIT_MAX_S: Final = 30.0
 """How long an import waits while the log is overloaded."""
 
-BUSY_FIRST_S: Final = 0.05
+OVERLOAD_FIRST_DELAY_S: Final = 0.05
 
 IMPORTS_MAX: Final = 2
 """Concurrent imports: each holds some MiB, and slows down other writes."""
 
-_text_of: Final = attrgetter("text")
+_get_text: Final = attrgetter("text")
 
 REFUSALS_MAX: Final = 100
 """Refusals that are listed; all of them are counted."""
@@ -115,20 +115,20 @@ class ImportCounts:
         """Log index of the last entry that was recorded; 0: none was."""
         self.deleted_index = 0
         """Log index of the last entry with a deletion."""
-        self.dating = TimestampCorrector()
-        self.graves: dict[Subject, int] = {}
+        self.timestamp_corrector = TimestampCorrector()
+        self.tombstones: dict[TombstoneSubject, int] = {}
         """Sessions in the lines so far whose users were forgotten here, and when."""
 
-    def refuse(self, refusal: RefusedLine) -> None:
+    def add_refusal(self, refusal: RefusedLine) -> None:
         """Count a line that was left out."""
         self.refused += 1
         if len(self.refusals) < REFUSALS_MAX:
             self.refusals.append(refusal)
 
 
-class _Planned(NamedTuple):
+class _PlannedLine(NamedTuple):
     line: ImportLine
-    sorted: EntryPlan
+    entry_plan: EntryPlan
     refusal: RefusedLine | None
 
 
@@ -145,7 +145,13 @@ class OnlineImporter:
     """
 
     def __init__(
-        self, recorder: Recorder, reads: PrimaryStore, ingest: Ingest, clock: Clock, metrics: Metrics, space: Space
+        self,
+        recorder: Recorder,
+        reads: PrimaryStore,
+        ingest: Ingest,
+        clock: Clock,
+        metrics: Metrics,
+        space: EmbeddingSpace,
     ) -> None:
         self._recorder = recorder
         self._reads = reads
@@ -153,38 +159,38 @@ class OnlineImporter:
         self._clock = clock
         self._metrics = metrics
         self._space = space
-        self._imports = 0
+        self._active_imports = 0
 
-    def use(self, space: Space) -> None:
+    def set_embedding_space(self, space: EmbeddingSpace) -> None:
         """Keep vectors of `space` from now on."""
         self._space = space
 
     @contextmanager
-    def admit(self) -> Iterator[None]:
+    def acquire_slot(self) -> Iterator[None]:
         """Count one more import inside this context.
 
         Raises:
             OverloadedError: IMPORTS_MAX imports are under way.
         """
-        if self._imports >= IMPORTS_MAX:
+        if self._active_imports >= IMPORTS_MAX:
             raise OverloadedError(f"{IMPORTS_MAX} imports are under way, which is the limit: try again later")
-        self._imports += 1
+        self._active_imports += 1
         try:
             yield
         finally:
-            self._imports -= 1
+            self._active_imports -= 1
 
-    async def take(
+    async def import_lines(
         self,
         lines: Sequence[ImportLine],
-        tally: ImportCounts,
+        counts: ImportCounts,
         *,
         tenant: str,
         by: str | None,
-        deletions: Deletions,
+        deletions: DeletionPolicy,
         skips_conflicts: bool,
     ) -> None:
-        """Record the new events in `lines` in a tenant's memory, whatever tenant they came from; count all lines in `tally`.
+        """Record the new events in `lines` in a tenant's memory, whatever tenant they came from; count all lines in `counts`.
 
         `by` is the id of the key that is used; None: there is none.
 
@@ -194,85 +200,109 @@ class OnlineImporter:
             NotLeaderError: Another node leads by now.
         """
         now_ms = self._clock.now_ms()
-        waiting = [line._replace(events=_of(tenant, tally.dating.corrected(line.events, now_ms))) for line in lines]
-        waited_s, wait_s = 0.0, BUSY_FIRST_S
-        while waiting:
-            planned, stopped = await self._plan(
-                waiting, tally.graves, deletions=deletions, skips_conflicts=skips_conflicts
+        pending = [
+            line._replace(events=_assign_to_tenant(tenant, counts.timestamp_corrector.correct(line.events, now_ms)))
+            for line in lines
+        ]
+        waited_s, wait_s = 0.0, OVERLOAD_FIRST_DELAY_S
+        while pending:
+            planned, plan_error = await self._plan_lines(
+                pending, counts.tombstones, deletions=deletions, skips_conflicts=skips_conflicts
             )
-            done, error = await self._record(planned, tally, by, skips_conflicts=skips_conflicts)
-            waiting = waiting[done:]
-            if isinstance(error, OverloadedError) and waited_s < BUSY_S:
+            done, error = await self._record_planned(planned, counts, by, skips_conflicts=skips_conflicts)
+            pending = pending[done:]
+            if isinstance(error, OverloadedError) and waited_s < OVERLOAD_WAIT_MAX_S:
                 await asyncio.sleep(wait_s)
                 waited_s, wait_s = waited_s + wait_s, min(1.0, 2 * wait_s)
             elif error is not None:
-                raise _at_line(error, waiting[0].number)
-            elif stopped is not None:
-                raise stopped
+                raise _add_line_to_error(error, pending[0].number)
+            elif plan_error is not None:
+                raise plan_error
 
-    async def _plan(
-        self, lines: Sequence[ImportLine], graves: dict[Subject, int], *, deletions: Deletions, skips_conflicts: bool
-    ) -> tuple[list[_Planned], EngramError | None]:
+    async def _plan_lines(
+        self,
+        lines: Sequence[ImportLine],
+        session_tombstones: dict[TombstoneSubject, int],
+        *,
+        deletions: DeletionPolicy,
+        skips_conflicts: bool,
+    ) -> tuple[list[_PlannedLine], EngramError | None]:
         """Return the plans for the first of `lines`, and the error in the line after them, if there is one.
 
         The sessions whose users were forgotten here are added to `session_tombstones`.
         """
-        entries = [Decoded(0, events) for line in lines for events in (line.events, _formerly(line))]
+        entries = [
+            DecodedEntry(0, events) for line in lines for events in (line.events, _events_in_former_session(line))
+        ]
         now_ms = self._clock.now_ms()
-        users = [] if deletions == "undo" else [user for line in lines for _, user in owners_in(line.events)]
-        view, known = await self._reads.ask(partial(_view, entries=entries, users=users, now_ms=now_ms))
-        buried = dict(known)
+        users = [] if deletions == "undo" else [user for line in lines for _, user in find_session_owners(line.events)]
+        batch, stored_tombstones = await self._reads.run_query(
+            partial(_load_batch_and_tombstones, entries=entries, users=users, now_ms=now_ms)
+        )
+        deleted_at_ms = dict(stored_tombstones)
         index = self._reads.applied_index
-        planned: list[_Planned] = []
+        planned: list[_PlannedLine] = []
         for line in lines:
-            life = view.find(line.events[0])
-            if needs_earlier(life, line.events):
+            session = batch.find_session(line.events[0])
+            if depends_on_unrecorded_message(session, line.events):
                 break
             try:
-                self._check(line)
+                self._check_line(line)
             except RequestError as error:
-                return planned, _at_line(error, line.number)
-            forgotten = {} if line.is_foreign else forgotten_in(line.events, buried)
-            graves |= forgotten
-            buried |= {session: max(at_ms, buried.get(session, 0)) for session, at_ms in graves.items()}
-            arrived = self._sorted(view, buried, line, deletions)
-            if life is None and (news := forgotten.keys() - known.keys()):
-                arrived = with_graves(arrived, {session: forgotten[session] for session in news})
+                return planned, _add_line_to_error(error, line.number)
+            forgotten = {} if line.is_foreign else find_forgotten_sessions(line.events, deleted_at_ms)
+            session_tombstones |= forgotten
+            deleted_at_ms |= {
+                subject: max(at_ms, deleted_at_ms.get(subject, 0)) for subject, at_ms in session_tombstones.items()
+            }
+            plan = self._plan_line(batch, deleted_at_ms, line, deletions)
+            if session is None and (new_sessions := forgotten.keys() - stored_tombstones.keys()):
+                plan = prepend_tombstones(plan, {subject: forgotten[subject] for subject in new_sessions})
             index += 1
-            verdicts = fold(view, [Decoded(index, arrived.events)])[0]
-            refusal = _refusal(line, arrived.events, verdicts)
+            verdicts = fold(batch, [DecodedEntry(index, plan.events)])[0]
+            refusal = _find_refusal(line, plan.events, verdicts)
             if refusal is not None and not skips_conflicts:
                 return planned, ConflictError(refusal.detail, code=refusal.code)
-            planned.append(_Planned(line, arrived, refusal))
+            planned.append(_PlannedLine(line, plan, refusal))
         return planned, None
 
-    def _sorted(
-        self, view: BatchState, buried: Mapping[Subject, int], line: ImportLine, deletions: Deletions
+    def _plan_line(
+        self,
+        batch: BatchState,
+        deleted_at_ms: Mapping[TombstoneSubject, int],
+        line: ImportLine,
+        deletions: DeletionPolicy,
     ) -> EntryPlan:
-        earlier = _formerly(line)
+        former_events = _events_in_former_session(line)
         if isinstance(line.events[0], UserForgotten):
-            return sort_user(view.lives.values(), line.events[0], deletions)
-        if earlier:
-            known = sort_known(TargetState(view.find(earlier[0]), buried, self._space, by_id=True), earlier, deletions)
-            if known is not None:
-                return known
+            return plan_forgotten_user(batch.sessions.values(), line.events[0], deletions)
+        if former_events:
+            plan = plan_if_already_imported(
+                TargetState(batch.find_session(former_events[0]), deleted_at_ms, self._space, match_by_id=True),
+                former_events,
+                deletions,
+            )
+            if plan is not None:
+                return plan
         return plan_entry(
-            TargetState(view.find(line.events[0]), buried, self._space, line.is_foreign), line.events, deletions
+            TargetState(batch.find_session(line.events[0]), deleted_at_ms, self._space, line.is_foreign),
+            line.events,
+            deletions,
         )
 
-    def _check(self, line: ImportLine) -> None:
+    def _check_line(self, line: ImportLine) -> None:
         for event in line.events:
             check_event(event, now_ms=self._clock.now_ms())
 
-    async def _record(
-        self, planned: Sequence[_Planned], tally: ImportCounts, by: str | None, *, skips_conflicts: bool
+    async def _record_planned(
+        self, planned: Sequence[_PlannedLine], counts: ImportCounts, by: str | None, *, skips_conflicts: bool
     ) -> tuple[int, EngramError | None]:
         """Return how many of `planned` are done, and the error that stopped the others."""
-        news = [plan for plan in planned if plan.sorted.events and plan.refusal is None]
-        entries = await self._complete(news)
+        to_record = [plan for plan in planned if plan.entry_plan.events and plan.refusal is None]
+        entries = await self._add_tokens_and_vectors(to_record)
         recorded = await self._recorder.record_in_order([signed(events, by) for events in entries])
-        receipts = dict(zip((plan.line.number for plan in news), recorded.receipts, strict=False))
-        written = dict(zip((plan.line.number for plan in news), entries, strict=True))
+        receipts = dict(zip((plan.line.number for plan in to_record), recorded.receipts, strict=False))
+        written = dict(zip((plan.line.number for plan in to_record), entries, strict=True))
         for done, plan in enumerate(planned):
             number = plan.line.number
             refusal = plan.refusal
@@ -283,47 +313,49 @@ class OnlineImporter:
                     return done, UnauthenticatedError(
                         "the key ended, or the tenant was deleted, while this was imported"
                     )
-                self._count(written[number], receipts[number], tally)
-                refusal = _refusal(plan.line, written[number], receipts[number].verdicts)
+                self._count_recorded(written[number], receipts[number], counts)
+                refusal = _find_refusal(plan.line, written[number], receipts[number].verdicts)
             if refusal is not None and not skips_conflicts:  # a conflict with a concurrent write
                 return done, ConflictError(refusal.detail, code=refusal.code)
-            tally.entries += 1
+            counts.entries += 1
             if refusal is None:
-                tally.statuses.update(plan.sorted.statuses)
+                counts.statuses.update(plan.entry_plan.statuses)
             else:
-                tally.refuse(refusal)
+                counts.add_refusal(refusal)
         return len(planned), None
 
-    def _count(self, events: Sequence[Event], receipt: Receipt, tally: ImportCounts) -> None:
-        tally.log_index = receipt.log_index
+    def _count_recorded(self, events: Sequence[Event], receipt: Receipt, counts: ImportCounts) -> None:
+        counts.log_index = receipt.log_index
         for event, verdict in zip(events, receipt.verdicts, strict=True):
             if isinstance(event, MessageAppended) and verdict.outcome is Outcome.ACCEPTED:
-                self._metrics.messages_added(event.role, 1)
+                self._metrics.count_messages_added(event.role, 1)
             if isinstance(event, DELETIONS):
-                tally.deleted_index = receipt.log_index
+                counts.deleted_index = receipt.log_index
 
-    async def _complete(self, news: Sequence[_Planned]) -> list[list[Event]]:
+    async def _add_tokens_and_vectors(self, to_record: Sequence[_PlannedLine]) -> list[list[Event]]:
         """Return the events of each entry, with tokens counted by this node, and missing vectors added."""
-        lacking = [event for plan in news for event in _without_vectors(plan.sorted.events)]
-        prepared = await self._ingest.prepare([event.text for event in lacking]) if lacking else Prepared((), ())
-        vectors = {id(event): made for event, made in zip(lacking, prepared.vectors, strict=True)}
+        unembedded = [event for plan in to_record for event in _messages_without_vectors(plan.entry_plan.events)]
+        prepared = await self._ingest.prepare([event.text for event in unembedded]) if unembedded else Prepared((), ())
+        vectors = {
+            id(event): message_vectors for event, message_vectors in zip(unembedded, prepared.vectors, strict=True)
+        }
         completed: list[list[Event]] = []
-        for plan in news:
+        for plan in to_record:
             events: list[Event] = []
-            for event in plan.sorted.events:
+            for event in plan.entry_plan.events:
                 if not RULES[type(event)].has_tokens:
                     events.append(event)
                     continue
-                tokens = await self._ingest.count_tokens(_text_of(event))
+                tokens = await self._ingest.count_tokens(_get_text(event))
                 events.append(msgspec.structs.replace(event, tokens=tokens))
-                made = vectors.get(id(event))
-                if made is not None and isinstance(event, MessageAppended):
-                    events.append(_embedded(event, made))
+                message_vectors = vectors.get(id(event))
+                if message_vectors is not None and isinstance(event, MessageAppended):
+                    events.append(_build_embedded_event(event, message_vectors))
             completed.append(events)
         return completed
 
 
-def _of(tenant: str, events: Sequence[Event]) -> Sequence[Event]:
+def _assign_to_tenant(tenant: str, events: Sequence[Event]) -> Sequence[Event]:
     return [
         event
         if event.tenant == tenant and event.by is None and event.reach is None
@@ -332,33 +364,35 @@ def _of(tenant: str, events: Sequence[Event]) -> Sequence[Event]:
     ]
 
 
-def _formerly(line: ImportLine) -> Sequence[Event]:
+def _events_in_former_session(line: ImportLine) -> Sequence[Event]:
     """Return the events of a line with the session that earlier versions imported it into; none if there was no other."""
     if not line.formerly:
         return ()
     return [msgspec.structs.replace(event, session_id=line.formerly) for event in line.events]
 
 
-def _without_vectors(events: Sequence[Event]) -> list[MessageAppended]:
+def _messages_without_vectors(events: Sequence[Event]) -> list[MessageAppended]:
     embedded = {event.message_id for event in events if isinstance(event, MessageEmbedded)}
     messages = (event for event in events if isinstance(event, MessageAppended) and event.text)
     return [event for event in messages if event.message_id not in embedded]
 
 
-def _view(
-    connection: Connection, entries: Sequence[Decoded], users: Iterable[Subject], now_ms: int
-) -> tuple[BatchState, Mapping[Subject, int]]:
+def _load_batch_and_tombstones(
+    connection: Connection, entries: Sequence[DecodedEntry], users: Iterable[TombstoneSubject], now_ms: int
+) -> tuple[BatchState, Mapping[TombstoneSubject, int]]:
     subjects = {
-        Subject(event.tenant, event.session_id, thing)
+        TombstoneSubject(event.tenant, event.session_id, item)
         for entry in entries
         for event in entry.events
-        for thing in ("", RULES[type(event)].grave(event))
+        for item in ("", RULES[type(event)].tombstone_name(event))
     }
     with snapshot(connection):
-        return load(connection, needs(entries)), tombstones.read(connection, [*subjects, *users], now_ms)
+        return load_batch_state(connection, collect_needs(entries)), tombstones.deletion_times(
+            connection, [*subjects, *users], now_ms
+        )
 
 
-def _embedded(message: MessageAppended, vectors: Vectors) -> MessageEmbedded:
+def _build_embedded_event(message: MessageAppended, vectors: Vectors) -> MessageEmbedded:
     return MessageEmbedded(
         session_id=message.session_id,
         at_ms=message.at_ms,
@@ -371,24 +405,24 @@ def _embedded(message: MessageAppended, vectors: Vectors) -> MessageEmbedded:
     )
 
 
-def _refusal(line: ImportLine, events: Sequence[Event], verdicts: Sequence[Verdict]) -> RefusedLine | None:
+def _find_refusal(line: ImportLine, events: Sequence[Event], verdicts: Sequence[Verdict]) -> RefusedLine | None:
     for event, verdict in zip(events, verdicts, strict=True):
         rules = RULES[type(event)]
-        kind = rules.called
+        kind = rules.display_name
         if not kind or verdict.outcome not in {Outcome.CONFLICT, Outcome.DELETED}:
             continue
-        identifier = rules.id_of(event) or event.session_id
-        what = f"line {line.number}: {kind} {identifier!r} of session {event.session_id!r}"
+        identifier = rules.client_id(event) or event.session_id
+        subject = f"line {line.number}: {kind} {identifier!r} of session {event.session_id!r}"
         if verdict.outcome is Outcome.DELETED:
-            return RefusedLine(line.number, event.session_id, "message_deleted", f"{what} was deleted here")
-        detail = f"{what} is here with other content"
+            return RefusedLine(line.number, event.session_id, "message_deleted", f"{subject} was deleted here")
+        detail = f"{subject} is here with other content"
         if kind == "session":
             detail = f"line {line.number}: session {identifier!r} is here with another agent, user or metadata"
         return RefusedLine(line.number, event.session_id, f"{kind}_conflict", detail)
     return None
 
 
-def _at_line(error: EngramError, line: int) -> EngramError:
+def _add_line_to_error(error: EngramError, line: int) -> EngramError:
     if isinstance(error, NotLeaderError | FatalError | ConflictError):
         return error
     if isinstance(error, RequestError):

@@ -33,20 +33,20 @@ from engram.events import (
     user_digest,
 )
 from engram.limits import AHEAD_MS_MAX, check_session_id
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
-from engram.projections.state_machine.state import DONE, Outcome, SessionState, Subject
-from engram.projections.state_machine.users import grave_of, is_owned
+from engram.projections.state_machine.state import EMBEDDING_DONE, Outcome, SessionState, TombstoneSubject
+from engram.projections.state_machine.users import belongs_to_forgotten_user, hash_tombstone_subject
 
 NORM_TOLERANCE: Final = 0.01
 """Rounding to float16 changes the length of a unit vector by less."""
 
 
-Deletions = Literal["apply", "skip", "undo"]
+DeletionPolicy = Literal["apply", "skip", "undo"]
 """Deletions of the source are applied or skipped; undo: applied, and what was deleted here comes back."""
 
-NEVER: Final = -1
+NEVER_DELETED: Final = -1
 
 
 class ImportStatus(StrEnum):
@@ -63,7 +63,7 @@ class ImportStatus(StrEnum):
     """A deletion, where deletions are to be left out."""
 
 
-_STATUSES: Final = {
+_STATUS_BY_OUTCOME: Final = {
     Outcome.ACCEPTED: ImportStatus.NEW,
     Outcome.DUPLICATE: ImportStatus.ALREADY_PRESENT,
     Outcome.DELETED: ImportStatus.FORGOTTEN,
@@ -81,121 +81,128 @@ class EntryPlan(NamedTuple):
 class TargetState(NamedTuple):
     """The state that the events of an entry are compared with."""
 
-    life: SessionState | None
+    session: SessionState | None
     """The session as it is now."""
-    graves: Mapping[Subject, int]
+    tombstones: Mapping[TombstoneSubject, int]
     """Times of the last deletions here of the session, and of its facts that the entry names, if there were any."""
-    space: Space
-    by_id: bool = False
+    space: EmbeddingSpace
+    match_by_id: bool = False
     """Whether a message with a known id counts as the same, whatever its text is."""
 
 
-def plan_entry(scene: TargetState, events: Sequence[Event], deletions: Deletions) -> EntryPlan:
+def plan_entry(target: TargetState, events: Sequence[Event], deletions: DeletionPolicy) -> EntryPlan:
     """Return the events of an entry that are new here, and the status of each."""
-    life = scene.life
-    kept: list[Event] = []
+    session = target.session
+    new_events: list[Event] = []
     statuses: list[ImportStatus] = []
-    arriving: dict[str, MessageAppended] = {}
+    incoming: dict[str, MessageAppended] = {}
     has_begun = False
     for event in events:
-        status = _status(scene, event, deletions)
-        has_begun = has_begun or (life is None and status is ImportStatus.NEW and begins(event))
+        status = _classify_event(target, event, deletions)
+        has_begun = has_begun or (session is None and status is ImportStatus.NEW and begins(event))
         if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
             status = ImportStatus.NEW  # it keeps the position of a deleted message
         if isinstance(event, MessageEmbedded):
-            status, event = _vectors(life, event, arriving.get(event.message_id), scene.space)  # noqa: PLW2901 - adapted to this node
+            status, event = _plan_embedding(session, event, incoming.get(event.message_id), target.space)  # noqa: PLW2901 - adapted to this node
         if isinstance(event, RecordPut | RecordDeleted | SessionDeleted):
-            event = _adapted(life, event)  # noqa: PLW2901 - adapted to this node
+            event = _strip_source_references(session, event)  # noqa: PLW2901 - adapted to this node
         if isinstance(event, MessagesSummarized):
-            status, event = _summary(life, event, arriving.keys())  # noqa: PLW2901 - adapted to this node
+            status, event = _plan_summary(session, event, incoming.keys())  # noqa: PLW2901 - adapted to this node
         if isinstance(event, MessageAppended) and status is not ImportStatus.FORGOTTEN:
-            arriving[event.message_id] = event
+            incoming[event.message_id] = event
         statuses.append(status)
         if status is ImportStatus.NEW:
-            kept.append(event)
-    return EntryPlan(kept, statuses)
+            new_events.append(event)
+    return EntryPlan(new_events, statuses)
 
 
-def sort_known(scene: TargetState, events: Sequence[Event], deletions: Deletions) -> EntryPlan | None:
+def plan_if_already_imported(
+    target: TargetState, events: Sequence[Event], deletions: DeletionPolicy
+) -> EntryPlan | None:
     """Return a plan without new events if the session of `target` already has all content of the entry; else None."""
-    statuses = [_status(scene, event, deletions) for event in events if not isinstance(event, SessionCreated)]
+    statuses = [_classify_event(target, event, deletions) for event in events if not isinstance(event, SessionCreated)]
     if not statuses or ImportStatus.NEW in statuses:
         return None
     return EntryPlan([], statuses)
 
 
-def needs_earlier(life: SessionState | None, events: Sequence[Event]) -> bool:
+def depends_on_unrecorded_message(session: SessionState | None, events: Sequence[Event]) -> bool:
     """Return whether an entry refers to the log index of a message that is not in the log yet."""
-    if life is None:
+    if session is None:
         return False
     return any(
-        (isinstance(event, MessageEmbedded) and event.message_id in life.new_messages)
-        or (isinstance(event, MessagesSummarized) and not life.new_messages.keys().isdisjoint(event.message_ids))
+        (isinstance(event, MessageEmbedded) and event.message_id in session.new_messages)
+        or (isinstance(event, MessagesSummarized) and not session.new_messages.keys().isdisjoint(event.message_ids))
         for event in events
     )
 
 
-def _status(scene: TargetState, event: Event, deletions: Deletions) -> ImportStatus:
+def _classify_event(target: TargetState, event: Event, deletions: DeletionPolicy) -> ImportStatus:
     if deletions == "skip" and isinstance(event, DELETIONS):
         return ImportStatus.SKIPPED_DELETION
-    life, rules = scene.life, RULES[type(event)]
-    if scene.by_id and life is not None and isinstance(event, MessageAppended) and event.message_id in life.messages:
+    session, rules = target.session, RULES[type(event)]
+    if (
+        target.match_by_id
+        and session is not None
+        and isinstance(event, MessageAppended)
+        and event.message_id in session.messages
+    ):
         return ImportStatus.ALREADY_PRESENT
-    session_ms = thing_ms = scene.graves.get(Subject(event.tenant, event.session_id), NEVER)
-    if thing := rules.grave(event):
-        thing_ms = scene.graves.get(Subject(event.tenant, event.session_id, thing), NEVER)
-    outcome = rules.arrives(life, event, thing_ms)
-    if outcome is Outcome.ACCEPTED and deletions != "undo" and event.at_ms < max(session_ms, thing_ms):
+    session_ms = item_ms = target.tombstones.get(TombstoneSubject(event.tenant, event.session_id), NEVER_DELETED)
+    if item := rules.tombstone_name(event):
+        item_ms = target.tombstones.get(TombstoneSubject(event.tenant, event.session_id, item), NEVER_DELETED)
+    outcome = rules.import_outcome(session, event, item_ms)
+    if outcome is Outcome.ACCEPTED and deletions != "undo" and event.at_ms < max(session_ms, item_ms):
         return ImportStatus.FORGOTTEN
-    return _STATUSES[outcome]
+    return _STATUS_BY_OUTCOME[outcome]
 
 
-def _vectors(
-    life: SessionState | None, event: MessageEmbedded, arriving: MessageAppended | None, space: Space
+def _plan_embedding(
+    session: SessionState | None, event: MessageEmbedded, incoming: MessageAppended | None, space: EmbeddingSpace
 ) -> tuple[ImportStatus, MessageEmbedded]:
     """Return the status of vectors, and the vectors adapted to the message that is here."""
-    known = None if life is None else life.messages.get(event.message_id)
-    if known is not None and known.embedding == DONE and known.model == space.model:
+    existing = None if session is None else session.messages.get(event.message_id)
+    if existing is not None and existing.embedding == EMBEDDING_DONE and existing.model == space.model:
         return ImportStatus.ALREADY_PRESENT, event
-    text = known.text if known is not None else None if arriving is None else arriving.text
-    is_forgotten = life is not None and event.message_id in life.tombstones
-    if text is None or is_forgotten or (arriving is not None and arriving.text != text):
+    text = existing.text if existing is not None else None if incoming is None else incoming.text
+    is_forgotten = session is not None and event.message_id in session.tombstones
+    if text is None or is_forgotten or (incoming is not None and incoming.text != text):
         return ImportStatus.INAPPLICABLE, event
-    if (event.model, event.dimension) != space or not _are_sound(event, text):
+    if (event.model, event.dimension) != space or not _are_valid_vectors(event, text):
         return ImportStatus.INAPPLICABLE, event
-    source_index = 0 if known is None else known.log_index
+    source_index = 0 if existing is None else existing.log_index
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=source_index)
 
 
-def _adapted(life: SessionState | None, event: RecordPut | RecordDeleted | SessionDeleted) -> Event:
+def _strip_source_references(session: SessionState | None, event: RecordPut | RecordDeleted | SessionDeleted) -> Event:
     """Return an event without references to the log or the tenant that it comes from."""
     if isinstance(event, SessionDeleted):
-        digest = None if life is None else optional_digest(life.tenant, life.user_id)
+        digest = None if session is None else optional_digest(session.tenant, session.user_id)
         return msgspec.structs.replace(event, user_digest=digest)
     event = msgspec.structs.replace(event, expected_index=None)
     if isinstance(event, RecordPut) and event.message_id is not None:
-        known = None if life is None else life.messages.get(event.message_id)
-        event = msgspec.structs.replace(event, source_index=0 if known is None else known.log_index)
+        existing = None if session is None else session.messages.get(event.message_id)
+        event = msgspec.structs.replace(event, source_index=0 if existing is None else existing.log_index)
     return event
 
 
-def _summary(
-    life: SessionState | None, event: MessagesSummarized, arriving: AbstractSet[str]
+def _plan_summary(
+    session: SessionState | None, event: MessagesSummarized, incoming: AbstractSet[str]
 ) -> tuple[ImportStatus, MessagesSummarized]:
     """Return the status of a summary, and the summary adapted to the messages that are here."""
-    known = {} if life is None else life.messages
-    newest = known.get(event.message_ids[-1]) if event.message_ids else None
-    if life is None or newest is None:
-        return ImportStatus.NEW if arriving >= {*event.message_ids} else ImportStatus.INAPPLICABLE, event
-    covered = summaries.coverage(life, event, newest.log_index)
+    messages = {} if session is None else session.messages
+    newest = messages.get(event.message_ids[-1]) if event.message_ids else None
+    if session is None or newest is None:
+        return ImportStatus.NEW if incoming >= {*event.message_ids} else ImportStatus.INAPPLICABLE, event
+    covered = summaries.compute_coverage(session, event, newest.log_index)
     if covered is None:
         return ImportStatus.INAPPLICABLE, event
-    if summaries.summarized_at(life, covered) is not None:
+    if summaries.find_overlapping_summary_index(session, covered) is not None:
         return ImportStatus.ALREADY_PRESENT, event
     return ImportStatus.NEW, msgspec.structs.replace(event, source_index=newest.log_index)
 
 
-def _are_sound(event: MessageEmbedded, text: str) -> bool:
+def _are_valid_vectors(event: MessageEmbedded, text: str) -> bool:
     """Return whether these can be vectors of `text`: their chunks are within it, and the vectors have length 1 or 0."""
     if not event.chunks or any(chunk.end > len(text) for chunk in event.chunks):
         return False
@@ -204,8 +211,8 @@ def _are_sound(event: MessageEmbedded, text: str) -> bool:
     return bool(np.all((norms == 0) | (np.abs(norms - 1) < NORM_TOLERANCE)))
 
 
-_TIME_BITS_BEHIND = 80
-_TIMED_VERSION = 7
+_UUID7_TIME_SHIFT = 80
+_TIMESTAMPED_UUID_VERSION = 7
 
 
 def check_event(event: Event, *, now_ms: int) -> None:
@@ -231,46 +238,48 @@ class TimestampCorrector:
     def __init__(self) -> None:
         self._last_ms: int | None = None
 
-    def corrected(self, events: Sequence[Event], now_ms: int) -> Sequence[Event]:
+    def correct(self, events: Sequence[Event], now_ms: int) -> Sequence[Event]:
         """Return the events of the next entry; `now_ms` is the clock's time."""
         at_ms = events[0].at_ms
         if at_ms > now_ms:
             next_ms = now_ms if self._last_ms is None else min(self._last_ms + 1, now_ms)
-            made_ms = max(map(_made_ms, events))
-            at_ms = made_ms if (self._last_ms or 0) < made_ms <= now_ms else next_ms
+            id_ms = max(map(_timestamp_from_id, events))
+            at_ms = id_ms if (self._last_ms or 0) < id_ms <= now_ms else next_ms
             events = [msgspec.structs.replace(event, at_ms=at_ms) for event in events]
         self._last_ms = at_ms
         return events
 
 
-def _made_ms(event: Event) -> int:
+def _timestamp_from_id(event: Event) -> int:
     """Return the time in the id of what an event is about; 0 if there is none."""
     try:
-        made = UUID(RULES[type(event)].id_of(event))
+        identifier = UUID(RULES[type(event)].client_id(event))
     except ValueError:
         return 0
-    return made.int >> _TIME_BITS_BEHIND if made.version == _TIMED_VERSION else 0
+    return identifier.int >> _UUID7_TIME_SHIFT if identifier.version == _TIMESTAMPED_UUID_VERSION else 0
 
 
-def owners_in(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, Subject]]:
+def find_session_owners(events: Sequence[Event]) -> Sequence[tuple[SessionCreated, TombstoneSubject]]:
     """Return the events of an entry that create a session with a user, each with the subject of that user's tombstone."""
     return [
-        (event, Subject(event.tenant, "", user_digest(event.tenant, event.user_id).hex()))
+        (event, TombstoneSubject(event.tenant, "", user_digest(event.tenant, event.user_id).hex()))
         for event in events
         if isinstance(event, SessionCreated) and event.user_id is not None
     ]
 
 
-def forgotten_in(events: Sequence[Event], graves: Mapping[Subject, int]) -> Mapping[Subject, int]:
+def find_forgotten_sessions(
+    events: Sequence[Event], tombstones: Mapping[TombstoneSubject, int]
+) -> Mapping[TombstoneSubject, int]:
     """Return the sessions that an entry creates for users who were later forgotten here, with the time of that deletion."""
     return {
-        Subject(event.tenant, event.session_id): graves[user]
-        for event, user in owners_in(events)
-        if event.at_ms < graves.get(user, 0)
+        TombstoneSubject(event.tenant, event.session_id): tombstones[user]
+        for event, user in find_session_owners(events)
+        if event.at_ms < tombstones.get(user, 0)
     }
 
 
-def with_graves(arrived: EntryPlan, graves: Mapping[Subject, int]) -> EntryPlan:
+def prepend_tombstones(plan: EntryPlan, tombstones: Mapping[TombstoneSubject, int]) -> EntryPlan:
     """Return the plan, preceded by a tombstone for each session in `tombstones`. These sessions never existed here.
 
     The other entries of these sessions name no user; the tombstone identifies them in any later part of the import. The event forgets
@@ -283,18 +292,18 @@ def with_graves(arrived: EntryPlan, graves: Mapping[Subject, int]) -> EntryPlan:
             at_ms=at_ms,
             user_hash=0,
             user_digest=bytes(16),
-            graves=[grave_of(session)],
+            graves=[hash_tombstone_subject(session)],
         )
-        for session, at_ms in graves.items()
+        for session, at_ms in tombstones.items()
     ]
-    return arrived._replace(events=[*deletions, *arrived.events])
+    return plan._replace(events=[*deletions, *plan.events])
 
 
-def sort_user(lives: Iterable[SessionState], event: UserForgotten, deletions: Deletions) -> EntryPlan:
+def plan_forgotten_user(sessions: Iterable[SessionState], event: UserForgotten, deletions: DeletionPolicy) -> EntryPlan:
     """Return the plan for a user who was forgotten in the source. Sessions that were created here since then are kept."""
     if deletions == "skip":
         return EntryPlan([], [ImportStatus.SKIPPED_DELETION])
-    wanted = msgspec.structs.replace(event, made_before_ms=event.at_ms)
-    if not any(is_owned(life, wanted) for life in lives):
+    bounded_event = msgspec.structs.replace(event, made_before_ms=event.at_ms)
+    if not any(belongs_to_forgotten_user(session, bounded_event) for session in sessions):
         return EntryPlan([], [ImportStatus.INAPPLICABLE])
-    return EntryPlan([wanted], [ImportStatus.NEW])
+    return EntryPlan([bounded_event], [ImportStatus.NEW])

@@ -15,19 +15,19 @@ from engram.errors import CorruptionError
 LINE_BYTES_MAX: Final = 64 * 1024 * 1024
 """An entry has at most 4 MiB, and far less than this as JSON with Base64. A longer line is an error."""
 
-_BEGINNING_BYTES: Final = 4
+_ENCODING_SNIFF_BYTES: Final = 4
 """Bytes that are enough to detect the encoding of JSON, with or without a byte-order mark."""
 
 
-class Lines:
+class LineReader:
     """Splits a stream of bytes into lines of UTF-8. Empty lines are counted and left out."""
 
     def __init__(self) -> None:
-        self.number = 0
+        self.line_number = 0
         """Number of the line that was yielded last."""
         self._decoder: codecs.IncrementalDecoder | None = None
         """None: the text is UTF-8 already."""
-        self._has_begun = False
+        self._is_encoding_detected = False
         self._pending = bytearray()
 
     def feed(self, data: bytes) -> Iterator[bytes]:
@@ -37,67 +37,67 @@ class Lines:
             CorruptionError: They are not text, or a line is too long.
         """
         searched = len(self._pending)
-        if not self._has_begun:
+        if not self._is_encoding_detected:
             data, searched = bytes(self._pending) + data, 0
             self._pending.clear()
-            if len(data) < _BEGINNING_BYTES:
+            if len(data) < _ENCODING_SNIFF_BYTES:
                 self._pending += data
                 return
-            data = self._begin(data)
-        self._pending += self._decoded(data, final=False)
-        yield from self._complete(searched)
+            data = self._detect_encoding(data)
+        self._pending += self._to_utf8(data, final=False)
+        yield from self._pop_complete_lines(searched)
         if len(self._pending) > LINE_BYTES_MAX:
-            raise CorruptionError(f"line {self.number + 1} is longer than {LINE_BYTES_MAX} bytes")
+            raise CorruptionError(f"line {self.line_number + 1} is longer than {LINE_BYTES_MAX} bytes")
 
     def finish(self) -> Iterator[bytes]:
         """Yield the last line if it has no line end; raises like `feed`."""
         rest = b""
-        if not self._has_begun:
-            rest = self._begin(bytes(self._pending))
+        if not self._is_encoding_detected:
+            rest = self._detect_encoding(bytes(self._pending))
             self._pending.clear()
-        self._pending += self._decoded(rest, final=True)
+        self._pending += self._to_utf8(rest, final=True)
         if self._pending:
             self._pending += b"\n"
-            yield from self._complete(0)
+            yield from self._pop_complete_lines(0)
 
-    def _begin(self, data: bytes) -> bytes:
+    def _detect_encoding(self, data: bytes) -> bytes:
         """Detect the encoding of `data`, and return it without a byte-order mark of UTF-8."""
-        self._has_begun = True
+        self._is_encoding_detected = True
         encoding = json.detect_encoding(data)
         if encoding.startswith("utf-8"):
             return data.removeprefix(codecs.BOM_UTF8)
         self._decoder = codecs.getincrementaldecoder(encoding)()
         return data
 
-    def _decoded(self, data: bytes, *, final: bool) -> bytes:
+    def _to_utf8(self, data: bytes, *, final: bool) -> bytes:
         if self._decoder is None:
             return data
         try:
             return self._decoder.decode(data, final).encode()
         except UnicodeDecodeError as error:
-            why = (
+            reason = (
                 "ends within a character: it was cut off"
                 if final
                 else f"is not all in {error.encoding}, as its beginning is"
             )
-            raise CorruptionError(f"line {self.number + 1} {why}") from None
+            raise CorruptionError(f"line {self.line_number + 1} {reason}") from None
 
-    def _complete(self, searched: int) -> Iterator[bytes]:
+    def _pop_complete_lines(self, searched: int) -> Iterator[bytes]:
         """Yield the complete lines of the pending bytes; the first `searched` bytes have no line end."""
         start = 0
         while (stop := self._pending.find(b"\n", max(start, searched))) >= 0:
             line = bytes(self._pending[start:stop]).strip()
             start = stop + 1
-            self.number += 1
+            self.line_number += 1
             if line:
                 yield line
         del self._pending[:start]
 
 
-SHOWN: Final = 40
+PREVIEW_CHARACTERS: Final = 40
 """Characters that are shown of the beginning of an unknown file."""
 
-_KNOWN: Final = (
+_FILE_SIGNATURES: Final = (
     (b"engram backup", "a backup: `engram restore` takes it"),
     (b'{"format":"engram-export"', "an export: `engram import` takes it"),
     (b"age-encryption.org/", "encrypted: `engram restore` opens a backup with --decrypt-with"),
@@ -111,31 +111,31 @@ _KNOWN: Final = (
     (b"<", "a web page: check where it was downloaded from"),
 )
 
-_TAR: Final = slice(257, 262)
+_TAR_MAGIC_SLICE: Final = slice(257, 262)
 """Position of `ustar` in the header of a tar archive."""
 
 
-class _Problem(msgspec.Struct):
+class _ProblemResponse(msgspec.Struct):
     """An error response of a node."""
 
     type: str
     detail: str = ""
 
 
-def describe_file_type(beginning: bytes) -> str:
+def describe_file_type(first_bytes: bytes) -> str:
     """Return what a file is that begins like this, and what to do with it."""
-    if not beginning:
+    if not first_bytes:
         return "it is empty"
-    if beginning[_TAR] == b"ustar":
+    if first_bytes[_TAR_MAGIC_SLICE] == b"ustar":
         return "it is a tar archive: unpack it first"
-    for start, name in _KNOWN:
-        if beginning.startswith(start):
-            return f"it is {name}"
+    for magic, description in _FILE_SIGNATURES:
+        if first_bytes.startswith(magic):
+            return f"it is {description}"
     try:
-        problem = msgspec.json.decode(beginning, type=_Problem)
+        problem = msgspec.json.decode(first_bytes, type=_ProblemResponse)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         pass
     else:
         if problem.type.startswith("urn:engram:problem:"):
             return f"it is an error response of a node: {problem.detail}"
-    return f"it begins with {beginning.decode(errors='replace')[:SHOWN]!r}"
+    return f"it begins with {first_bytes.decode(errors='replace')[:PREVIEW_CHARACTERS]!r}"

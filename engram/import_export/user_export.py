@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from engram.projections.entries import Log, LogEntry
+from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.primary.users import entries
+from engram.projections.primary.users import user_entry_indexes
 
 GAP_ENTRIES_MAX: Final = 8
 """Gaps up to this size are read along: cheaper than another read."""
 
 
-class Copied(Log, Protocol):
+class ExportSourceLog(ReadableLog, Protocol):
     """The log that a user's entries are exported from."""
 
     @property
@@ -22,17 +22,17 @@ class Copied(Log, Protocol):
         """The last index that both the log and the read models have applied."""
 
     @property
-    def rewrites(self) -> int:
+    def rewrite_count(self) -> int:
         """How often rows were rewritten."""
 
 
-class EntriesOfUser:
+class UserFilteredLog:
     """The part of a log that had an effect on the sessions of a user, as they are now."""
 
-    def __init__(self, log: Copied, ledger: PrimaryStore, tenant: str, user_id: str) -> None:
+    def __init__(self, log: ExportSourceLog, store: PrimaryStore, tenant: str, user_id: str) -> None:
         self._log = log
-        self._find = partial(entries, tenant=tenant, user_id=user_id)
-        self._ledger = ledger
+        self._find_indexes = partial(user_entry_indexes, tenant=tenant, user_id=user_id)
+        self._store = store
         self._indexes: array[int] = array("q")
 
     @property
@@ -41,31 +41,35 @@ class EntriesOfUser:
         return self._log.applied_index
 
     @property
-    def rewrites(self) -> int:
+    def rewrite_count(self) -> int:
         """How often rows of the whole log were rewritten."""
-        return self._log.rewrites
+        return self._log.rewrite_count
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:
         """Return the user's first entries after the index `after`, `limit` of them at most."""
-        place = bisect_right(self._indexes, after)
-        if place == len(self._indexes):
-            self._indexes, place = await self._ledger.ask(partial(self._find, after=after)), 0
-        wanted = self._indexes[place : place + limit]
-        found: list[LogEntry] = []
-        while len(found) < len(wanted):
-            run = _run(wanted[len(found) :])
-            read = await self._log.read(run[0] - 1, run[-1] - run[0] + 1)
-            held = [entry for entry in read if entry.index in frozenset(run)]
-            if not held:  # the log ends before
+        position = bisect_right(self._indexes, after)
+        if position == len(self._indexes):
+            self._indexes, position = await self._store.run_query(partial(self._find_indexes, after=after)), 0
+        indexes = self._indexes[position : position + limit]
+        user_entries: list[LogEntry] = []
+        while len(user_entries) < len(indexes):
+            run = _leading_dense_run(indexes[len(user_entries) :])
+            log_entries = await self._log.read(run[0] - 1, run[-1] - run[0] + 1)
+            matching = [entry for entry in log_entries if entry.index in frozenset(run)]
+            if not matching:  # the log ends before
                 break
-            found += held
-        return found
+            user_entries += matching
+        return user_entries
 
 
-def _run(indexes: "array[int]") -> Sequence[int]:
+def _leading_dense_run(indexes: "array[int]") -> Sequence[int]:
     """Return the leading indexes of an ascending array, up to the first gap wider than `GAP_ENTRIES_MAX`."""
     end = next(
-        (place for place in range(1, len(indexes)) if indexes[place] - indexes[place - 1] > GAP_ENTRIES_MAX),
+        (
+            position
+            for position in range(1, len(indexes))
+            if indexes[position] - indexes[position - 1] > GAP_ENTRIES_MAX
+        ),
         len(indexes),
     )
     return indexes[:end]

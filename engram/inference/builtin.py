@@ -22,17 +22,17 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.errors import ConfigError
-from engram.inference.chunking import split
-from engram.inference.code_fences import prose_of
-from engram.inference.embedder import normalized
-from engram.inference.lexicon import SHARES, own_lexicon
-from engram.inference.pretrained.tensors import Tensors
-from engram.inference.subword_tokenizer import encoder
-from engram.processes.shared_memory import new_memory
+from engram.inference.chunking import split_text
+from engram.inference.code_fences import strip_fenced_code
+from engram.inference.embedder import l2_normalize
+from engram.inference.lexicon import MEANING_WEIGHTS, get_lexicon
+from engram.inference.pretrained.tensors import SafetensorsFile
+from engram.inference.subword_tokenizer import create_encoder
+from engram.processes.shared_memory import create_shared_memory
 
-HERE = Path(__file__).parent
-VECTORS = HERE / "wordllama_l2_supercat_256.safetensors"
-TOKENIZER = HERE / "wordllama_l2_supercat_tokenizer.json"
+PACKAGE_DIR = Path(__file__).parent
+VECTORS_FILE = PACKAGE_DIR / "wordllama_l2_supercat_256.safetensors"
+TOKENIZER_FILE = PACKAGE_DIR / "wordllama_l2_supercat_tokenizer.json"
 
 MODEL = "wordllama-l2-supercat-256"
 DIMENSION = 256
@@ -47,62 +47,62 @@ TOKENS_PER_SUM = 255
 PART_BYTES = 32 * 1024
 """Longer texts are embedded in parts of this size: tokenizing time grows faster than linearly with length."""
 
-KNOWN_WORDS_MAX = 65_536
+CACHED_WORDS_MAX = 65_536
 """Words of texts whose tokens are cached, some 150 bytes each."""
 
 WORD_CHARACTERS_MAX = 64
 """Longer words are not cached: they are unlikely to recur."""
 
-EXPLAINED_CHARACTERS_MAX = 1024
+TRANSLATED_CHARACTERS_MAX = 1024
 """How much of a non-English text is looked up in the lexicon. More hardly improves the vector, and Chinese takes 4 ms at this length."""
 
-OWN_SHARE_MIN = 0.3
+TOKEN_VECTOR_WEIGHT_MIN = 0.3
 """Minimum weight of a non-English text's own tokens, which carry names and numbers, beside its translation. The weight is higher if
 the text has few foreign words, since those may be names in an English text.
 """
 
-APART = "</s>"
+TEXT_SEPARATOR = "</s>"
 """A special token, which separates words that are tokenized in one call."""
 
 _between_words = re.compile("(?<=[^ ]) ")
 
-_MARK = re.compile("</?s>|<unk>|\u2581")
+_SPECIAL_TOKEN = re.compile("</?s>|<unk>|\u2581")
 """Special tokens, at which the tokenizer splits a text, and the character that it writes for a space."""
 
 Vectors = npt.NDArray[np.float32]
 
-Tokens = bytes
+PackedTokenIds = bytes
 """Token ids, 16 bits each. A list of integers is scattered in memory, and gathering it takes longer than summing the vectors."""
 
 TOKEN_BYTES = 2
 
 
-class Weights:
+class SharedTokenMatrix:
     """The token vector matrix, in memory that other processes can share."""
 
-    def __init__(self, number: int) -> None:
+    def __init__(self, fd: int) -> None:
         """Map the shared memory with this file descriptor."""
-        self.number = number
-        self.matrix: Vectors = np.frombuffer(mmap(number, 0, access=ACCESS_READ), np.float32).reshape(-1, DIMENSION)
+        self.fd = fd
+        self.matrix: Vectors = np.frombuffer(mmap(fd, 0, access=ACCESS_READ), np.float32).reshape(-1, DIMENSION)
 
     @classmethod
-    def loaded(cls) -> Self:
+    def load(cls) -> Self:
         """Load the matrix from its file into new shared memory.
 
         Raises:
             ConfigError: The file is missing or invalid.
         """
-        matrix = read_matrix(VECTORS)
-        number = new_memory(matrix.nbytes)
-        with mmap(number, matrix.nbytes) as memory:
+        matrix = read_token_matrix(VECTORS_FILE)
+        fd = create_shared_memory(matrix.nbytes)
+        with mmap(fd, matrix.nbytes) as memory:
             memory.write(matrix.data)
-        return cls(number)
+        return cls(fd)
 
 
 @cache
-def own_weights() -> Weights:
+def get_token_matrix() -> SharedTokenMatrix:
     """Return this process's token matrix, loading it on first use."""
-    return Weights.loaded()
+    return SharedTokenMatrix.load()
 
 
 class BuiltinEmbedder:
@@ -111,39 +111,41 @@ class BuiltinEmbedder:
     model = MODEL
     dimension = DIMENSION
 
-    def __init__(self, weights: Weights | None = None) -> None:
+    def __init__(self, weights: SharedTokenMatrix | None = None) -> None:
         """Load the tokenizer, and the matrix unless another process has, in about 0.15 s.
 
         Raises:
             ConfigError: A file is missing, or holds something else.
         """
-        self._encode = encoder(TOKENIZER.read_text("utf-8"))
-        [self._apart_id] = self._encode(APART)
-        self._blank_ids = _packed(self._encode("a ")[1:])
-        self._matrix = (weights or own_weights()).matrix
-        self._lexicon = own_lexicon()
-        self._known: dict[str, Tokens] = {}
+        self._encode = create_encoder(TOKENIZER_FILE.read_text("utf-8"))
+        [self._separator_id] = self._encode(TEXT_SEPARATOR)
+        self._blank_ids = _pack_token_ids(self._encode("a ")[1:])
+        self._matrix = (weights or get_token_matrix()).matrix
+        self._lexicon = get_lexicon()
+        self._word_cache: dict[str, PackedTokenIds] = {}
 
     def embed(self, texts: Sequence[str]) -> Vectors:
         """Return one L2-normalized row a text; a text without tokens gets a row of zeros.
 
         Fenced code is left out of a text that has more than that: it would drown what the text says.
         """
-        texts = list(map(prose_of, texts))
+        texts = list(map(strip_fenced_code, texts))
         vectors = np.empty((len(texts), self.dimension), np.float32)
         if max(map(len, texts), default=0) <= PART_BYTES:
-            for row, token_ids in enumerate(self._token_ids(texts)):
-                vectors[row] = self._sum(token_ids)
+            for row, token_ids in enumerate(self._tokenize(texts)):
+                vectors[row] = self._sum_token_vectors(token_ids)
         else:
             for row, text in enumerate(texts):
-                parts = [text[start:end].removesuffix(" ") for start, end in split(text, PART_BYTES)]
-                vectors[row] = sum(self._sum(token_ids) for part in parts for token_ids in self._token_ids([part]))
+                parts = [text[start:end].removesuffix(" ") for start, end in split_text(text, PART_BYTES)]
+                vectors[row] = sum(
+                    self._sum_token_vectors(token_ids) for part in parts for token_ids in self._tokenize([part])
+                )
         norms = np.sqrt(np.einsum("ij,ij->i", vectors, vectors))
         norms[norms == 0] = 1.0
         vectors /= norms[:, None]
         for row, text in enumerate(texts):
-            if (leaning := self._lexicon.leaning(text)) > 0:
-                vectors[row] = self._explained(vectors[row], text, leaning, {})
+            if (foreign_score := self._lexicon.foreign_language_score(text)) > 0:
+                vectors[row] = self._embed_translated(vectors[row], text, foreign_score, {})
         return vectors
 
     def embed_query(self, weights: Mapping[str, float], text: str = "") -> Vectors:
@@ -154,77 +156,92 @@ class BuiltinEmbedder:
         if not weights:
             return np.zeros(self.dimension, np.float32)
         try:
-            tokens = list(map(self._known.__getitem__, weights))
+            tokens = list(map(self._word_cache.__getitem__, weights))
         except KeyError:
-            tokens = self._token_ids(list(weights))
-        sums = np.array(list(map(self._sum, tokens)))
+            tokens = self._tokenize(list(weights))
+        sums = np.array(list(map(self._sum_token_vectors, tokens)))
         sums *= np.array(list(weights.values()), np.float32)[:, None]
-        own = normalized(np.add.reduce(sums))
+        token_vector = l2_normalize(np.add.reduce(sums))
         text = text or " ".join(weights)
-        leaning = self._lexicon.leaning(text)
-        return self._explained(own, text, leaning, weights) if leaning > 0 else own
+        foreign_score = self._lexicon.foreign_language_score(text)
+        return self._embed_translated(token_vector, text, foreign_score, weights) if foreign_score > 0 else token_vector
 
-    def _explained(self, own: Vectors, text: str, leaning: int, weights: Mapping[str, float]) -> Vectors:
+    def _embed_translated(
+        self, token_vector: Vectors, text: str, foreign_score: int, weights: Mapping[str, float]
+    ) -> Vectors:
         """Return the vector of a non-English text: that of its words' English meanings, mixed with that of its own tokens.
 
         A word without a weight gets the mean weight.
         """
-        usual = sum(weights.values()) / len(weights) if weights else 1.0
-        shares: dict[str, float] = {}
-        for word in self._lexicon.words(text[:EXPLAINED_CHARACTERS_MAX]):
-            weight = word.weight * weights.get(word.text, usual)
-            for meaning, share in zip(word.meanings, SHARES, strict=True):
-                shares[meaning] = shares.get(meaning, 0.0) + weight * share
-        token_ids = self._token_ids(list(shares))
-        of_tokens = np.array(list(shares.values()), np.float32).repeat([len(ids) // TOKEN_BYTES for ids in token_ids])
-        meant = normalized(of_tokens @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0))
-        return normalized(meant + np.float32(max(OWN_SHARE_MIN, 1 / leaning)) * own)
+        mean_weight = sum(weights.values()) / len(weights) if weights else 1.0
+        meaning_weights: dict[str, float] = {}
+        for word in self._lexicon.find_words(text[:TRANSLATED_CHARACTERS_MAX]):
+            weight = word.weight * weights.get(word.text, mean_weight)
+            for meaning, share in zip(word.meanings, MEANING_WEIGHTS, strict=True):
+                meaning_weights[meaning] = meaning_weights.get(meaning, 0.0) + weight * share
+        token_ids = self._tokenize(list(meaning_weights))
+        token_weights = np.array(list(meaning_weights.values()), np.float32).repeat(
+            [len(ids) // TOKEN_BYTES for ids in token_ids]
+        )
+        translated_vector = l2_normalize(
+            token_weights @ self._matrix.take(np.frombuffer(b"".join(token_ids), np.uint16), axis=0)
+        )
+        return l2_normalize(
+            translated_vector + np.float32(max(TOKEN_VECTOR_WEIGHT_MIN, 1 / foreign_score)) * token_vector
+        )
 
-    def _token_ids(self, texts: Sequence[str]) -> list[Tokens]:
+    def _tokenize(self, texts: Sequence[str]) -> list[PackedTokenIds]:
         """Return each text's tokens: those of its words, one after another, because no token has a space inside.
 
         Tokens of words are cached: most words have been seen before, and the tokenizer is slow on long texts. A word that cannot be
         tokenized by itself is never cached, and its text is tokenized as a whole.
         """
-        known = self._known
-        parted = [_words(text) for text in texts]
-        new: set[str] = set()
-        for words in parted:  # one by one: no other thread runs while a set is made of all words of a long batch
-            new.update(filterfalse(known.__contains__, words))
-        if new:
-            self._learn(known, new)
-        token_ids = [self._tokens_of(known, text, words) for text, words in zip(texts, parted, strict=True)]
-        if len(known) > KNOWN_WORDS_MAX:
-            self._known = {}  # a new one: another thread may be looking words up in the old one
+        word_cache = self._word_cache
+        words_per_text = [_split_words(text) for text in texts]
+        uncached_words: set[str] = set()
+        for (
+            words
+        ) in words_per_text:  # one by one: no other thread runs while a set is made of all words of a long batch
+            uncached_words.update(filterfalse(word_cache.__contains__, words))
+        if uncached_words:
+            self._cache_words(word_cache, uncached_words)
+        token_ids = [
+            self._tokenize_from_cache(word_cache, text, words)
+            for text, words in zip(texts, words_per_text, strict=True)
+        ]
+        if len(word_cache) > CACHED_WORDS_MAX:
+            self._word_cache = {}  # a new one: another thread may be looking words up in the old one
         return token_ids
 
-    def _learn(self, known: dict[str, Tokens], words: Iterable[str]) -> None:
+    def _cache_words(self, word_cache: dict[str, PackedTokenIds], words: Iterable[str]) -> None:
         """Cache the tokens of those `words` that have the same ones inside a text.
 
         All are tokenized in one call, separated by a special token, at which the tokenizer splits a text first: one call for each word
         takes three times as long.
         """
-        known[""] = self._blank_ids  # what a space at the end of a text leaves behind it
-        fit = [word for word in words if 0 < len(word) <= WORD_CHARACTERS_MAX and not _MARK.search(word)]
-        if not fit:
+        word_cache[""] = self._blank_ids  # what a space at the end of a text leaves behind it
+        cacheable = [word for word in words if 0 < len(word) <= WORD_CHARACTERS_MAX and not _SPECIAL_TOKEN.search(word)]
+        if not cacheable:
             return
-        token_ids = self._encode(APART.join(fit))
+        token_ids = self._encode(TEXT_SEPARATOR.join(cacheable))
         start = 0
-        for word in fit[:-1]:
-            end = token_ids.index(self._apart_id, start)
-            known[word] = _packed(token_ids[start:end])
+        for word in cacheable[:-1]:
+            end = token_ids.index(self._separator_id, start)
+            word_cache[word] = _pack_token_ids(token_ids[start:end])
             start = end + 1
-        known[fit[-1]] = _packed(token_ids[start:])
+        word_cache[cacheable[-1]] = _pack_token_ids(token_ids[start:])
 
-    def _tokens_of(self, known: Mapping[str, Tokens], text: str, words: Sequence[str]) -> Tokens:
+    def _tokenize_from_cache(
+        self, word_cache: Mapping[str, PackedTokenIds], text: str, words: Sequence[str]
+    ) -> PackedTokenIds:
         if not text:
             return b""
         try:
-            return b"".join(map(known.__getitem__, words))
+            return b"".join(map(word_cache.__getitem__, words))
         except KeyError:
-            return _packed(self._encode(text))
+            return _pack_token_ids(self._encode(text))
 
-    def _sum(self, tokens: Tokens) -> Vectors:
+    def _sum_token_vectors(self, tokens: PackedTokenIds) -> Vectors:
         total: Vectors
         if len(tokens) == TOKEN_BYTES:  # as most words of a query
             total = self._matrix[int.from_bytes(tokens, sys.byteorder)]
@@ -241,22 +258,22 @@ class BuiltinEmbedder:
         return total
 
 
-def _packed(token_ids: Iterable[int]) -> Tokens:
+def _pack_token_ids(token_ids: Iterable[int]) -> PackedTokenIds:
     return array("H", token_ids).tobytes()
 
 
-def _words(text: str) -> Sequence[str]:
+def _split_words(text: str) -> Sequence[str]:
     """Split a text at its spaces. Of several spaces in a row all but the first belong to the word after them."""
     return _between_words.split(text) if "  " in text or text[:1] == " " else text.split(" ")
 
 
-def read_matrix(path: Path, rows: int = TOKEN_COUNT) -> Vectors:
+def read_token_matrix(path: Path, rows: int = TOKEN_COUNT) -> Vectors:
     """Return the token vectors in a safetensors file.
 
     Raises:
         ConfigError: The file cannot be read, or holds something else.
     """
     try:
-        return Tensors(path).find("embedding.weight", rows, DIMENSION).all()
+        return SafetensorsFile(path).get_tensor("embedding.weight", rows, DIMENSION).to_array()
     except ConfigError as error:
         raise ConfigError(f"cannot read the built-in embedder's vectors: {error}") from error

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
-Sized = TypeVar("Sized")
+T = TypeVar("T")
 
 
 class TextSpan(NamedTuple):
@@ -21,7 +21,7 @@ _sentence_end = re.compile(r"(?:[.!?…]['\")\]]*\s+|[。！？]+\s*|\n+)")  # n
 _white_space = re.compile(r"\s+")
 
 
-def split(text: str, bytes_max: int) -> list[TextSpan]:
+def split_text(text: str, bytes_max: int) -> list[TextSpan]:
     """Return the spans of `text`, none above `bytes_max` bytes in UTF-8, that cover it without gaps or overlaps.
 
     A span ends after a sentence where one ends in its second half, else after white space there, else anywhere but
@@ -31,29 +31,29 @@ def split(text: str, bytes_max: int) -> list[TextSpan]:
     spans: list[TextSpan] = []
     start = 0
     while start < len(text):
-        end = _reach(text, start, bytes_max)
+        end = _max_span_end(text, start, bytes_max)
         if end < len(text):
-            end = _border(text, start, end)
+            end = _find_break_point(text, start, end)
         spans.append(TextSpan(start, end))
         start = end
     return spans
 
 
-def group(items: Sequence[Sized], sizes: Sequence[int], *, items_max: int, size_max: int) -> Iterator[list[Sized]]:
+def group_by_size(items: Sequence[T], sizes: Sequence[int], *, items_max: int, size_max: int) -> Iterator[list[T]]:
     """Yield `items` in order, in groups within both limits; one that is over the size alone is a group of its own."""
-    waiting: list[Sized] = []
-    waiting_size = 0
+    batch: list[T] = []
+    batch_size = 0
     for item, size in zip(items, sizes, strict=True):
-        if waiting and (len(waiting) == items_max or waiting_size + size > size_max):
-            yield waiting
-            waiting, waiting_size = [], 0
-        waiting.append(item)
-        waiting_size += size
-    if waiting:
-        yield waiting
+        if batch and (len(batch) == items_max or batch_size + size > size_max):
+            yield batch
+            batch, batch_size = [], 0
+        batch.append(item)
+        batch_size += size
+    if batch:
+        yield batch
 
 
-def _reach(text: str, start: int, bytes_max: int) -> int:
+def _max_span_end(text: str, start: int, bytes_max: int) -> int:
     """Return the end of the longest span from `start` that has `bytes_max` bytes at most."""
     window = text[start : start + bytes_max]
     if len(window.encode()) <= bytes_max:
@@ -61,11 +61,11 @@ def _reach(text: str, start: int, bytes_max: int) -> int:
     return start + len(window.encode()[:bytes_max].decode(errors="ignore"))
 
 
-def _border(text: str, start: int, end: int) -> int:
+def _find_break_point(text: str, start: int, end: int) -> int:
     """Return the best place to end a span in the second half of [start, end)."""
     middle = start + (end - start + 1) // 2
     for pattern in (_sentence_end, _white_space):
-        border = max((found.end() for found in pattern.finditer(text, middle, end)), default=None)
-        if border is not None:
-            return border
+        break_point = max((match.end() for match in pattern.finditer(text, middle, end)), default=None)
+        if break_point is not None:
+            return break_point
     return end

@@ -17,11 +17,11 @@ Matrix = NDArray[np.float32]
 """One row a text, L2-normalized; a text without a vector, such as an empty one, has a row of zeros."""
 
 
-PROBE: Final = "Is anybody there?"
+PROBE_TEXT: Final = "Is anybody there?"
 """Sent to test the embedder: if it embeds this, the text that it failed on is the cause."""
 
 
-def normalized(vector: NDArray[np.float32]) -> NDArray[np.float32]:
+def l2_normalize(vector: NDArray[np.float32]) -> NDArray[np.float32]:
     """Return a vector L2-normalized; zeros stay zeros."""
     norm = math.sqrt(float(vector @ vector))
     return vector / np.float32(norm) if norm > 0 else vector
@@ -84,8 +84,8 @@ class EmbedderError(UnavailableError):
         permanent: bool,
         retry_after_s: float | None = None,
         kind: FailureKind = "failed",
-        may_be_size: bool = False,
-        is_general: bool = False,
+        may_be_too_large: bool = False,
+        is_outage: bool = False,
     ) -> None:
         super().__init__(detail)
         self.kind: FailureKind = kind
@@ -94,7 +94,7 @@ class EmbedderError(UnavailableError):
         """The same request will fail again: the text, the key, the model or the width is wrong."""
         self.retry_after_s = retry_after_s
         """The pause that the server asks for."""
-        self.may_be_size = may_be_size
+        self.may_be_too_large = may_be_too_large
         """A smaller request, or one without optional fields, may succeed."""
-        self.is_general = is_general
+        self.is_outage = is_outage
         """The same server has just failed on a short plain text, too: the text is not the cause."""

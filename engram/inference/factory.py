@@ -12,21 +12,21 @@ from engram.inference import builtin
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import FailureKind
 from engram.inference.pretrained import cross_encoder
-from engram.inference.pretrained.cross_encoder import pair_model
+from engram.inference.pretrained.cross_encoder import get_cross_encoder
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.pretrained.reranker import PretrainedReranker
 from engram.inference.pretrained.sentence_model import (
+    HASHED_NAME_PATTERN,
     MINILM,
     MINILM_DIMENSION,
     MINILM_NAME,
     MULTILINGUAL,
     MULTILINGUAL_NAME,
-    NAME,
     SentenceModel,
-    sentence_model,
+    get_sentence_model,
 )
 from engram.inference.remote.embedder import TRIES_MAX, OpenAIEmbedder
-from engram.inference.remote.prefixes import Prefixed, prefixed, put_before
+from engram.inference.remote.prefixes import PrefixedModel, add_prefix, parse_prefixed_model
 from engram.util.clock import Clock
 
 EmbedderKind = Literal["builtin", "minilm", "multilingual", "openai"]
@@ -34,10 +34,10 @@ EmbedderKind = Literal["builtin", "minilm", "multilingual", "openai"]
 AnyEmbedder = BuiltinEmbedder | PretrainedEmbedder | OpenAIEmbedder
 """Those that a setting can name."""
 
-FIXED_WIDTH: Final = "text-embedding-ada-002"
+FIXED_DIMENSION_MODEL: Final = "text-embedding-ada-002"
 """The model that does not accept a dimension parameter."""
 
-OWN: Final[Mapping[str, tuple[str, int]]] = {
+IN_PROCESS_MODELS: Final[Mapping[str, tuple[str, int]]] = {
     "builtin": (builtin.MODEL, builtin.DIMENSION),
     "minilm": (MINILM_NAME, MINILM_DIMENSION),
     "multilingual": (MULTILINGUAL_NAME, MINILM_DIMENSION),
@@ -45,7 +45,7 @@ OWN: Final[Mapping[str, tuple[str, int]]] = {
 """Model and width of the embedders that run in a node, unless the settings name another pretrained model."""
 
 
-PLACES: Final[Mapping[str, str]] = {MINILM_NAME: MINILM, MULTILINGUAL_NAME: MULTILINGUAL}
+DEFAULT_MODEL_LOCATIONS: Final[Mapping[str, str]] = {MINILM_NAME: MINILM, MULTILINGUAL_NAME: MULTILINGUAL}
 """Hub locations of the pretrained models that need no setting, by the model name of their vectors."""
 
 _log = logging.getLogger(__name__)
@@ -60,7 +60,7 @@ class InferenceServer(NamedTuple):
     """Size limit of texts sent to its embedding model; None: detected by probing."""
 
     @property
-    def is_set(self) -> bool:
+    def is_configured(self) -> bool:
         """Whether the settings name one."""
         return self.base_url is not None or self.api_key is not None
 
@@ -84,7 +84,7 @@ class EmbedderRequest(NamedTuple):
     base_url: str | None = None
 
 
-class Move(NamedTuple):
+class ReembedProgress(NamedTuple):
     """Progress of the change from one embedder to another."""
 
     state: Literal["none", "running", "done"]
@@ -102,8 +102,11 @@ class Move(NamedTuple):
     """Why it pauses."""
 
 
-def chosen(
-    wanted: EmbedderRequest, server: InferenceServer, widths: Mapping[str, int], pretrained: Prefixed | None = None
+def spec_from_request(
+    request: EmbedderRequest,
+    server: InferenceServer,
+    default_dimensions: Mapping[str, int],
+    pretrained: PrefixedModel | None = None,
 ) -> EmbedderSpec:
     """Return the spec of the embedder that a request names. Models with a default dimension need none in the request.
 
@@ -111,25 +114,27 @@ def chosen(
         ConfigError: The configured pretrained model cannot be loaded.
         InvalidError: A field is missing or wrong, or does not apply to this kind of embedder.
     """
-    if wanted.kind != "openai":
+    if request.kind != "openai":
         for field in ("model", "dimension", "base_url"):
-            if getattr(wanted, field) is not None:
-                raise InvalidError(f"{field} is given, but the embedder {wanted.kind!r} has one model, in the node")
-        return _own(wanted.kind, pretrained)
-    if wanted.base_url is None and not server.is_set:
+            if getattr(request, field) is not None:
+                raise InvalidError(f"{field} is given, but the embedder {request.kind!r} has one model, in the node")
+        return _in_process_spec(request.kind, pretrained)
+    if request.base_url is None and not server.is_configured:
         raise InvalidError(
             "embedder 'openai' needs base_url here, or OPENAI_API_KEY or OPENAI_BASE_URL in the node's settings"
         )
-    if not wanted.model or wanted.model in {model for model, _ in OWN.values()}:
-        raise InvalidError(f"model is {wanted.model!r}; embedder 'openai' needs the name of a model of its server")
-    dimension = wanted.dimension if wanted.dimension is not None else widths.get(wanted.model)
+    if not request.model or request.model in {model for model, _ in IN_PROCESS_MODELS.values()}:
+        raise InvalidError(f"model is {request.model!r}; embedder 'openai' needs the name of a model of its server")
+    dimension = request.dimension if request.dimension is not None else default_dimensions.get(request.model)
     if dimension is None:
-        raise InvalidError(f"dimension must be given: the width of {wanted.model!r} is not known here")
-    _check_url(wanted.base_url)
-    return EmbedderSpec("openai", wanted.model, dimension, wanted.base_url)
+        raise InvalidError(f"dimension must be given: the width of {request.model!r} is not known here")
+    _check_base_url(request.base_url)
+    return EmbedderSpec("openai", request.model, dimension, request.base_url)
 
 
-def named(kind: EmbedderKind, model: str, dimension: int, pretrained: Prefixed | None = None) -> EmbedderSpec:
+def spec_from_settings(
+    kind: EmbedderKind, model: str, dimension: int, pretrained: PrefixedModel | None = None
+) -> EmbedderSpec:
     """Return the embedder of the settings: `model` is of a server, `pretrained` runs in the node. Dimension 0 is the model's own.
 
     Raises:
@@ -137,41 +142,41 @@ def named(kind: EmbedderKind, model: str, dimension: int, pretrained: Prefixed |
     """
     if kind == "openai":
         return EmbedderSpec(kind, model, dimension)
-    own = _own(kind, pretrained)
-    if dimension not in {0, own.dimension}:
+    spec = _in_process_spec(kind, pretrained)
+    if dimension not in {0, spec.dimension}:
         raise ConfigError(
-            f"EMBEDDING_DIMENSION is {dimension}: vectors of {pretrained.model if pretrained else kind} have {own.dimension} dimensions"
+            f"EMBEDDING_DIMENSION is {dimension}: vectors of {pretrained.model if pretrained else kind} have {spec.dimension} dimensions"
         )
-    return own
+    return spec
 
 
-def _own(kind: EmbedderKind, pretrained: Prefixed | None) -> EmbedderSpec:
+def _in_process_spec(kind: EmbedderKind, pretrained: PrefixedModel | None) -> EmbedderSpec:
     """Return an embedder that runs in the node."""
     if kind != "builtin" and pretrained is not None:
-        found = _configured(pretrained)
-        return EmbedderSpec(kind, found.name, found.dimension)
-    return EmbedderSpec(kind, *OWN[kind])
+        model = _load_configured_model(pretrained)
+        return EmbedderSpec(kind, model.name, model.dimension)
+    return EmbedderSpec(kind, *IN_PROCESS_MODELS[kind])
 
 
-def stored(model: str, dimension: int, base_url: str | None = None) -> EmbedderSpec:
+def spec_from_stored_vectors(model: str, dimension: int, base_url: str | None = None) -> EmbedderSpec:
     """Return the embedder that made vectors of a model: one in the node, else one that a server has."""
     kinds: Sequence[EmbedderKind] = ("builtin", "minilm", "multilingual")
     for kind in kinds:
-        if OWN[kind] == (model, dimension):
+        if IN_PROCESS_MODELS[kind] == (model, dimension):
             return EmbedderSpec(kind, model, dimension)
-    if NAME.fullmatch(model):
+    if HASHED_NAME_PATTERN.fullmatch(model):
         return EmbedderSpec("minilm", model, dimension)
     return EmbedderSpec("openai", model, dimension, base_url)
 
 
-def make(
-    choice: EmbedderSpec,
+def create_embedder(
+    spec: EmbedderSpec,
     server: InferenceServer,
     clock: Clock,
     *,
     tries_max: int = TRIES_MAX,
     failures: Counter[FailureKind] | None = None,
-    pretrained: Prefixed | None = None,
+    pretrained: PrefixedModel | None = None,
 ) -> AnyEmbedder:
     """Return the embedder. Key, custom headers and organization of the settings go to the server of the settings only.
 
@@ -180,21 +185,21 @@ def make(
     Raises:
         ConfigError: Its model cannot be loaded, or no server is configured.
     """
-    if choice.kind == "builtin":
+    if spec.kind == "builtin":
         return BuiltinEmbedder()
-    if choice.kind != "openai":
-        return PretrainedEmbedder(_pretrained(choice.model, pretrained))
-    elsewhere = choice.base_url is not None and choice.base_url != server.base_url
-    if not elsewhere and not server.is_set:
-        raise ConfigError(f"the model {choice.model!r} needs OPENAI_API_KEY or OPENAI_BASE_URL")
+    if spec.kind != "openai":
+        return PretrainedEmbedder(_find_pretrained_model(spec.model, pretrained))
+    is_other_server = spec.base_url is not None and spec.base_url != server.base_url
+    if not is_other_server and not server.is_configured:
+        raise ConfigError(f"the model {spec.model!r} needs OPENAI_API_KEY or OPENAI_BASE_URL")
     return OpenAIEmbedder(
-        model=choice.model,
-        dimension=choice.dimension,
-        sends_dimension=prefixed(choice.model).model != FIXED_WIDTH,
-        base_url=choice.base_url if elsewhere else server.base_url,
-        api_key=None if elsewhere else server.api_key,
-        is_foreign=elsewhere,
-        chunk_bytes_max=None if elsewhere else server.chunk_bytes_max,
+        model=spec.model,
+        dimension=spec.dimension,
+        sends_dimension=parse_prefixed_model(spec.model).model != FIXED_DIMENSION_MODEL,
+        base_url=spec.base_url if is_other_server else server.base_url,
+        api_key=None if is_other_server else server.api_key,
+        is_foreign=is_other_server,
+        chunk_bytes_max=None if is_other_server else server.chunk_bytes_max,
         failures=failures,
         clock=clock,
         rng=random.SystemRandom(),
@@ -202,58 +207,62 @@ def make(
     )
 
 
-def names_of(pretrained: Prefixed) -> set[str]:
+def list_vector_model_names(pretrained: PrefixedModel) -> set[str]:
     """Return the names of the vectors that the pretrained model of the settings can make: with its prefixes, or with default ones.
 
     Raises:
         ConfigError: It cannot be loaded.
     """
-    return {variant.name for variant in _configured(pretrained).variants()}
+    return {variant.name for variant in _load_configured_model(pretrained).prefix_variants()}
 
 
-def _configured(pretrained: Prefixed) -> SentenceModel:
+def _load_configured_model(pretrained: PrefixedModel) -> SentenceModel:
     """Return a pretrained model. If the settings have a prefix, theirs replace both of its own."""
-    model = sentence_model(pretrained.model)
-    if not pretrained.query and not pretrained.text:
+    model = get_sentence_model(pretrained.model)
+    if not pretrained.query_prefix and not pretrained.text_prefix:
         return model
-    return model.with_prefixes((put_before(pretrained.query, ""), put_before(pretrained.text, "")))
+    return model.with_prefixes((add_prefix(pretrained.query_prefix, ""), add_prefix(pretrained.text_prefix, "")))
 
 
-def _pretrained(name: str, pretrained: Prefixed | None) -> SentenceModel:
-    """Return the model whose vectors are called `name`: that of the settings, or one of `PLACES`."""
-    for each in ([] if pretrained is None else [pretrained]) + ([Prefixed(PLACES[name])] if name in PLACES else []):
-        for model in _configured(each).variants():
+def _find_pretrained_model(name: str, pretrained: PrefixedModel | None) -> SentenceModel:
+    """Return the model whose vectors are called `name`: that of the settings, or one of `DEFAULT_MODEL_LOCATIONS`."""
+    for candidate in ([] if pretrained is None else [pretrained]) + (
+        [PrefixedModel(DEFAULT_MODEL_LOCATIONS[name])] if name in DEFAULT_MODEL_LOCATIONS else []
+    ):
+        for model in _load_configured_model(candidate).prefix_variants():
             if model.name == name:
-                details = {"from": each.model, "called": name, "dimension": model.dimension}
+                details = {"from": candidate.model, "called": name, "dimension": model.dimension}
                 prefixes = {"query_prefix": model.prefixes[0], "text_prefix": model.prefixes[1]}
                 _log.info("pretrained model", extra=details | prefixes)
                 return model
-    told = "which is not set" if pretrained is None else f"which names another one: {pretrained.name}"
-    raise ConfigError(f"vectors of {name} need the pretrained model that made them, in ENGRAM_EMBEDDER_MODEL, {told}")
+    reason = "which is not set" if pretrained is None else f"which names another one: {pretrained.name}"
+    raise ConfigError(f"vectors of {name} need the pretrained model that made them, in ENGRAM_EMBEDDER_MODEL, {reason}")
 
 
-def reranker_of(place: str | None) -> PretrainedReranker | None:
+def create_reranker(location: str | None) -> PretrainedReranker | None:
     """Return the reranker that the settings name: `minilm`, or the name or folder of another model; None: none.
 
     Raises:
         ConfigError: It cannot be loaded.
     """
     return (
-        None if place is None else PretrainedReranker(pair_model(cross_encoder.MINILM if place == "minilm" else place))
+        None
+        if location is None
+        else PretrainedReranker(get_cross_encoder(cross_encoder.MINILM if location == "minilm" else location))
     )
 
 
-def _check_url(base_url: str | None) -> None:
+def _check_base_url(base_url: str | None) -> None:
     """Raise InvalidError if a URL is invalid or contains secrets: it is stored in a file, and shown to clients."""
     if base_url is None:
         return
     try:
         parts = urlsplit(base_url)
-        sound = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
+        is_valid = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        sound = False
+        is_valid = False
         parts = urlsplit("")
-    if not sound:
+    if not is_valid:
         raise InvalidError("base_url must be an address that starts with http:// or https://")
     if parts.username is not None or parts.password is not None or parts.query or parts.fragment:
         raise InvalidError("base_url has a user name, a password or a query in it: secrets belong in the settings")

@@ -25,15 +25,17 @@ from engram.inference.clitics import dictionary_forms
 FILE: Final = Path(__file__).with_name("lexicon.npy")
 ENGLISH_FILE: Final = Path(__file__).with_name("lexicon_english.txt")
 
-SHARES: Final = (1.0, 0.7, 0.6, 0.5, 0.45)
+MEANING_WEIGHTS: Final = (1.0, 0.7, 0.6, 0.5, 0.45)
 """Weights of a word's meanings, nearest first. Several meanings find more than one does: the nearest is often not quite right."""
-MEANINGS: Final = len(SHARES)
+MEANINGS_PER_WORD: Final = len(MEANING_WEIGHTS)
 
-ENTRY: Final = np.dtype([("key", "<u4"), ("meanings", "<u2", MEANINGS), ("weight", "u1"), ("leaning", "i1")])
-"""A row of the file. `meanings` are lines of the English one. `leaning` is 1 for a word that is much commoner in another language than in
+ENTRY_DTYPE: Final = np.dtype(
+    [("key", "<u4"), ("meanings", "<u2", MEANINGS_PER_WORD), ("weight", "u1"), ("leaning", "i1")]
+)
+"""A row of the file. `meanings` are lines of the English one. `foreign_language_score` is 1 for a word that is much commoner in another language than in
 English, -1 for one that is commoner in English, else 0."""
 
-TELLING_CHARACTERS: Final = 256
+DETECTION_CHARACTERS: Final = 256
 """The beginning of a text that tells whether it is English."""
 
 _ONLY_ENGLISH: Final = (
@@ -60,7 +62,7 @@ UNSPACED_LETTERS_MAX: Final = 4
 KANA_END: Final = "\u3100"
 
 CACHED_WORDS_MAX: Final = 8_192
-CACHED_LEANINGS_MAX: Final = 32_768
+CACHED_SCORES_MAX: Final = 32_768
 """Words of which the meanings are cached, and words of which the leaning is, some 100 bytes each."""
 
 _UNSPACED: Final = "\u3005\u3041-\u30fa\u30fc\u3400-\u4dbf\u4e00-\u9fff\uac00-\ud7a3"
@@ -70,11 +72,11 @@ _unspaced = re.compile(f"[{_UNSPACED}]")
 # To Python the vowel signs of India's scripts are no letters.
 _run = re.compile(rf"[{_UNSPACED}]+|(?:[^\W\d_{_UNSPACED}]|[\u0900-\u0963\u0971-\u0dff])+")
 _ascii_run = re.compile("[a-z]+")
-_optional = re.compile("[\u0307\u0591-\u05bd\u05bf-\u05c7\u0640\u064b-\u0652\u200c]")
+_optional_signs = re.compile("[\u0307\u0591-\u05bd\u05bf-\u05c7\u0640\u064b-\u0652\u200c]")
 """Signs that are mostly left out: the vowels of Hebrew and Arabic, and the dot that is left of a Turkish capital I."""
 
 
-class Word(NamedTuple):
+class LexiconWord(NamedTuple):
     """A word of the lexicon."""
 
     text: str
@@ -83,17 +85,17 @@ class Word(NamedTuple):
     """Up to 1; low for the commonest words."""
 
 
-def plain(text: str) -> str:
+def normalize_spelling(text: str) -> str:
     """Return a text in the lexicon's spelling: NFKC, case-folded, without optional signs."""
-    return _optional.sub("", unicodedata.normalize("NFKC", text).casefold())
+    return _optional_signs.sub("", unicodedata.normalize("NFKC", text).casefold())
 
 
-def runs(text: str) -> list[str]:
+def find_letter_runs(text: str) -> list[str]:
     """Return the runs of letters in a text, as the lexicon writes them: words, or several in a script without spaces."""
-    return _ascii_run.findall(text.lower()) if text.isascii() else _run.findall(plain(text))
+    return _ascii_run.findall(text.lower()) if text.isascii() else _run.findall(normalize_spelling(text))
 
 
-class _Leanings(dict[str, int]):
+class _ForeignScoreCache(dict[str, int]):
     """Cache of the foreign-language scores of words. It is cleared when full, which is cheaper than an LRU."""
 
     def __init__(self, look_up: Callable[[str], int]) -> None:
@@ -101,12 +103,12 @@ class _Leanings(dict[str, int]):
         self._look_up = look_up
 
     def __missing__(self, piece: str) -> int:
-        leaning = self._look_up(piece)
-        if len(self) >= CACHED_LEANINGS_MAX:
+        score = self._look_up(piece)
+        if len(self) >= CACHED_SCORES_MAX:
             self.clear()
         if len(piece) <= WORD_LETTERS_MAX:  # else it may be a whole text without spaces
-            self[piece] = leaning
-        return leaning
+            self[piece] = score
+        return score
 
 
 class Lexicon:
@@ -119,101 +121,101 @@ class Lexicon:
             ConfigError: A file is missing, or holds something else.
         """
         try:
-            self._entries = np.asarray(np.load(FILE, mmap_mode="r").view(ENTRY))
+            self._entries = np.asarray(np.load(FILE, mmap_mode="r").view(ENTRY_DTYPE))
             self._english = ENGLISH_FILE.read_text("ascii").split()
         except (OSError, ValueError, EOFError) as error:
             raise ConfigError(f"cannot read the built-in embedder's lexicon in {FILE.name}: {error}") from error
         self._keys = self._entries["key"].astype(np.uint32).data
-        self._leanings = self._entries["leaning"].copy().data
-        self._of_word = lru_cache(CACHED_WORDS_MAX)(self._parts)
-        self._leaning_of = _Leanings(self._leaning).__getitem__
+        self._foreign_scores = self._entries["leaning"].copy().data
+        self._cached_look_up_word = lru_cache(CACHED_WORDS_MAX)(self._look_up_word)
+        self._cached_foreign_score = _ForeignScoreCache(self._piece_foreign_score).__getitem__
 
-    def words(self, text: str) -> list[Word]:
+    def find_words(self, text: str) -> list[LexiconWord]:
         """Return the words of a text that the lexicon has, in their order."""
-        found: list[Word] = []
-        for run in runs(text):
+        words: list[LexiconWord] = []
+        for run in find_letter_runs(text):
             if _unspaced.match(run):
-                found += self._longest(run)
+                words += self._segment_unspaced(run)
             elif len(run) <= WORD_LETTERS_MAX:
-                found += self._of_word(run)
-        return found
+                words += self._cached_look_up_word(run)
+        return words
 
-    def leaning(self, text: str) -> int:
+    def foreign_language_score(self, text: str) -> int:
         """Return by how many words the beginning of a text looks more foreign than English; above 0 means not English."""
-        beginning = text[:TELLING_CHARACTERS]
+        beginning = text[:DETECTION_CHARACTERS]
         pieces = beginning.split()
         if beginning.isascii() and len(ONLY_ENGLISH.intersection(pieces)) >= ENGLISH_WORDS_SURE:
             return -ENGLISH_WORDS_SURE
-        leaning = sum(map(self._leaning_of, pieces))
-        return leaning if leaning * WORDS_PER_FOREIGN_MAX >= len(pieces) else min(leaning, 0)
+        score = sum(map(self._cached_foreign_score, pieces))
+        return score if score * WORDS_PER_FOREIGN_MAX >= len(pieces) else min(score, 0)
 
-    def _leaning(self, piece: str) -> int:
+    def _piece_foreign_score(self, piece: str) -> int:
         """Return the score of one space-separated piece. Compounds are not split: a rare English word often looks like two foreign ones."""
         total = 0
-        for run in runs(piece):
+        for run in find_letter_runs(piece):
             if not run.isascii() and _unspaced.match(run):
                 total += (len(run) + 1) // 2
-            elif (found := self._stem_at(run, ENDING_LETTERS_MAX - 1)) is not None:
-                total += self._leanings[found[1]]
+            elif (stem_and_row := self._find_stem_row(run, ENDING_LETTERS_MAX - 1)) is not None:
+                total += self._foreign_scores[stem_and_row[1]]
         return total
 
-    def _parts(self, word: str) -> Sequence[Word]:
+    def _look_up_word(self, word: str) -> Sequence[LexiconWord]:
         """Look up a word by its stem, else as a compound of two words (as in German and Dutch), else by the word that it ends with."""
         if forms := dictionary_forms(word):  # else only the small words of such a question would have a meaning
-            entries = (self._stem(form, 0) for form in (word, *forms))
+            entries = (self._look_up_stem(form, 0) for form in (word, *forms))
             if (entry := next(filter(None, entries), None)) is not None:
                 return (entry,)
-        if (whole := self._stem(word, ENDING_LETTERS_MAX)) is not None:
+        if (whole := self._look_up_stem(word, ENDING_LETTERS_MAX)) is not None:
             return (whole,)
         for start in range(STEM_LETTERS_MIN - 1, len(word) - STEM_LETTERS_MIN + 1):
-            last = self._stem(word[start:], ENDING_LETTERS_MAX - 1)
-            if last is not None and (first := self._stem(word[:start], 1)) is not None:
+            last = self._look_up_stem(word[start:], ENDING_LETTERS_MAX - 1)
+            if last is not None and (first := self._look_up_stem(word[:start], 1)) is not None:
                 return first, last
-        lasts = (self._stem(word[start:], 0) for start in range(STEM_LETTERS_MIN, len(word) - STEM_LETTERS_MIN))
+        lasts = (self._look_up_stem(word[start:], 0) for start in range(STEM_LETTERS_MIN, len(word) - STEM_LETTERS_MIN))
         return [last for last in lasts if last is not None][:1]
 
-    def _stem(self, word: str, ending_max: int) -> Word | None:
-        found = self._stem_at(word, ending_max)
-        return None if found is None else self._word(*found)
+    def _look_up_stem(self, word: str, ending_max: int) -> LexiconWord | None:
+        stem_and_row = self._find_stem_row(word, ending_max)
+        return None if stem_and_row is None else self._read_entry(*stem_and_row)
 
-    def _stem_at(self, word: str, ending_max: int) -> tuple[str, int] | None:
+    def _find_stem_row(self, word: str, ending_max: int) -> tuple[str, int] | None:
         """Return the longest prefix of a word that the lexicon has, and its row."""
         shortest = min(len(word), max(STEM_LETTERS_MIN, len(word) - ending_max))
         for end in range(len(word), shortest - 1, -1):
-            key = _key(word[:end])
-            place = bisect_left(self._keys, key)
-            if place < len(self._keys) and self._keys[place] == key:
-                return word[:end], place
+            key = _hash_word(word[:end])
+            row = bisect_left(self._keys, key)
+            if row < len(self._keys) and self._keys[row] == key:
+                return word[:end], row
         return None
 
-    def _longest(self, run: str) -> Iterator[Word]:
+    def _segment_unspaced(self, run: str) -> Iterator[LexiconWord]:
         """Yield the words of a text without spaces: at each place the longest one."""
         start = 0
         while start < len(run):
             end = min(len(run), start + (KANA_LETTERS_MAX if run[start] < KANA_END else UNSPACED_LETTERS_MAX))
-            while (word := self._stem(run[start:end], 0)) is None and end > start + 1:
+            while (word := self._look_up_stem(run[start:end], 0)) is None and end > start + 1:
                 end -= 1
             if word is not None:
                 yield word
             start = end
 
-    def _word(self, text: str, place: int) -> Word:
-        _, meanings, weight, _ = self._entries[place].item()
-        return Word(text, [self._english[line] for line in meanings.tolist()], weight / 255)
+    def _read_entry(self, text: str, row: int) -> LexiconWord:
+        _, meanings, weight, _ = self._entries[row].item()
+        return LexiconWord(text, [self._english[line] for line in meanings.tolist()], weight / 255)
 
 
 @cache
-def own_lexicon() -> Lexicon:
+def get_lexicon() -> Lexicon:
     """Return this process's lexicon, loading it on first use."""
     return Lexicon()
 
 
-def write(words: Sequence[str], entries: NDArray[Any], english: Sequence[str]) -> None:
+def write_lexicon(words: Sequence[str], entries: NDArray[Any], english: Sequence[str]) -> None:
     """Write the files: `entries` are those of `words`, without their keys. Of words with one hash the first is kept."""
-    entries["key"] = list(map(_key, words))
+    entries["key"] = list(map(_hash_word, words))
     np.save(FILE, entries[np.unique(entries["key"], return_index=True)[1]])
     ENGLISH_FILE.write_text("".join(f"{word}\n" for word in english), "ascii")
 
 
-def _key(word: str) -> int:
+def _hash_word(word: str) -> int:
     return crc32(word.encode())

@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from engram.inference import word_classes
-from engram.inference.chunking import split
+from engram.inference.chunking import split_text
 from engram.inference.code_fences import FENCE
 from engram.inference.summarizer import TranscriptLine
-from engram.inference.tool_steps import Kind, kinds_of
+from engram.inference.tool_steps import StepKind, classify_messages
 
 SENTENCE_BYTES_MAX = 300
 """Longer sentences are cut there: pasted text, or text without full stops."""
@@ -47,7 +47,7 @@ STEP_WEIGHT: Final = 0.12
 LINE_BYTES = 12
 """About what a speaker and a day take up."""
 
-Terms = Callable[[str], Collection[int]]
+TermExtractor = Callable[[str], Collection[int]]
 """Returns the content words of a text as numbers; all forms of a word have the same number."""
 
 _QUESTION = re.compile(r"[?？؟]['\")\]*]*\Z")  # noqa: RUF001 - the question marks of other scripts
@@ -57,19 +57,19 @@ _MONEY = re.compile(
 )
 """An amount of money: a sentence with one is mostly a commitment, and weighs more."""
 _MARKUP = re.compile(r"[#`|*>-]")
-_NO_ENDS = r"[A-Z] \d \d\d Dr Hr Mr Ms Nr Sr St Dhr Mme Mrs Sig Sra Prof"
+_ABBREVIATIONS = r"[A-Z] \d \d\d Dr Hr Mr Ms Nr Sr St Dhr Mme Mrs Sig Sra Prof"
 """A full stop after one of them ends no sentence: "Dr. Okafor", "21. März"."""
 
-_short = "".join(rf"(?<!\b{word}\.)" for word in _NO_ENDS.split())
-_SENTENCE_END = re.compile(rf"(?<=[.!?…]){_short}['\")\]*]*\s+(?=[^\s\da-z])|(?<=[。！？])")  # noqa: RUF001 - full-width marks end sentences too
+_not_abbreviation = "".join(rf"(?<!\b{word}\.)" for word in _ABBREVIATIONS.split())
+_SENTENCE_END = re.compile(rf"(?<=[.!?…]){_not_abbreviation}['\")\]*]*\s+(?=[^\s\da-z])|(?<=[。！？])")  # noqa: RUF001 - full-width marks end sentences too
 
 
 class Sentence(NamedTuple):
     """A sentence that may be chosen."""
 
-    message: int
+    message_index: int
     """Index of its message."""
-    place: int
+    position: int
     """Position among the sentences of its message."""
     text: str
     topic: frozenset[int]
@@ -90,91 +90,109 @@ class Sentence(NamedTuple):
         return (self,) if self.answer is None else (self, self.answer)
 
 
-def sentences_of(text: str) -> list[str]:
+def split_sentences(text: str) -> list[str]:
     """Return the sentences of a message in order, each on one line."""
-    found = chain.from_iterable(map(_SENTENCE_END.split, text[:MESSAGE_CHARACTERS_MAX].split("\n")))
-    return [" ".join(whole.split()) for whole in found if whole and not whole.isspace()]
+    pieces = chain.from_iterable(map(_SENTENCE_END.split, text[:MESSAGE_CHARACTERS_MAX].split("\n")))
+    return [" ".join(piece.split()) for piece in pieces if piece and not piece.isspace()]
 
 
-def read(messages: Sequence[TranscriptLine], terms: Terms) -> list[Sentence]:
+def extract_sentences(messages: Sequence[TranscriptLine], terms: TermExtractor) -> list[Sentence]:
     """Return the sentences of a conversation in order."""
-    found: list[Sentence] = []
-    kinds = kinds_of(messages)
-    texts_of = [sentences_of(said.text) for said in messages]
-    announced = [len(texts[-1]) for texts, kind in zip(texts_of, kinds, strict=True) if texts and kind == "call"]
-    finding_characters = FINDING_FACTOR * median(announced or [0])
-    for message, (said, kind, texts) in enumerate(zip(messages, kinds, texts_of, strict=True)):
-        weights = _weights(said, kind, texts, finding_characters)
-        sentences = [_sentence(message, place, said, text, weights[place], terms) for place, text in enumerate(texts)]
-        if found and sentences and _needs_question(sentences[0], found[-1], messages):
-            found[-1] = _answered(found[-1], sentences.pop(0))
-        found += sentences
-    return found
+    all_sentences: list[Sentence] = []
+    kinds = classify_messages(messages)
+    texts_per_message = [split_sentences(message.text) for message in messages]
+    announcement_lengths = [
+        len(texts[-1]) for texts, kind in zip(texts_per_message, kinds, strict=True) if texts and kind == "call"
+    ]
+    finding_characters = FINDING_FACTOR * median(announcement_lengths or [0])
+    for message_index, (message, kind, texts) in enumerate(zip(messages, kinds, texts_per_message, strict=True)):
+        weights = _position_weights(message, kind, texts, finding_characters)
+        sentences = [
+            _score_sentence(message_index, position, message, text, weights[position], terms)
+            for position, text in enumerate(texts)
+        ]
+        if all_sentences and sentences and _needs_question(sentences[0], all_sentences[-1], messages):
+            all_sentences[-1] = _merge_question_and_answer(all_sentences[-1], sentences.pop(0))
+        all_sentences += sentences
+    return all_sentences
 
 
-def _weights(said: TranscriptLine, kind: Kind, texts: Sequence[str], finding_characters: float) -> list[float | None]:
+def _position_weights(
+    message: TranscriptLine, kind: StepKind, texts: Sequence[str], finding_characters: float
+) -> list[float | None]:
     """Return the weight of each sentence of a message by where it stands; None for a step."""
     if kind == "result" or not texts:
         return [None] * len(texts)
     if kind == "talk":
-        return [_news(said, len(texts))] * len(texts)
+        return [_message_weight(message, len(texts))] * len(texts)
     # What work has brought cannot be had again by asking. Its code is in the files.
-    news = min(1.0, math.sqrt(REPORT_SENTENCES / len(texts)))
+    base_weight = min(1.0, math.sqrt(REPORT_SENTENCES / len(texts)))
     weights: list[float | None] = []
-    for place, fences in enumerate(accumulate(text.count(FENCE) for text in texts)):
+    for position, fences in enumerate(accumulate(text.count(FENCE) for text in texts)):
         if fences % 2:
             weights.append(None)
-        elif kind == "report" or len(texts[place]) >= finding_characters:
-            weights.append(news)
+        elif kind == "report" or len(texts[position]) >= finding_characters:
+            weights.append(base_weight)
         else:
-            weights.append(None if place == len(texts) - 1 else REMARK_WEIGHT * news)
+            weights.append(None if position == len(texts) - 1 else REMARK_WEIGHT * base_weight)
     return weights
 
 
-def _news(said: TranscriptLine, sentences: int) -> float:
+def _message_weight(message: TranscriptLine, sentences: int) -> float:
     """Return a message's weight: less if an assistant could say it again. The numbers here and below were tuned on conversations."""
-    if said.role == "user":
+    if message.role == "user":
         return 1.0
-    if said.role == "assistant":
+    if message.role == "assistant":
         return 0.65 if sentences < LECTURE_SENTENCES else 0.3
     return 0.25
 
 
-def _sentence(message: int, place: int, said: TranscriptLine, whole: str, news: float | None, terms: Terms) -> Sentence:
-    text = _shortened(whole)
-    told = word_classes.read(text)
-    topic = frozenset(terms(told.topic))
-    found = topic.union(crc32(number.encode()) for number in told.numbers) if told.numbers else topic
-    asks = _QUESTION.search(text) is not None
-    settles = not asks and ("duty" in told.senses or "decision" in told.senses)
+def _score_sentence(
+    message_index: int,
+    position: int,
+    message: TranscriptLine,
+    full_text: str,
+    base_weight: float | None,
+    terms: TermExtractor,
+) -> Sentence:
+    text = _truncate_sentence(full_text)
+    classified = word_classes.classify_sentence(text)
+    topic = frozenset(terms(classified.topic))
+    all_terms = topic.union(crc32(number.encode()) for number in classified.numbers) if classified.numbers else topic
+    is_question = _QUESTION.search(text) is not None
+    is_commitment = not is_question and ("duty" in classified.classes or "decision" in classified.classes)
     factors = (
-        (place == 0, 1.6),
-        (len(found) < TERMS_MIN and not settles, 0.2),
-        (asks and said.role == "assistant", 0.5),
-        ("self" in told.senses and said.role == "user", 1.6),
-        (settles, 2.3 if told.numbers and "duty" in told.senses else 1.5),
-        (told.numbers, 1.6),
-        (told.numbers and _MONEY.search(text), 1.5),
+        (position == 0, 1.6),
+        (len(all_terms) < TERMS_MIN and not is_commitment, 0.2),
+        (is_question and message.role == "assistant", 0.5),
+        ("self" in classified.classes and message.role == "user", 1.6),
+        (is_commitment, 2.3 if classified.numbers and "duty" in classified.classes else 1.5),
+        (classified.numbers, 1.6),
+        (classified.numbers and _MONEY.search(text), 1.5),
         (_has_name(text), 1.15),
         (_MARKUP.match(text), 0.5),
     )
-    weight = math.prod((factor for holds, factor in factors if holds), start=STEP_WEIGHT if news is None else news)
-    return Sentence(message, place, text, topic, found, weight, len(text.encode()) + LINE_BYTES, news is None)
-
-
-def _needs_question(sentence: Sentence, before: Sentence, messages: Sequence[TranscriptLine]) -> bool:
-    """Return whether a message's first sentence only answers the one before it."""
-    return (
-        len(sentence.terms) <= ANSWER_TERMS_MAX
-        and before.answer is None
-        and not (before.is_step or sentence.is_step)
-        and _QUESTION.search(before.text) is not None
-        and _QUESTION.search(sentence.text) is None
-        and messages[before.message].speaker != messages[sentence.message].speaker
+    weight = math.prod(
+        (factor for applies, factor in factors if applies), start=STEP_WEIGHT if base_weight is None else base_weight
+    )
+    return Sentence(
+        message_index, position, text, topic, all_terms, weight, len(text.encode()) + LINE_BYTES, base_weight is None
     )
 
 
-def _answered(question: Sentence, answer: Sentence) -> Sentence:
+def _needs_question(sentence: Sentence, previous: Sentence, messages: Sequence[TranscriptLine]) -> bool:
+    """Return whether a message's first sentence only answers the one before it."""
+    return (
+        len(sentence.terms) <= ANSWER_TERMS_MAX
+        and previous.answer is None
+        and not (previous.is_step or sentence.is_step)
+        and _QUESTION.search(previous.text) is not None
+        and _QUESTION.search(sentence.text) is None
+        and messages[previous.message_index].speaker != messages[sentence.message_index].speaker
+    )
+
+
+def _merge_question_and_answer(question: Sentence, answer: Sentence) -> Sentence:
     return question._replace(
         terms=question.terms | answer.terms,
         weight=max(question.weight, answer.weight),
@@ -188,8 +206,8 @@ def _has_name(sentence: str) -> bool:
     return any(word[0].isupper() and word[1:3].isalpha() for word in sentence.split()[1:])
 
 
-def _shortened(sentence: str) -> str:
+def _truncate_sentence(sentence: str) -> str:
     if len(sentence) * 4 <= SENTENCE_BYTES_MAX or len(sentence.encode()) <= SENTENCE_BYTES_MAX:
         return sentence
-    first = split(sentence, SENTENCE_BYTES_MAX)[0]
+    first = split_text(sentence, SENTENCE_BYTES_MAX)[0]
     return sentence[first.start : first.end].rstrip() + "…"

@@ -11,36 +11,36 @@ import tokenizers
 os.environ.setdefault("TOKENIZERS_PARALLELISM", "false")
 
 
-def encoder(definition: str, *, with_marks: bool = False) -> Callable[[str], list[int]]:
+def create_encoder(definition: str, *, add_special_tokens: bool = False) -> Callable[[str], list[int]]:
     """Return a function from a text to all of its token ids. Any thread may call it.
 
-    `definition` is the text of a `tokenizer.json`. `with_marks` adds the special tokens that it wants around a text.
+    `definition` is the text of a `tokenizer.json`. `add_special_tokens` adds the special tokens that it wants around a text.
     """
     tokenizer: Any = tokenizers.Tokenizer.from_str(definition)
-    make = _compiled if hasattr(tokenizer, "compile") else _plain
-    return make(tokenizer, with_marks=with_marks)
+    make = _create_v1_encoder if hasattr(tokenizer, "compile") else _create_legacy_encoder
+    return make(tokenizer, add_special_tokens=add_special_tokens)
 
 
-def _compiled(tokenizer: Any, *, with_marks: bool) -> Callable[[str], list[int]]:
+def _create_v1_encoder(tokenizer: Any, *, add_special_tokens: bool) -> Callable[[str], list[int]]:
     """Since 1.0."""
     vars(tokenizers)["set_max_threads"](1)
     encode = tokenizer.compile().encode
 
     def ids(text: str) -> list[int]:
-        found: list[int] = encode(text, add_special_tokens=with_marks, padding=None, truncation=None).ids
-        return found
+        token_ids: list[int] = encode(text, add_special_tokens=add_special_tokens, padding=None, truncation=None).ids
+        return token_ids
 
     return ids
 
 
-def _plain(tokenizer: Any, *, with_marks: bool) -> Callable[[str], list[int]]:
+def _create_legacy_encoder(tokenizer: Any, *, add_special_tokens: bool) -> Callable[[str], list[int]]:
     """Before 1.0."""
     tokenizer.no_padding()
     tokenizer.no_truncation()
     encode = tokenizer.encode_batch_fast  # also for one text the faster call: it leaves out the offsets
 
     def ids(text: str) -> list[int]:
-        found: list[int] = encode([text], add_special_tokens=with_marks)[0].ids
-        return found
+        token_ids: list[int] = encode([text], add_special_tokens=add_special_tokens)[0].ids
+        return token_ids
 
     return ids

@@ -19,7 +19,7 @@ class TranscriptLine(NamedTuple):
     text: str
     when_ms: int
     """Any time that a calendar holds."""
-    ahead_min: int = 0
+    utc_offset_min: int = 0
     """The speaker's offset from UTC, in minutes."""
 
     @property
@@ -31,7 +31,7 @@ class TranscriptLine(NamedTuple):
     def day(self) -> str:
         """The speaker's local date, as in 2026-05-01; the UTC date if the local one is out of range."""
         try:
-            return (_EPOCH + (self.when_ms + 60_000 * self.ahead_min) * _MILLISECOND).date().isoformat()
+            return (_EPOCH + (self.when_ms + 60_000 * self.utc_offset_min) * _MILLISECOND).date().isoformat()
         except OverflowError:
             return (_EPOCH + self.when_ms * _MILLISECOND).date().isoformat()
 
@@ -91,7 +91,7 @@ class SummarizerError(UnavailableError):
         self.kind: FailureKind = kind
 
 
-CHARACTERS_MAX = 80
+MOCK_CHARACTERS_MAX = 80
 """Of each message."""
 
 
@@ -103,7 +103,7 @@ class MockSummarizer:
     is_local = True
 
     async def summarize(self, messages: Sequence[TranscriptLine]) -> str:
-        begins = "; ".join(f"{message.role}: {message.text[:CHARACTERS_MAX]}" for message in messages)
-        return f"Summary of {len(messages)} messages: {begins}"
+        excerpts = "; ".join(f"{message.role}: {message.text[:MOCK_CHARACTERS_MAX]}" for message in messages)
+        return f"Summary of {len(messages)} messages: {excerpts}"
 
     async def close(self) -> None: ...

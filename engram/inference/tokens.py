@@ -61,20 +61,20 @@ EDGE_CHARACTERS = 128
 PUNCTUATION = r",.!?:;\u2026\u3001\u3002\uff01\uff0c\uff1a\uff1b\uff1f\u0964\u060c\u061f"
 """Marks that follow words, those of scripts without spaces among them."""
 
-_PARTING = rf"(?:(?<=\S)(?= )|(?<=[^\W_])(?=[{PUNCTUATION}]))"
+_SAFE_SPLIT = rf"(?:(?<=\S)(?= )|(?<=[^\W_])(?=[{PUNCTUATION}]))"
 """Where cl100k_base always splits a text before it looks for tokens: before a space that does not follow white space, and between a letter
 or digit and a punctuation mark. So the token counts of both sides add up."""
 
 _spaces = re.compile(rf"(?<!\s)\s{{{SPACES_MAX},}}")
-_head = re.compile(rf".+?{_PARTING}", re.DOTALL)
-_to_tail = re.compile(rf".+{_PARTING}", re.DOTALL)
+_head = re.compile(rf".+?{_SAFE_SPLIT}", re.DOTALL)
+_to_tail = re.compile(rf".+{_SAFE_SPLIT}", re.DOTALL)
 
 
-def last_part(text: str) -> str:
+def tail_after_safe_split(text: str) -> str:
     """Return the end of `text` after the last place where it is always split; all of it if none is near the end."""
     start = max(0, len(text) - EDGE_CHARACTERS)
-    parted = _to_tail.match(text[start:])
-    return text if parted is None else text[start + parted.end() :]
+    match = _to_tail.match(text[start:])
+    return text if match is None else text[start + match.end() :]
 
 
 @cache
@@ -116,8 +116,8 @@ class TokenCounter:
 
     def __init__(self, *, counted_texts_max: int = COUNTED_TEXTS_MAX) -> None:
         self._encoding = load_encoding()
-        self._counted = _Counted(counted_texts_max)
-        self._short: dict[str, int] = {}
+        self._count_table = _TokenCountTable(counted_texts_max)
+        self._short_counts: dict[str, int] = {}
         self._lines = LineCounts({}, {})
         self._endings: dict[tuple[str, str], int] = {}
 
@@ -130,63 +130,63 @@ class TokenCounter:
 
         Of a long text that was counted before, as all are that this node has written, only the ends are counted again.
         """
-        of_text, of_line = _digests(text)
-        tokens = self._counted.get(of_line)
+        text_digest, line_digest = _text_and_line_digests(text)
+        tokens = self._count_table.get(line_digest)
         if tokens is None:
-            tokens = self._count_line(text, self._counted.get(of_text))
-            self._counted.put(of_line, tokens)
+            tokens = self._count_line(text, self._count_table.get(text_digest))
+            self._count_table.put(line_digest, tokens)
         return tokens
 
-    def count_ending(self, text: str, ending: str) -> int:
+    def count_ending_delta(self, text: str, ending: str) -> int:
         """Return how many tokens such a line gains if `ending`, white space or nothing, replaces its line break."""
-        known = (text[-EDGE_CHARACTERS:], ending)
-        gained = self._endings.get(known)
-        if gained is None:
-            last = last_part(f" {text}")
+        cache_key = (text[-EDGE_CHARACTERS:], ending)
+        delta = self._endings.get(cache_key)
+        if delta is None:
+            last = tail_after_safe_split(f" {text}")
             if len(last) > EDGE_CHARACTERS:
-                return self._count_whole(last + ending) - self._count_whole(f"{last}\n")
-            gained = self._endings[known] = self._count_short(last + ending) - self._count_short(f"{last}\n")
+                return self._count_uncached(last + ending) - self._count_uncached(f"{last}\n")
+            delta = self._endings[cache_key] = self._count_short(last + ending) - self._count_short(f"{last}\n")
             if len(self._endings) > LINES_MAX:
                 self._endings = {}
-        return gained
+        return delta
 
     def count_all(self, texts: Sequence[str]) -> list[int]:
         """Return the number of tokens of each of `texts`, and remember it of the longer ones."""
-        tokens = self._count_together(texts)
+        tokens = self._count_batch(texts)
         for text, count in zip(texts, tokens, strict=True):
             if len(text) > SHORT_CHARACTERS_MAX:
-                self._counted.put(_digests(text)[0], count)
+                self._count_table.put(_text_and_line_digests(text)[0], count)
         return tokens
 
-    def lines(self) -> LineCounts:
+    def line_cache(self) -> LineCounts:
         """Return the cached costs of lines of earlier contexts; the caller adds those that it counts."""
         if len(self._lines.texts) + len(self._lines.prefixes) > LINES_MAX:
             self._lines = LineCounts({}, {})  # another thread may be looking lines up in the old ones
         return self._lines
 
-    def forget(self) -> None:
+    def clear_cached_texts(self) -> None:
         """Drop all cached texts, because one of them was deleted. Digests of texts stay."""
-        self._short, self._lines, self._endings = {}, LineCounts({}, {}), {}
+        self._short_counts, self._lines, self._endings = {}, LineCounts({}, {}), {}
 
     def _count_line(self, text: str, tokens: int | None) -> int:
         """Return the tokens of a line; `tokens` is what its text has alone, if that is known."""
-        head, last = _head.match(text[:EDGE_CHARACTERS]), last_part(text)
+        head, last = _head.match(text[:EDGE_CHARACTERS]), tail_after_safe_split(text)
         if tokens is None or head is None or len(last) > EDGE_CHARACTERS:
-            return self._count_whole(f" {text}\n")
+            return self._count_uncached(f" {text}\n")
         first = head.group()
         count = self._count_short
         return tokens + count(f" {first}") - count(first) + count(f"{last}\n") - count(last)
 
     def _count_short(self, text: str) -> int:
         """Return the cached token count of a short text, such as the beginning of a line or the end of a text."""
-        tokens = self._short.get(text)
+        tokens = self._short_counts.get(text)
         if tokens is None:
-            tokens = self._short[text] = self._count_whole(text)
-            if len(self._short) > SHORT_TEXTS_MAX:
-                self._short = {}  # another thread may be looking texts up in the old one
+            tokens = self._short_counts[text] = self._count_uncached(text)
+            if len(self._short_counts) > SHORT_TEXTS_MAX:
+                self._short_counts = {}  # another thread may be looking texts up in the old one
         return tokens
 
-    def _count_whole(self, text: str) -> int:
+    def _count_uncached(self, text: str) -> int:
         if len(text) <= SPACES_MAX:
             return len(self._encoding.encode_ordinary(text))
         cuts = [
@@ -195,26 +195,26 @@ class TokenCounter:
         parts = (text[start:end] for start, end in pairwise([0, *cuts, len(text)]))
         return sum(len(self._encoding.encode_ordinary(part)) for part in parts)
 
-    def _count_together(self, texts: Sequence[str]) -> list[int]:
+    def _count_batch(self, texts: Sequence[str]) -> list[int]:
         """Return the tokens of each of `texts`, which are encoded in one call, separated by a special token.
 
         The encoder splits a text there first. One call is faster than many: each releases the GIL, and has to wait for it if other threads
         are busy.
         """
         if len(texts) <= 1 or any(ENDOFTEXT in text or len(text) > SPACES_MAX for text in texts):
-            return list(map(self._count_whole, texts))
+            return list(map(self._count_uncached, texts))
         try:
             tokens = self._encoding.encode_to_numpy(
                 ENDOFTEXT.join(texts), allowed_special={ENDOFTEXT}, disallowed_special=()
             )
         except UnicodeEncodeError:  # a lone surrogate, which only the other way of encoding takes
-            return list(map(self._count_whole, texts))
-        places = np.flatnonzero(tokens == self._encoding.eot_token)
-        bounds = np.concatenate(([-1], places, [len(tokens)]))
+            return list(map(self._count_uncached, texts))
+        separators = np.flatnonzero(tokens == self._encoding.eot_token)
+        bounds = np.concatenate(([-1], separators, [len(tokens)]))
         return [int(count) for count in np.diff(bounds) - 1]
 
 
-class _Counted:
+class _TokenCountTable:
     """Token counts by text digest, in a hash table of fixed size in which a new entry may overwrite an old one."""
 
     def __init__(self, texts_max: int) -> None:
@@ -224,21 +224,21 @@ class _Counted:
 
     def get(self, digest: bytes) -> int | None:
         """Return the tokens that were put here with `digest`, if they still are."""
-        start = self._place(digest)
+        start = self._record_offset(digest)
         record = bytes(self._records[start : start + RECORD_BYTES])
         return int.from_bytes(record[-COUNT_BYTES:]) if record.startswith(digest[COUNT_BYTES:]) else None
 
     def put(self, digest: bytes, tokens: int) -> None:
         """Remember the tokens of a text."""
         if tokens < TOKENS_MAX:
-            start = self._place(digest)
+            start = self._record_offset(digest)
             self._records[start : start + RECORD_BYTES] = digest[COUNT_BYTES:] + tokens.to_bytes(COUNT_BYTES)
 
-    def _place(self, digest: bytes) -> int:
+    def _record_offset(self, digest: bytes) -> int:
         return int.from_bytes(digest[:COUNT_BYTES]) % self._texts_max * RECORD_BYTES
 
 
-def _digests(text: str) -> tuple[bytes, bytes]:
+def _text_and_line_digests(text: str) -> tuple[bytes, bytes]:
     """Return the digests of a text and of its line, by which their counts are cached."""
     both = hashlib.blake2b(text.encode(errors="surrogatepass"), digest_size=2 * RECORD_BYTES).digest()
     return both[:RECORD_BYTES], both[RECORD_BYTES:]

@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from engram.inference.summarizer import TranscriptLine
 
-Kind = Literal["talk", "call", "result", "report"]
+StepKind = Literal["talk", "call", "result", "report"]
 """In order: any other message; an assistant's message that a tool answers; a tool's result; an assistant's message without a call, after
 results.
 """
@@ -17,12 +17,12 @@ RESULTS_MIN: Final = 2
 """Results since the user spoke that make an answer a report. What one look-up brings can be looked up again."""
 
 
-def kinds_of(messages: Sequence[TranscriptLine]) -> list[Kind]:
+def classify_messages(messages: Sequence[TranscriptLine]) -> list[StepKind]:
     """Return the kind of each message."""
-    kinds: list[Kind] = []
+    kinds: list[StepKind] = []
     # The first messages may end work that began in the part before.
     results = RESULTS_MIN if any(message.role == "tool" for message in messages) else 0
-    for message, has_call in zip(messages, _calls(messages), strict=True):
+    for message, has_call in zip(messages, _find_tool_calls(messages), strict=True):
         if message.role == "tool":
             results += 1
             kinds.append("result")
@@ -34,7 +34,7 @@ def kinds_of(messages: Sequence[TranscriptLine]) -> list[Kind]:
     return kinds
 
 
-def _calls(messages: Sequence[TranscriptLine]) -> list[bool]:
+def _find_tool_calls(messages: Sequence[TranscriptLine]) -> list[bool]:
     """Return for each message whether a result follows it. Some formats put the call between them, as a message without text."""
     calls = []
     result_follows = False

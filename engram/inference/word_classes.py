@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
-Sense = Literal["number", "polite", "self", "duty", "decision"]
+WordClass = Literal["number", "polite", "self", "duty", "decision"]
 """Class of a word."""
 
 WORDS_MAX: Final = 20_000
@@ -40,7 +40,7 @@ en annan till också mer
 こんにちは ありがとう ありがとうございます はい いいえ よかった どういたしまして 你好 谢谢 您好 不客气 好的 再见 是的
 """
 
-_SELVES = """
+_FIRST_PERSON = """
 i i'm i've i'd i'll me my mine myself we we're we've we'll our us
 ich mich mir mein meine meinen meinem meiner wir uns unser unsere
 je j'ai j'aime moi mon ma mes nous notre nos
@@ -87,61 +87,61 @@ avtal* leverans* orsak* väljer hittat
 _WORD = re.compile(r"[a-z]*\d[a-z\d]*|[^\W\d_]+(?:'[^\W\d_]+)*")
 """In lower-case text. A code is one word, such as E24 or 8f3e1c2."""
 
-_EMPTY = frozenset({"number", "polite"})
+_NON_TOPIC_CLASSES = frozenset({"number", "polite"})
 _DIGITS = frozenset("0123456789")
-_SELF_SIGNS = frozenset("我私僕俺")
+_FIRST_PERSON_CHARACTERS = frozenset("我私僕俺")
 
 
-def _plain(word: str) -> str:
+def _strip_accents(word: str) -> str:
     """Return a word without accents."""
     return "".join(letter for letter in unicodedata.normalize("NFD", word) if not unicodedata.combining(letter))
 
 
-def _known(words: str) -> tuple[frozenset[str], tuple[str, ...]]:
+def _parse_word_list(words: str) -> tuple[frozenset[str], tuple[str, ...]]:
     """Parse a word list into exact words, and the prefixes of entries that end with a star."""
-    plain = _plain(words).split()
+    plain = _strip_accents(words).split()
     return frozenset(plain), tuple(word[:-1] for word in plain if word.endswith("*"))
 
 
-_LISTS: Sequence[tuple[Sense, tuple[frozenset[str], tuple[str, ...]]]] = (
-    ("polite", _known(_POLITE)),
-    ("self", _known(_SELVES)),
-    ("duty", _known(_DUTIES)),
-    ("decision", _known(_DECISIONS)),
+_LISTS: Sequence[tuple[WordClass, tuple[frozenset[str], tuple[str, ...]]]] = (
+    ("polite", _parse_word_list(_POLITE)),
+    ("self", _parse_word_list(_FIRST_PERSON)),
+    ("duty", _parse_word_list(_DUTIES)),
+    ("decision", _parse_word_list(_DECISIONS)),
 )
 
 
-class Wording(NamedTuple):
+class ClassifiedWords(NamedTuple):
     """The words of a sentence, by class."""
 
     topic: str
     """The content words: without numbers and politeness."""
     numbers: Sequence[str]
     """Numbers and codes."""
-    senses: Collection[Sense | None]
+    classes: Collection[WordClass | None]
 
 
-def read(sentence: str) -> Wording:
+def classify_sentence(sentence: str) -> ClassifiedWords:
     """Classify the words of a sentence."""
     words = _WORD.findall(sentence.lower().replace("’", "'"))  # noqa: RUF001 - the typographic apostrophe
-    senses = set(map(sense, words))
+    classes = set(map(classify_word, words))
     topic, numbers = words, []
-    if "number" in senses:
-        numbers = [word for word in words if sense(word) == "number"]
-    if numbers or "polite" in senses:
-        topic = [word for word in words if sense(word) not in _EMPTY]
-    if not _SELF_SIGNS.isdisjoint(sentence):
-        senses.add("self")
-    return Wording(" ".join(topic), numbers, senses)
+    if "number" in classes:
+        numbers = [word for word in words if classify_word(word) == "number"]
+    if numbers or "polite" in classes:
+        topic = [word for word in words if classify_word(word) not in _NON_TOPIC_CLASSES]
+    if not _FIRST_PERSON_CHARACTERS.isdisjoint(sentence):
+        classes.add("self")
+    return ClassifiedWords(" ".join(topic), numbers, classes)
 
 
 @lru_cache(WORDS_MAX)
-def sense(word: str) -> Sense | None:
+def classify_word(word: str) -> WordClass | None:
     """Return the class of a lower-case word."""
     if word.isdecimal() or not _DIGITS.isdisjoint(word):
         return "number"
-    plain = _plain(word)
-    for told, (whole, beginnings) in _LISTS:
-        if plain in whole or plain.startswith(beginnings):
-            return told
+    plain = _strip_accents(word)
+    for word_class, (exact_words, prefixes) in _LISTS:
+        if plain in exact_words or plain.startswith(prefixes):
+            return word_class
     return None

@@ -5,7 +5,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
-from engram.knowledge.normalization import USER, name_key, relation_key
+from engram.knowledge.normalization import USER_NAME, normalize_name, normalize_relation
 from engram.knowledge.statements import ValidityPeriod
 
 HOPS_MAX: Final = 6
@@ -15,7 +15,7 @@ EntityType = Literal["Person", "Organization", "Place", "Other"]
 Direction = Literal["Outgoing", "Incoming"]
 
 _PERSONS: Final = ("Person", "Person")
-_TYPES: Final[Mapping[str, tuple[EntityType, EntityType]]] = {
+_ENTITY_TYPES_BY_RELATION: Final[Mapping[str, tuple[EntityType, EntityType]]] = {
     "lives in": ("Person", "Place"),
     "works at": ("Person", "Organization"),
     **dict.fromkeys(("works as", "likes"), ("Person", "Other")),
@@ -32,91 +32,99 @@ class Entity(NamedTuple):
     type: EntityType
 
 
-class Step(NamedTuple):
+class GraphEdge(NamedTuple):
     """A statement as seen from one of its ends."""
 
-    held: ValidityPeriod
+    period: ValidityPeriod
     direction: Direction
 
     @property
-    def end(self) -> str:
+    def neighbour(self) -> str:
         """The name at its other end."""
-        return self.held.object if self.direction == "Outgoing" else name_of(self.held.subject)
+        return self.period.object if self.direction == "Outgoing" else subject_display_name(self.period.subject)
 
 
-def name_of(subject: str) -> str:
+def subject_display_name(subject: str) -> str:
     """Return the name of a subject: the user has none in statements."""
-    return subject or USER
+    return subject or USER_NAME
 
 
-def entities(held: Iterable[ValidityPeriod]) -> list[Entity]:
+def list_entities(periods: Iterable[ValidityPeriod]) -> list[Entity]:
     """Return the entities in order of appearance, each in its first spelling. Of several types, the latest wins."""
-    found: dict[str, Entity] = {}
-    for each in held:
-        of_subject, of_object = _TYPES.get(relation_key(each.relation), ("Other", "Other"))
-        subject = Entity(each.subject, of_subject) if each.subject else Entity(USER, "Person")
-        for entity in (subject, Entity(each.object, of_object)):
-            there = found.setdefault(name_key(entity.name), entity)
+    entities_by_key: dict[str, Entity] = {}
+    for period in periods:
+        subject_type, object_type = _ENTITY_TYPES_BY_RELATION.get(
+            normalize_relation(period.relation), ("Other", "Other")
+        )
+        subject = Entity(period.subject, subject_type) if period.subject else Entity(USER_NAME, "Person")
+        for entity in (subject, Entity(period.object, object_type)):
+            existing = entities_by_key.setdefault(normalize_name(entity.name), entity)
             if entity.type != "Other":
-                found[name_key(entity.name)] = Entity(there.name, entity.type)
-    return list(found.values())
+                entities_by_key[normalize_name(entity.name)] = Entity(existing.name, entity.type)
+    return list(entities_by_key.values())
 
 
-def related(held: Sequence[ValidityPeriod], name: str) -> list[Step]:
+def find_edges(periods: Sequence[ValidityPeriod], name: str) -> list[GraphEdge]:
     """Return the outgoing edges of a name, then the incoming ones, each in the given order."""
-    key = name_key(name)
-    outgoing = [Step(each, "Outgoing") for each in held if name_key(name_of(each.subject)) == key]
-    return [*outgoing, *(Step(each, "Incoming") for each in held if name_key(each.object) == key)]
+    key = normalize_name(name)
+    outgoing = [
+        GraphEdge(period, "Outgoing")
+        for period in periods
+        if normalize_name(subject_display_name(period.subject)) == key
+    ]
+    return [*outgoing, *(GraphEdge(period, "Incoming") for period in periods if normalize_name(period.object) == key)]
 
 
-def path(
-    held: Sequence[ValidityPeriod], start: str, end: str, *, is_directed: bool = True
+def find_shortest_path(
+    periods: Sequence[ValidityPeriod], start: str, end: str, *, is_directed: bool = True
 ) -> list[ValidityPeriod] | None:
     """Return the shortest path from one name to another, the earliest of equal length; None if there is none.
 
     `is_directed`: follow edges only from subject to object. The path from a name to itself is empty.
     """
-    steps = _steps(held, is_directed=is_directed)
-    first, last = name_key(start), name_key(end)
-    if first not in steps or last not in steps:
+    adjacency = _build_adjacency(periods, is_directed=is_directed)
+    first, last = normalize_name(start), normalize_name(end)
+    if first not in adjacency or last not in adjacency:
         return None
-    ways: dict[str, list[ValidityPeriod]] = {first: []}
-    waiting = deque([first])
-    while waiting and last not in ways:
-        here = waiting.popleft()
-        for there, each in steps[here] if len(ways[here]) < HOPS_MAX else ():
-            if there not in ways:
-                ways[there] = [*ways[here], each]
-                waiting.append(there)
-    return ways.get(last)
+    paths: dict[str, list[ValidityPeriod]] = {first: []}
+    queue = deque([first])
+    while queue and last not in paths:
+        node = queue.popleft()
+        for neighbour, period in adjacency[node] if len(paths[node]) < HOPS_MAX else ():
+            if neighbour not in paths:
+                paths[neighbour] = [*paths[node], period]
+                queue.append(neighbour)
+    return paths.get(last)
 
 
-def _steps(held: Iterable[ValidityPeriod], *, is_directed: bool) -> Mapping[str, Sequence[tuple[str, ValidityPeriod]]]:
+def _build_adjacency(
+    periods: Iterable[ValidityPeriod], *, is_directed: bool
+) -> Mapping[str, Sequence[tuple[str, ValidityPeriod]]]:
     """Return the neighbours of each name, each with the period that connects them."""
-    steps: defaultdict[str, list[tuple[str, ValidityPeriod]]] = defaultdict(list)
-    for each in held:
-        subject, thing = name_key(name_of(each.subject)), name_key(each.object)
-        steps[subject].append((thing, each))
-        steps[thing] += () if is_directed else [(subject, each)]
-    return dict(steps)
+    adjacency: defaultdict[str, list[tuple[str, ValidityPeriod]]] = defaultdict(list)
+    for period in periods:
+        subject, object_key = normalize_name(subject_display_name(period.subject)), normalize_name(period.object)
+        adjacency[subject].append((object_key, period))
+        adjacency[object_key] += () if is_directed else [(subject, period)]
+    return dict(adjacency)
 
 
-def dot(held: Sequence[ValidityPeriod]) -> str:
+def to_dot(periods: Sequence[ValidityPeriod]) -> str:
     """Return the graph in the language of Graphviz."""
-    return "\n".join(["digraph knowledge {", *_lines(held), "}"])
+    return "\n".join(["digraph knowledge {", *_format_dot_lines(periods), "}"])
 
 
-def _lines(held: Sequence[ValidityPeriod]) -> Iterator[str]:
+def _format_dot_lines(periods: Sequence[ValidityPeriod]) -> Iterator[str]:
     names: dict[str, str] = {}
-    for entity in entities(held):
-        names[name_key(entity.name)] = quoted = _quoted(entity.name)
-        label = _quoted(f"{entity.name}\n({entity.type})")
+    for entity in list_entities(periods):
+        names[normalize_name(entity.name)] = quoted = _quote_for_dot(entity.name)
+        label = _quote_for_dot(f"{entity.name}\n({entity.type})")
         yield f"  {quoted} [label={label}];"
-    for each in held:
-        ends = names[name_key(name_of(each.subject))], names[name_key(each.object)]
-        yield f"  {ends[0]} -> {ends[1]} [label={_quoted(each.relation)}];"
+    for period in periods:
+        ends = names[normalize_name(subject_display_name(period.subject))], names[normalize_name(period.object)]
+        yield f"  {ends[0]} -> {ends[1]} [label={_quote_for_dot(period.relation)}];"
 
 
-def _quoted(text: str) -> str:
+def _quote_for_dot(text: str) -> str:
     """Quote a text for DOT, which escapes quotes, backslashes and line breaks as JSON does."""
     return json.dumps(text, ensure_ascii=False)

@@ -7,13 +7,13 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from engram.knowledge.normalization import name_key, relation_key
+from engram.knowledge.normalization import normalize_name, normalize_relation
 from engram.projections.primary.rows import RecordRow
 
 COLLECTION: Final = "knowledge"
 """The collection of records that statements are kept in."""
 
-By = Literal["client", "rules"]
+StatementOrigin = Literal["client", "rules"]
 """The origin of a statement: a client added it, or rules extracted it from a message."""
 
 Topic = tuple[str, str]
@@ -51,7 +51,7 @@ class SourcedStatement(NamedTuple):
     session_id: str
     """The session that it was stated in, or that its message is in."""
     message_id: str | None = None
-    by: By = "client"
+    by: StatementOrigin = "client"
     quote: str = ""
     """For an extracted statement: the words that it was extracted from."""
 
@@ -78,14 +78,14 @@ class ValidityPeriod(NamedTuple):
     @property
     def slot(self) -> int:
         """The log position of its first source, by which lists are sorted."""
-        return min(said.slot for said in self.sources)
+        return min(sourced.slot for sourced in self.sources)
 
     def holds_at(self, at_ms: int) -> bool:
         """Return whether it is true at a time."""
         return self.from_ms <= at_ms and (self.to_ms is None or at_ms < self.to_ms)
 
 
-class _Later(NamedTuple):
+class _Successor(NamedTuple):
     """The next statement that replaces others."""
 
     object_key: str
@@ -99,44 +99,46 @@ def statement_from_row(row: RecordRow, session_id: str = "") -> SourcedStatement
     """Decode the statement in a record of the session `session_id`."""
     statement = _decoder.decode(row.value)
     message_id = row.message_id or statement.message_id
-    place = statement.session_id or session_id
-    return SourcedStatement(statement, row.key, row.slot, row.log_index, row.created_at_ms, place, message_id)
+    source_session_id = statement.session_id or session_id
+    return SourcedStatement(
+        statement, row.key, row.slot, row.log_index, row.created_at_ms, source_session_id, message_id
+    )
 
 
-def topic_of(statement: Statement) -> Topic:
+def topic_key(statement: Statement) -> Topic:
     """Return the normalized subject and relation of a statement."""
-    return name_key(statement.subject), relation_key(statement.relation)
+    return normalize_name(statement.subject), normalize_relation(statement.relation)
 
 
-def by_topic(said: Iterable[SourcedStatement]) -> dict[Topic, list[SourcedStatement]]:
+def group_by_topic(statements: Iterable[SourcedStatement]) -> dict[Topic, list[SourcedStatement]]:
     """Group statements by topic, keeping their order."""
     groups: defaultdict[Topic, list[SourcedStatement]] = defaultdict(list)
-    for each in said:
-        groups[topic_of(each.statement)].append(each)
+    for each in statements:
+        groups[topic_key(each.statement)].append(each)
     return dict(groups)
 
 
-def history(said: Iterable[SourcedStatement]) -> list[ValidityPeriod]:
+def compute_validity_periods(statements: Iterable[SourcedStatement]) -> list[ValidityPeriod]:
     """Return all validity periods, in log order. A client's statement without a known duration begins at its end."""
-    held = [found for group in by_topic(said).values() for found in _history_of(group)]
-    return sorted(held, key=attrgetter("slot"))
+    periods = [period for group in group_by_topic(statements).values() for period in _compute_topic_periods(group)]
+    return sorted(periods, key=attrgetter("slot"))
 
 
-def _history_of(group: list[SourcedStatement]) -> Iterator[ValidityPeriod]:
+def _compute_topic_periods(group: list[SourcedStatement]) -> Iterator[ValidityPeriod]:
     """Yield the validity periods of statements with the same subject and relation."""
     if len(group) == 1:  # most have no history
-        [said] = group
-        yield from _joined([(said, said.statement.valid_to_ms)])
+        [sourced] = group
+        yield from _merge_into_periods([(sourced, sourced.statement.valid_to_ms)])
         return
-    group.sort(key=lambda said: (said.from_ms, said.slot))
+    group.sort(key=lambda sourced: (sourced.from_ms, sourced.slot))
     by_object: defaultdict[str, list[tuple[SourcedStatement, int | None]]] = defaultdict(list)
-    for said, to_ms in zip(group, _ends(group), strict=True):
-        by_object[name_key(said.statement.object)].append((said, to_ms))
+    for sourced, to_ms in zip(group, _compute_end_times(group), strict=True):
+        by_object[normalize_name(sourced.statement.object)].append((sourced, to_ms))
     for ended in by_object.values():
-        yield from _joined(ended)
+        yield from _merge_into_periods(ended)
 
 
-def _ends(group: Sequence[SourcedStatement]) -> list[int | None]:
+def _compute_end_times(group: Sequence[SourcedStatement]) -> list[int | None]:
     """Return when each of the statements ends, which are sorted by when they begin.
 
     That is the earliest of: its own end; the beginning of the next one that replaces it with another object; the end of a later one
@@ -144,39 +146,39 @@ def _ends(group: Sequence[SourcedStatement]) -> list[int | None]:
     """
     ends: list[int | None] = []
     ended_ms: dict[str, int] = {}
-    following: _Later | None = None
-    other: _Later | None = None
+    following: _Successor | None = None
+    other: _Successor | None = None
     """The next one that replaces others and has another object than `following`."""
-    for said in reversed(group):
-        statement, object_key = said.statement, name_key(said.statement.object)
+    for sourced in reversed(group):
+        statement, object_key = sourced.statement, normalize_name(sourced.statement.object)
         if statement.valid_to_ms is not None:
             ended_ms[object_key] = min(statement.valid_to_ms, ended_ms.get(object_key, statement.valid_to_ms))
         successor = other if following is not None and following.object_key == object_key else following
-        known = (ended_ms.get(object_key), None if successor is None else successor.from_ms)
-        ends.append(min((end for end in known if end is not None), default=None))
-        if statement.replaces and ended_ms.get(object_key) != said.from_ms:
+        candidate_ends = (ended_ms.get(object_key), None if successor is None else successor.from_ms)
+        ends.append(min((end for end in candidate_ends if end is not None), default=None))
+        if statement.replaces and ended_ms.get(object_key) != sourced.from_ms:
             if following is not None and following.object_key != object_key:
                 other = following
-            following = _Later(object_key, said.from_ms)
+            following = _Successor(object_key, sourced.from_ms)
     return ends[::-1]
 
 
-def _joined(ended: Iterable[tuple[SourcedStatement, int | None]]) -> Iterator[ValidityPeriod]:
+def _merge_into_periods(ended: Iterable[tuple[SourcedStatement, int | None]]) -> Iterator[ValidityPeriod]:
     """Merge statements with the same object, each given with its end time, into periods. Those that touch or overlap form one."""
-    held: ValidityPeriod | None = None
-    for said, to_ms in ended:
-        if held is not None and (held.to_ms is None or said.from_ms <= held.to_ms):
-            until = None if held.to_ms is None or to_ms is None else max(held.to_ms, to_ms)
-            held = held._replace(to_ms=until, sources=[*held.sources, said])
+    period: ValidityPeriod | None = None
+    for sourced, to_ms in ended:
+        if period is not None and (period.to_ms is None or sourced.from_ms <= period.to_ms):
+            until = None if period.to_ms is None or to_ms is None else max(period.to_ms, to_ms)
+            period = period._replace(to_ms=until, sources=[*period.sources, sourced])
             continue
-        if held is not None and _is_listed(held):
-            yield held
-        first = said.statement
-        held = ValidityPeriod(first.subject, first.relation, first.object, said.from_ms, to_ms, [said])
-    if held is not None and _is_listed(held):
-        yield held
+        if period is not None and _belongs_in_history(period):
+            yield period
+        first = sourced.statement
+        period = ValidityPeriod(first.subject, first.relation, first.object, sourced.from_ms, to_ms, [sourced])
+    if period is not None and _belongs_in_history(period):
+        yield period
 
 
-def _is_listed(period: ValidityPeriod) -> bool:
+def _belongs_in_history(period: ValidityPeriod) -> bool:
     """Return whether a period belongs in the history: a client must be able to read what was accepted from it."""
     return period.to_ms != period.from_ms or any(source.by == "client" for source in period.sources)

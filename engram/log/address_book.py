@@ -28,19 +28,19 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
 AddressBook = Mapping[int, Member]
 """Members by node id."""
 
-NO_BOOK: AddressBook = {}
+EMPTY_ADDRESS_BOOK: AddressBook = {}
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(dict[int, Member])
 
 
-def encode_book(book: AddressBook) -> bytes:
+def encode_address_book(address_book: AddressBook) -> bytes:
     """Encode an address book deterministically; an empty one is encoded as no bytes."""
-    return _encoder.encode(dict(sorted(book.items()))) if book else b""
+    return _encoder.encode(dict(sorted(address_book.items()))) if address_book else b""
 
 
-def decode_book(data: bytes) -> dict[int, Member]:
-    """Return the book that `encode_book` was given.
+def decode_address_book(data: bytes) -> dict[int, Member]:
+    """Return the book that `encode_address_book` was given.
 
     Raises:
         CorruptionError: `data` is not an encoded book.
@@ -53,15 +53,15 @@ def decode_book(data: bytes) -> dict[int, Member]:
         raise CorruptionError(f"undecodable address book of {len(data)} bytes: {error}") from error
 
 
-class Roster:
+class ClusterMembership:
     """The membership and its address book, updated by each change in log order."""
 
-    def __init__(self, members: ConfState, book: AddressBook = NO_BOOK) -> None:
+    def __init__(self, members: ConfState, address_book: AddressBook = EMPTY_ADDRESS_BOOK) -> None:
         self.members = members
-        self.book: dict[int, Member] = {}
-        self.returning: dict[int, Member] = {}
+        self.address_book: dict[int, Member] = {}
+        self.pending_rejoins: dict[int, Member] = {}
         """Members that were removed only to be added again with another disk. If this leader cannot add them, the next one does."""
-        self.replace(members, book)
+        self.replace(members, address_book)
 
     @property
     def ids(self) -> frozenset[int]:
@@ -75,9 +75,9 @@ class Roster:
         return frozenset({*self.members.voters, *self.members.voters_outgoing})
 
     @property
-    def snapshot_book(self) -> AddressBook:
+    def snapshot_address_book(self) -> AddressBook:
         """The address book as a snapshot carries it: including the members that are to be added again."""
-        return {**self.book, **self.returning}
+        return {**self.address_book, **self.pending_rejoins}
 
     def apply(self, change: ConfChange, members: ConfState) -> None:
         """Apply `change`, which leads to `members`: add the addresses that it carries, and forget members that left.
@@ -85,20 +85,22 @@ class Roster:
         Raises:
             CorruptionError: The addresses cannot be decoded.
         """
-        before, self.members = self.ids, members
-        said = decode_book(change.context)
-        self.book.update(said)
-        for one in change.changes:
-            self.returning.pop(one.node_id, None)
-            has_left = one.node_id in before - self.ids  # else an earlier change removed it: it stays out
-            if one.kind is ChangeKind.REMOVE and has_left and one.node_id in said:
-                self.returning[one.node_id] = said[one.node_id]
-        for node_id in self.book.keys() - self.ids:
-            del self.book[node_id]
+        previous_ids, self.members = self.ids, members
+        addresses = decode_address_book(change.context)
+        self.address_book.update(addresses)
+        for member_change in change.changes:
+            self.pending_rejoins.pop(member_change.node_id, None)
+            has_left = (
+                member_change.node_id in previous_ids - self.ids
+            )  # else an earlier change removed it: it stays out
+            if member_change.kind is ChangeKind.REMOVE and has_left and member_change.node_id in addresses:
+                self.pending_rejoins[member_change.node_id] = addresses[member_change.node_id]
+        for node_id in self.address_book.keys() - self.ids:
+            del self.address_book[node_id]
 
-    def replace(self, members: ConfState, book: AddressBook) -> None:
+    def replace(self, members: ConfState, address_book: AddressBook) -> None:
         """Load both from a snapshot; nodes in the address book that are not members go to `pending_rejoins`."""
         self.members = members
         ids = self.ids
-        self.book = {node_id: member for node_id, member in book.items() if node_id in ids}
-        self.returning = {node_id: member for node_id, member in book.items() if node_id not in ids}
+        self.address_book = {node_id: member for node_id, member in address_book.items() if node_id in ids}
+        self.pending_rejoins = {node_id: member for node_id, member in address_book.items() if node_id not in ids}

@@ -16,18 +16,18 @@ from engram.log.wire.grpc_io import StreamError
 from engram.log.wire.peer import PeerStatus
 from engram.util.clock import Clock
 
-OFF_MS = 1_000
+SKEW_THRESHOLD_MS = 1_000
 """Smaller differences are ignored; synchronized clocks differ by far less."""
 
-AGAIN_S = 30.0
+CHECK_INTERVAL_S = 30.0
 """How often a clock is checked while all agree."""
 
-SOON_S = 1.0
+SKEWED_CHECK_INTERVAL_S = 1.0
 """How often a clock that differs is checked."""
 
-ANSWER_S = 1.0
+RESPONSE_TIMEOUT_S = 1.0
 
-PATIENCE = 5
+EXTRA_ELECTION_TIMEOUTS = 5
 """Election timeouts that a node with a wrong clock waits longer. The others start an election within two."""
 
 _log = logging.getLogger(__name__)
@@ -39,89 +39,95 @@ class ClockSkewMonitor:
     A node whose clock is far off leads only if no other node can.
     """
 
-    def __init__(self, replica: Replica, exchange: TransportAdapter, clock: Clock) -> None:
+    def __init__(self, replica: Replica, adapter: TransportAdapter, clock: Clock) -> None:
         self._replica = replica
-        self._exchange = exchange
+        self._adapter = adapter
         self._clock = clock
-        self._asked: dict[int, tuple[int, float]] = {}
+        self._last_checks: dict[int, tuple[int, float]] = {}
         """Number of the stream, and time, of each member's last check."""
-        self.ahead_ms: dict[int, int] = {}
-        """How far each member's clock is ahead of this one's; negative: it is slow; 0: below OFF_MS."""
-        self.is_off = False
+        self.clock_skew_ms: dict[int, int] = {}
+        """How far each member's clock is ahead of this one's; negative: it is slow; 0: below SKEW_THRESHOLD_MS."""
+        self.is_skewed = False
         """Whether a majority of voters agree on a time that differs from this node's."""
-        self._telling: set[int] = set()
+        self._members_reporting_time: set[int] = set()
         """Members that report their time, which the first released version does not."""
-        self.folded: dict[int, StateDigest] = {}
+        self.state_digests: dict[int, StateDigest] = {}
         """Digest of the state that each member built from the log, as last reported."""
-        self.levels: dict[int, int] = {}
+        self.payload_levels: dict[int, int] = {}
         """Payload level that each member can read, for those that were asked."""
-        replica.may_have_older = True  # until all have answered
+        replica.may_have_legacy_members = True  # until all have answered
 
-    async def run(self, on_off: Callable[[], Awaitable[None]]) -> None:
-        """Compare until cancelled: after each new stream, and every AGAIN_S. `on_off` is called while this clock is off."""
+    async def run(self, on_skewed: Callable[[], Awaitable[None]]) -> None:
+        """Compare until cancelled: after each new stream, and every CHECK_INTERVAL_S. `on_skewed` is called while this clock is off."""
         while True:
             with suppress(TimeoutError):
-                async with asyncio.timeout(SOON_S):
-                    await self._exchange.has_news.wait()
-            self._exchange.has_news.clear()
-            roster = self._replica.roster
-            await self._compare(roster.ids - {self._replica.node_id})
-            self._replica.may_have_older = not roster.ids - {self._replica.node_id} <= self._telling
-            self._judge(roster.voters)
-            if self.is_off:
-                await on_off()
+                async with asyncio.timeout(SKEWED_CHECK_INTERVAL_S):
+                    await self._adapter.stream_opened.wait()
+            self._adapter.stream_opened.clear()
+            membership = self._replica.membership
+            await self._poll_due_members(membership.ids - {self._replica.node_id})
+            self._replica.may_have_legacy_members = (
+                not membership.ids - {self._replica.node_id} <= self._members_reporting_time
+            )
+            self._update_skew_state(membership.voters)
+            if self.is_skewed:
+                await on_skewed()
 
-    def _judge(self, voters: Collection[int]) -> None:
-        was_off, self.is_off = self.is_off, is_off(self.ahead_ms, voters)
-        self._replica.delay_elections(PATIENCE if self.is_off else 0)
-        if self.is_off and not was_off:
+    def _update_skew_state(self, voters: Collection[int]) -> None:
+        was_skewed, self.is_skewed = self.is_skewed, is_clock_skewed(self.clock_skew_ms, voters)
+        self._replica.delay_elections(EXTRA_ELECTION_TIMEOUTS if self.is_skewed else 0)
+        if self.is_skewed and not was_skewed:
             _log.warning(
                 "the clock of this node is skewed: it leads only if no other node can",
-                extra={"ahead_ms": self.ahead_ms},
+                extra={"ahead_ms": self.clock_skew_ms},
             )
-        elif was_off and not self.is_off:
+        elif was_skewed and not self.is_skewed:
             _log.info("the clock of this node is in sync again")
 
-    async def _compare(self, members: Collection[int]) -> None:
+    async def _poll_due_members(self, members: Collection[int]) -> None:
         """Ask the time of the members whose last check is old, or whose clock differed."""
-        peers, now_s = self._exchange.transport.status(), self._clock.monotonic_s()
+        peers, now_s = self._adapter.transport.status(), self._clock.monotonic_s()
         due: list[int] = []
         for node_id in sorted(set(members) & peers.keys()):
-            streams, at_s = self._asked.get(node_id, (0, 0.0))
-            is_new = peers[node_id].streams != streams or now_s - at_s >= AGAIN_S
-            if peers[node_id].is_connected and (is_new or self.ahead_ms.get(node_id)):
+            streams, checked_s = self._last_checks.get(node_id, (0, 0.0))
+            is_stale = peers[node_id].streams != streams or now_s - checked_s >= CHECK_INTERVAL_S
+            if peers[node_id].is_connected and (is_stale or self.clock_skew_ms.get(node_id)):
                 due.append(node_id)
-        await asyncio.gather(*(self._ask(node_id, peers[node_id]) for node_id in due))
+        await asyncio.gather(*(self._poll_member(node_id, peers[node_id]) for node_id in due))
 
-    async def _ask(self, node_id: int, peer: PeerStatus) -> None:
+    async def _poll_member(self, node_id: int, peer: PeerStatus) -> None:
         before_ms = self._clock.now_ms()
         try:
-            answer = await self._exchange.transport.introduce(node_id, peer.address, ANSWER_S)
+            introduction = await self._adapter.transport.request_introduction(node_id, peer.address, RESPONSE_TIMEOUT_S)
         except StreamError:
             return
-        if answer.node_id != node_id:
+        if introduction.node_id != node_id:
             return
-        (self._telling.add if answer.clock_ms else self._telling.discard)(node_id)
-        self.levels[node_id] = answer.level
-        self.folded[node_id] = StateDigest(answer.digest_index, answer.digest)
-        ahead_ms = difference_ms(answer.clock_ms, before_ms, self._clock.now_ms()) if answer.clock_ms else 0
-        if ahead_ms and not self.ahead_ms.get(node_id):
-            _log.warning("the clocks of two nodes differ", extra={"member_id": node_id, "ahead_ms": ahead_ms})
-        self.ahead_ms[node_id] = ahead_ms
-        self._asked[node_id] = (peer.streams, self._clock.monotonic_s())
+        (self._members_reporting_time.add if introduction.clock_ms else self._members_reporting_time.discard)(node_id)
+        self.payload_levels[node_id] = introduction.level
+        self.state_digests[node_id] = StateDigest(introduction.digest_index, introduction.digest)
+        clock_skew_ms = (
+            compute_skew_ms(introduction.clock_ms, before_ms, self._clock.now_ms()) if introduction.clock_ms else 0
+        )
+        if clock_skew_ms and not self.clock_skew_ms.get(node_id):
+            _log.warning("the clocks of two nodes differ", extra={"member_id": node_id, "ahead_ms": clock_skew_ms})
+        self.clock_skew_ms[node_id] = clock_skew_ms
+        self._last_checks[node_id] = (peer.streams, self._clock.monotonic_s())
 
 
-def difference_ms(clock_ms: int, before_ms: int, after_ms: int) -> int:
+def compute_skew_ms(clock_ms: int, before_ms: int, after_ms: int) -> int:
     """Return how far a remote `clock_ms` lies outside the local interval in which it was read; 0 if below SKEW_THRESHOLD_MS."""
     outside_ms = max(clock_ms - after_ms, 0) or min(clock_ms - before_ms, 0)
-    return outside_ms if abs(outside_ms) >= OFF_MS else 0
+    return outside_ms if abs(outside_ms) >= SKEW_THRESHOLD_MS else 0
 
 
-def is_off(ahead_ms: Mapping[int, int], voters: Collection[int]) -> bool:
+def is_clock_skewed(clock_skew_ms: Mapping[int, int], voters: Collection[int]) -> bool:
     """Return whether a majority of `voters` agree with one another on the time, and not with this node.
 
     Then one of them should lead. Of two nodes that differ, neither is known to be right.
     """
-    far = sorted(ahead_ms[node_id] for node_id in voters if ahead_ms.get(node_id, 0))
-    agreeing = max((sum(0 <= other - one < OFF_MS for other in far) for one in far), default=0)
+    skews_ms = sorted(clock_skew_ms[node_id] for node_id in voters if clock_skew_ms.get(node_id, 0))
+    agreeing = max(
+        (sum(0 <= other_ms - skew_ms < SKEW_THRESHOLD_MS for other_ms in skews_ms) for skew_ms in skews_ms), default=0
+    )
     return 2 * agreeing > len(voters)

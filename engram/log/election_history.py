@@ -11,7 +11,7 @@ from engram.util.clock import Clock
 if TYPE_CHECKING:
     from engram.observability.metrics import Metrics
 
-KEPT: Final = 20
+HISTORY_LENGTH: Final = 20
 
 _log = logging.getLogger(__name__)
 
@@ -25,25 +25,25 @@ class Election(NamedTuple):
     """When this node saw it, in ms since 1970."""
 
 
-class Elections:
+class ElectionHistory:
     """The last elections, in memory only."""
 
     def __init__(self, clock: Clock, metrics: "Metrics") -> None:
-        self.latest: deque[Election] = deque(maxlen=KEPT)
+        self.latest: deque[Election] = deque(maxlen=HISTORY_LENGTH)
         """Oldest first."""
         self._clock = clock
         self._metrics = metrics
         self._leader_id = NO_NODE
 
-    def note(self, raft: Raft, commit_index: int, *, is_alone: bool) -> None:
+    def record_leader_change(self, raft: Raft, commit_index: int, *, is_single_node: bool) -> None:
         """Record a change of the leader; the elections of a single node are not logged."""
         last_leader_id, self._leader_id = self._leader_id, raft.leader_id
         if raft.leader_id == last_leader_id:
             return
-        self._metrics.led_by(raft.leader_id)
+        self._metrics.count_leader_change(raft.leader_id)
         if raft.leader_id:
             self.latest.append(Election(raft.term, raft.leader_id, self._clock.now_ms()))
-        if is_alone:
+        if is_single_node:
             return
         extra = {"term": raft.term, "leader_id": raft.leader_id, "commit_index": commit_index}
         if raft.leader_id == raft.id:

@@ -20,7 +20,7 @@ INFLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Options:
+class ReplicaOptions:
     """Timeouts, and how often the base moves."""
 
     tick_s: float = 0.05
@@ -29,7 +29,7 @@ class Options:
     """The election timeout of each follower is random, between this and twice this."""
     snapshot_threshold: int = 1000
     """Committed entries between one base and the next."""
-    hung_s: float = 1.0
+    disk_stall_s: float = 1.0
     """A transaction that takes longer means that the disk hangs: the node must not lead."""
 
     @property
@@ -38,7 +38,7 @@ class Options:
         return self.election_ticks * self.tick_s
 
 
-def core_config(log: SqliteLog, rng: random.Random, options: Options, *, applied: int) -> RaftConfig:
+def build_raft_config(log: SqliteLog, rng: random.Random, options: ReplicaOptions, *, applied: int) -> RaftConfig:
     """Return the Raft configuration of the node that `log` belongs to."""
     return RaftConfig(
         id=log.state.node_id,

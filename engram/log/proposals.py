@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 CONTEXT_BYTES = 16
 
 
-class Position(NamedTuple):
+class LogPosition(NamedTuple):
     """A proposal counts only if the entry applied at `log_index` has this term."""
 
     log_index: int
     term: int
 
 
-class Proposals:
+class ProposalQueue:
     """Proposals that are not known to be committed yet. `flush` comes before every other call of the core."""
 
     def __init__(self, clock: Clock, metrics: "Metrics") -> None:
@@ -38,21 +38,21 @@ class Proposals:
         self._bytes = 0
         self._uncommitted: deque[tuple[int, float]] = deque()  # index, and when
 
-    def add(self, raw: RawNode, data: bytes) -> Position:
+    def add(self, raw: RawNode, data: bytes) -> LogPosition:
         """Queue `data` for the leader's log, and return its position.
 
         Raises:
             ProposalDroppedError: It cannot be appended.
         """
         raft = raw.raft
-        reason = self._refusal(raw, data)
+        reason = self._find_drop_reason(raw, data)
         if reason is not None:
             raise ProposalDroppedError(reason)
         self._payloads.append(data)
         self._bytes += len(data)
         log_index = raw.last_index + len(self._payloads)
         self._uncommitted.append((log_index, self._clock.monotonic_s()))
-        return Position(log_index, raft.term)
+        return LogPosition(log_index, raft.term)
 
     def flush(self, raw: RawNode) -> None:
         """Append the queued proposals. The core cannot refuse them: `add` checked that."""
@@ -69,14 +69,14 @@ class Proposals:
         if raw.last_index != last_index:
             raise InvariantViolation(f"entries up to {last_index} were expected, but the log ends at {raw.last_index}")
 
-    def committed(self, applied_index: int) -> None:
+    def record_commit_latency(self, applied_index: int) -> None:
         """Record the commit latency of the proposals up to `applied_index`."""
         if self._uncommitted and self._uncommitted[0][0] <= applied_index:
             now_s = self._clock.monotonic_s()
             while self._uncommitted and self._uncommitted[0][0] <= applied_index:
-                self._metrics.committed(now_s - self._uncommitted.popleft()[1])
+                self._metrics.observe_commit(now_s - self._uncommitted.popleft()[1])
 
-    def _refusal(self, raw: RawNode, data: bytes) -> DropReason | None:
+    def _find_drop_reason(self, raw: RawNode, data: bytes) -> DropReason | None:
         raft = raw.raft
         if raft.role is not Role.LEADER:
             return DropReason.NOT_LEADER if raft.leader_id != NO_NODE else DropReason.NO_LEADER
@@ -98,37 +98,39 @@ class PendingReads:
         self._prefix = prefix
         self._numbers = count(1)
         self._waiting: list[asyncio.Future[int]] = []
-        self._asked: dict[bytes, list[asyncio.Future[int]]] = {}
+        self._in_flight: dict[bytes, list[asyncio.Future[int]]] = {}
 
-    def wait(self) -> asyncio.Future[int]:
+    def add_waiter(self) -> asyncio.Future[int]:
         """Return a future of the index; the caller cancels it after its timeout."""
         waiter: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._waiting.append(waiter)
         return waiter
 
-    def ask(self, question: Callable[[bytes], None]) -> None:
+    def send_request(self, request_read_index: Callable[[bytes], None]) -> None:
         """Send one request for all waiting reads."""
         if not self._waiting:
             return
-        self._drop_given_up()
+        self._drop_abandoned_requests()
         context = self._prefix + next(self._numbers).to_bytes(8)
-        self._asked[context], self._waiting = self._waiting, []
-        question(context)
+        self._in_flight[context], self._waiting = self._waiting, []
+        request_read_index(context)
 
-    def answer(self, state: ReadState) -> None:
+    def resolve(self, state: ReadState) -> None:
         """Resolve the reads that shared the request."""
-        for waiter in self._asked.pop(state.context, ()):
+        for waiter in self._in_flight.pop(state.context, ()):
             if not waiter.done():
                 waiter.set_result(state.index)
 
-    def fail(self, error: Exception) -> None:
+    def fail_all(self, error: Exception) -> None:
         """Fail all waiting reads with `error`."""
-        for waiter in [*self._waiting, *(waiter for waiters in self._asked.values() for waiter in waiters)]:
+        for waiter in [*self._waiting, *(waiter for waiters in self._in_flight.values() for waiter in waiters)]:
             if not waiter.done():
                 waiter.set_exception(error)
         self._waiting.clear()
-        self._asked.clear()
+        self._in_flight.clear()
 
-    def _drop_given_up(self) -> None:
-        for context in [context for context, waiters in self._asked.items() if all(one.done() for one in waiters)]:
-            del self._asked[context]
+    def _drop_abandoned_requests(self) -> None:
+        for context in [
+            context for context, waiters in self._in_flight.items() if all(waiter.done() for waiter in waiters)
+        ]:
+            del self._in_flight[context]

@@ -20,7 +20,7 @@ class StateDigest(NamedTuple):
     """Equal on all healthy nodes."""
 
 
-NOTHING_FOLDED: Final = StateDigest(0, "")
+EMPTY_STATE_DIGEST: Final = StateDigest(0, "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,7 +38,7 @@ class MemberView:
     """The leader got a message from it within the last election timeout."""
     state: str | None = None
     """probe, replicate or snapshot: how the leader replicates to it."""
-    away: str = ""
+    disconnect_reason: str = ""
     """Why this node has no connection to it; empty: it has one."""
 
 
@@ -66,7 +66,7 @@ class ClusterStatus:
     """Why this node cannot take part, and what to do; empty: it can, or waits for an election."""
     elections: Sequence[Election] = ()
     """The last ones whose outcome this node has seen, oldest first."""
-    folded: Mapping[int, StateDigest] = field(default_factory=dict)
+    state_digests: Mapping[int, StateDigest] = field(default_factory=dict)
     """Digests of the other members, as last reported."""
 
 

@@ -3,18 +3,18 @@
 from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any
 
-from engram.api.handler_services import Dependency
+from engram.api.handler_services import DependencyStatus
 from engram.api.handlers import readiness
 from engram.api.http.tls import TlsAddress
 from engram.log.cluster import Cluster
 from engram.settings.config import Config
 from engram.tls.http import HttpTls
 from engram.tls.nodes import NodeTls
-from engram.tls.reload import Renewable, Renewal
+from engram.tls.reload import CertificateReloader, ReloadableCertificate
 from engram.util.clock import Clock
 
 
-def tls_of(config: Config) -> NodeTls | None:
+def load_node_tls(config: Config) -> NodeTls | None:
     """Return the TLS configuration for connections between nodes; None: they use no TLS. May block.
 
     Raises:
@@ -22,10 +22,10 @@ def tls_of(config: Config) -> NodeTls | None:
     """
     if config.node_id is None or config.raft_tls_dir is None or config.raft_tls == "off":
         return None
-    return NodeTls(config.raft_tls_dir, config.node_id, takes_plain=config.raft_tls == "both")
+    return NodeTls(config.raft_tls_dir, config.node_id, accepts_plaintext=config.raft_tls == "both")
 
 
-class Certificates:
+class NodeCertificates:
     """The certificates of one node; most nodes have none."""
 
     def __init__(self, config: Config, nodes: NodeTls | None, cluster: Cluster | None, clock: Clock) -> None:
@@ -36,33 +36,36 @@ class Certificates:
         """
         self.http: TlsAddress | None = None
         """Where HTTP is served over TLS; None: nowhere."""
-        self._all: list[Renewable[Any]] = []
+        self._certificates: list[ReloadableCertificate[Any]] = []
         if config.tls_bind is not None and config.tls_cert is not None and config.tls_key is not None:
             tls = HttpTls(config.tls_cert, config.tls_key)
             self.http = TlsAddress(config.tls_bind.host, config.tls_bind.port, tls.context)
-            self._all.append(tls.certificate)
+            self._certificates.append(tls.certificate)
         if nodes is not None:
-            self._all.append(nodes.certificate)
-        self._takes_plain = nodes is not None and nodes.takes_plain
+            self._certificates.append(nodes.certificate)
+        self._accepts_plaintext = nodes is not None and nodes.accepts_plaintext
         self._cluster = cluster
-        self._renewal = Renewal(self._all, clock)
+        self._reloader = CertificateReloader(self._certificates, clock)
 
-    def work(self) -> Sequence[Coroutine[Any, Any, None]]:
+    def background_tasks(self) -> Sequence[Coroutine[Any, Any, None]]:
         """Return the background tasks, which run as long as the node."""
-        return [self._renewal.run()] if self._all else []
+        return [self._reloader.run()] if self._certificates else []
 
-    def look_now(self) -> None:
+    def request_reload(self) -> None:
         """Check all certificate files for changes now, in the background."""
-        self._renewal.look_now()
+        self._reloader.request_reload()
 
-    def left_s(self) -> Mapping[str, float]:
+    def seconds_until_expiry(self) -> Mapping[str, float]:
         """Return for how many seconds each certificate is still valid, by listener."""
-        return self._renewal.left_s()
+        return self._reloader.seconds_until_expiry()
 
-    def dependencies(self) -> Sequence[Dependency]:
+    def dependencies(self) -> Sequence[DependencyStatus]:
         """Return the state of the certificates for GET /ready."""
-        left_s = self.left_s()
-        said = [readiness.certificate(each.listener, left_s[each.listener], each.trouble) for each in self._all]
-        if self._takes_plain and self._cluster is not None:
-            said.append(readiness.plain_text(self._cluster.plain_peers))
-        return said
+        left_s = self.seconds_until_expiry()
+        dependencies = [
+            readiness.certificate_status(certificate.listener, left_s[certificate.listener], certificate.reload_error)
+            for certificate in self._certificates
+        ]
+        if self._accepts_plaintext and self._cluster is not None:
+            dependencies.append(readiness.raft_plain_text_status(self._cluster.plaintext_peers))
+        return dependencies

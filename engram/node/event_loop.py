@@ -19,7 +19,7 @@ async def watch_loop_lag(metrics: Metrics, clock: Clock) -> None:
         metrics.event_loop_lag_seconds.observe(max(0.0, clock.monotonic_s() - due_s))
 
 
-CLOSED: Final = "the handler is closed"
+HANDLER_CLOSED_MESSAGE: Final = "the handler is closed"
 """uvloop's error message for a connection that it has closed; `is_closing` does not show that."""
 
 _log = logging.getLogger(__name__)
@@ -32,7 +32,7 @@ def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> 
     traceback. No data is lost, and it happens at many ends of a connection to Redis.
     """
     error = context.get("exception")
-    if isinstance(error, RuntimeError) and CLOSED in str(error) and "SSL" in context.get("message", ""):
+    if isinstance(error, RuntimeError) and HANDLER_CLOSED_MESSAGE in str(error) and "SSL" in context.get("message", ""):
         _log.debug("a connection closed before its TLS shutdown", extra={"reason": str(error)})
     else:
         loop.default_exception_handler(context)

@@ -4,9 +4,9 @@ import socket
 from collections.abc import Sequence
 
 from engram.projections.feeds import process
-from engram.recall.documents.lance_fields import describe
+from engram.recall.documents.lance_fields import build_search_fields
 
 
 async def serve(sockets: Sequence[socket.socket]) -> None:
     """Serve the node at the other end of the socket until that closes."""
-    await process.serve(sockets, describe)
+    await process.serve(sockets, build_search_fields)

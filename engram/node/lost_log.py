@@ -24,29 +24,29 @@ WAIT_S: Final = 60.0
 _log = logging.getLogger(__name__)
 
 
-async def open_store(log: SqliteLog, path: Path, *, is_member: bool, room: FreeSpaceGuard) -> PrimaryStore:
+async def open_store(log: SqliteLog, path: Path, *, is_member: bool, space_guard: FreeSpaceGuard) -> PrimaryStore:
     """Open the read models at `path`; those of a member without a log are set aside."""
-    store = await PrimaryStore.open(path, room=room)
+    store = await PrimaryStore.open(path, space_guard=space_guard)
     if not is_member or log.state.last_index or not store.applied_index:
         return store
     _log.warning(
         "the log of this member is empty, and its read models are not: they are set aside until the leader has replaced the member",
-        extra={"applied_index": store.applied_index, "file": str(_aside(path))},
+        extra={"applied_index": store.applied_index, "file": str(_orphaned_store_path(path))},
     )
     await store.close()
-    await asyncio.to_thread(disk.move_durably, path, _aside(path))
-    return await PrimaryStore.open(path, room=room)
+    await asyncio.to_thread(disk.move_durably, path, _orphaned_store_path(path))
+    return await PrimaryStore.open(path, space_guard=space_guard)
 
 
-async def forget_old_store(store: PrimaryStore, projector: Projector) -> None:
+async def delete_orphaned_store(store: PrimaryStore, projector: Projector) -> None:
     """Delete the read models that were set aside, once others have been made from the new log."""
-    if not _aside(store.path).exists():
+    if not _orphaned_store_path(store.path).exists():
         return
     while not store.applied_index:
         with suppress(NotReadyError):
             await projector.wait_applied(1, timeout_s=WAIT_S)
-    await asyncio.to_thread(db_file.delete, _aside(store.path))
+    await asyncio.to_thread(db_file.delete_file, _orphaned_store_path(store.path))
 
 
-def _aside(path: Path) -> Path:
+def _orphaned_store_path(path: Path) -> Path:
     return path.with_name(path.name + ".of-lost-log")

@@ -11,17 +11,17 @@ class SighupHandler:
 
     def __init__(self, stop: Callable[[], None]) -> None:
         """`stop` is called when the terminal was closed in which this process was started."""
-        self.renew: Callable[[], None] = lambda: None
+        self.on_reload: Callable[[], None] = lambda: None
         """Called at each SIGHUP that does not stop the process."""
         self._stop = stop
         self._may_stop = has_terminal() and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN  # as `nohup` sets it
-        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._take)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._handle_signal)
 
-    def _take(self) -> None:
+    def _handle_signal(self) -> None:
         if self._may_stop and not has_terminal():
             self._stop()
         else:
-            self.renew()
+            self.on_reload()
 
 
 def has_terminal() -> bool:

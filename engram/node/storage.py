@@ -15,33 +15,34 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engram import __version__
-from engram.api.auth.hosts import own_names, split_authority
-from engram.api.auth.origin_guard import HERE, OriginGuard, server_of_url
-from engram.disk.folders import check_lance
-from engram.disk.folders import prepare as prepare_folders
-from engram.disk.free_space import FreeSpaceGuard, make_room
+from engram.api.auth.hosts import local_host_names, split_authority
+from engram.api.auth.origin_guard import LOOPBACK_HOSTS as LOOPBACK_HOST_NAMES
+from engram.api.auth.origin_guard import OriginGuard, parse_host_and_port
+from engram.disk.folders import check_lance_folder
+from engram.disk.folders import create_data_folders as prepare_folders
+from engram.disk.free_space import FreeSpaceGuard, free_disk_space
 from engram.errors import ConfigError, NotReadyError
 from engram.events import LEVEL
-from engram.import_export.backup_format import Head
+from engram.import_export.backup_format import BackupHeader
 from engram.inference import factory
 from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
 from engram.inference.factory import AnyEmbedder, EmbedderSpec, InferenceServer
-from engram.inference.remote.prefixes import Prefixed
+from engram.inference.remote.prefixes import PrefixedModel
 from engram.inference.remote.summarizer import OpenAISummarizer
 from engram.inference.summarizer import MockSummarizer, Summarizer
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.options import Options
+from engram.log.options import ReplicaOptions
 from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
-from engram.node.address_file import withdraw
-from engram.node.certificates import tls_of
+from engram.node.address_file import remove_stale_address
+from engram.node.certificates import load_node_tls
 from engram.node.lost_log import open_store
 from engram.observability.metrics import Metrics
-from engram.projections.maintenance.scratch_folders import sweep
+from engram.projections.maintenance.scratch_folders import remove_abandoned_folders
 from engram.projections.primary.quotas import TenantQuotas
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import Projector
 from engram.projections.redis.client import RedisStore
@@ -50,12 +51,12 @@ from engram.recall.context.reader import LOOK_BACK_MESSAGES
 from engram.recall.ranking.query_vectors import Embedder
 from engram.recorder import Recorder
 from engram.settings.cluster import LOOPBACK_HOSTS
-from engram.settings.config import PRETRAINED, Config
+from engram.settings.config import PRETRAINED_EMBEDDERS, Config
 from engram.tls.nodes import NodeTls
 from engram.util.clock import Clock
-from engram.workers.consolidation import ConsolidationWorker, Limits
-from engram.workers.embedding.factory import Note
-from engram.workers.extractive_summarizer import extractive
+from engram.workers.consolidation import ConsolidationLimits, ConsolidationWorker
+from engram.workers.embedding.factory import EmbedderOverride
+from engram.workers.extractive_summarizer import create_extractive_summarizer
 
 if TYPE_CHECKING:  # most commands need no metrics, and their library takes long to load
     from engram.observability.metrics import Metrics
@@ -63,7 +64,7 @@ if TYPE_CHECKING:  # most commands need no metrics, and their library takes long
 STANDALONE_ID = 1
 """Node id of a standalone node: its log is a cluster of one."""
 
-TICKS_A_HEARTBEAT = 2
+TICKS_PER_HEARTBEAT = 2
 """Finer than the heartbeat, so that election timeouts spread and few votes are split."""
 
 HUNG_S_MIN = 1.0
@@ -83,17 +84,17 @@ class NodeStorage:
     recorder: Recorder
     cluster: Cluster | None
     """None: standalone."""
-    room: FreeSpaceGuard
+    space_guard: FreeSpaceGuard
     tls: NodeTls | None
     """The certificate for connections between nodes; None: they use no TLS."""
 
-    def make_redis(self, config: Config, *, clock: Clock, observer: Metrics) -> RedisProjection | None:
+    def create_redis_projection(self, config: Config, *, clock: Clock, observer: Metrics) -> RedisProjection | None:
         """Return the Redis projection; None where the settings name no server.
 
         Raises:
             ConfigError: The server's address has an option that the driver does not know.
         """
-        redis = open_redis_of(config)
+        redis = open_configured_redis(config)
         if redis is None:
             return None
         return RedisProjection(
@@ -105,7 +106,7 @@ class NodeStorage:
             new_id=lambda: str(uuid.uuid4()),
         )
 
-    def make_consolidation(
+    def create_consolidation_worker(
         self,
         config: Config,
         *,
@@ -120,7 +121,7 @@ class NodeStorage:
             self.store,
             self.recorder,
             summarizer,
-            Limits(
+            ConsolidationLimits(
                 threshold=config.summaries.threshold,
                 window=config.summaries.window,
                 concurrency_max=config.summaries.concurrency_max,
@@ -133,10 +134,10 @@ class NodeStorage:
             metrics=metrics,
         )
 
-    def head_of_copy(self, clock: Clock) -> Head:
+    def build_backup_header(self, clock: Clock) -> BackupHeader:
         """Return the header of a backup or an export: version, time, and ids of the log."""
         state = self.log.state
-        return Head(
+        return BackupHeader(
             engram=__version__,
             created_at_ms=clock.now_ms(),
             store_id=state.store_id,
@@ -164,46 +165,52 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
     """
     folders = {"log": config.log_path.parent, "projections": config.projections_path.parent}
     await asyncio.to_thread(prepare_folders, [config.data_dir, *folders.values()], config.umask)
-    await asyncio.to_thread(check_lance, config.lance_uri)
-    await asyncio.to_thread(sweep, folders["projections"])  # copies of texts that killed commands left
-    room = await FreeSpaceGuard.of(folders, config.disk_reserve_bytes, Path(config.lance_uri))
-    async with AsyncExitStack() as opened:
+    await asyncio.to_thread(check_lance_folder, config.lance_uri)
+    await asyncio.to_thread(
+        remove_abandoned_folders, folders["projections"]
+    )  # copies of texts that killed commands left
+    space_guard = await FreeSpaceGuard.create(folders, config.disk_reserve_bytes, Path(config.lance_uri))
+    async with AsyncExitStack() as stack:
         log = await open_log(config)
-        opened.push_async_callback(log.close)
-        await asyncio.to_thread(withdraw, config.data_dir)
-        await room.look()
-        log.outlive_full_disk(room)
-        store = await open_store(log, config.projections_path, is_member=config.node_id is not None, room=room)
-        opened.push_async_callback(store.close)
-        replica = Replica(log, clock=clock, rng=random.SystemRandom(), metrics=metrics, options=_options(config))
-        tls = await asyncio.to_thread(tls_of, config)
-        exchange = None if config.node_id is None else _exchange(config, log, replica, store, clock, tls)
-        projector = Projector(replica, store, may_rest=lambda: not replica.is_leader)
-        async with asyncio.TaskGroup() as running:
-            if exchange is not None:
-                running.create_task(exchange.transport.run(), name="transport")
-                await exchange.wait_ready()
-            running.create_task(replica.run(), name="replica")
-            if exchange is None:
+        stack.push_async_callback(log.close)
+        await asyncio.to_thread(remove_stale_address, config.data_dir)
+        await space_guard.refresh()
+        log.retry_on_full_disk(space_guard)
+        store = await open_store(
+            log, config.projections_path, is_member=config.node_id is not None, space_guard=space_guard
+        )
+        stack.push_async_callback(store.close)
+        replica = Replica(
+            log, clock=clock, rng=random.SystemRandom(), metrics=metrics, options=_build_raft_options(config)
+        )
+        tls = await asyncio.to_thread(load_node_tls, config)
+        adapter = None if config.node_id is None else _create_transport_adapter(config, log, replica, store, clock, tls)
+        projector = Projector(replica, store, may_delay=lambda: not replica.is_leader)
+        async with asyncio.TaskGroup() as tasks:
+            if adapter is not None:
+                tasks.create_task(adapter.transport.run(), name="transport")
+                await adapter.wait_ready()
+            tasks.create_task(replica.run(), name="replica")
+            if adapter is None:
                 await replica.wait_ready()
-            running.create_task(projector.run(), name="projector")
+            tasks.create_task(projector.run(), name="projector")
             yield NodeStorage(
                 log=log,
                 replica=replica,
                 store=store,
                 projector=projector,
-                recorder=_recorder(config, replica, projector, store, room, clock),
-                cluster=None if exchange is None else _cluster(config, log, replica, exchange, clock),
-                room=room,
+                recorder=_create_recorder(config, replica, projector, store, space_guard, clock),
+                cluster=None if adapter is None else _create_cluster(config, log, replica, adapter, clock),
+                space_guard=space_guard,
                 tls=tls,
             )
-            room.is_ending = True
+            space_guard.is_stopping = True
             await replica.stop()  # the projector gets the rest of the log and ends by itself
-            if exchange is not None:
-                await exchange.transport.stop()
+            if adapter is not None:
+                await adapter.transport.stop()
 
 
-def open_redis_of(config: Config) -> RedisStore | None:
+def open_configured_redis(config: Config) -> RedisStore | None:
     """Return the Redis store that the settings name; None where they name no server. It does not connect yet.
 
     Raises:
@@ -223,7 +230,7 @@ async def open_log(config: Config, *, read_only: bool = False) -> SqliteLog:
         StorageError: Another process has it open, or the disk failed.
     """
     if not read_only:
-        await asyncio.to_thread(make_room, config.log_path.parent, Path(config.lance_uri))
+        await asyncio.to_thread(free_disk_space, config.log_path.parent, Path(config.lance_uri))
     is_standalone = config.node_id is None
     log = await SqliteLog.open(
         config.log_path,
@@ -241,8 +248,13 @@ async def open_log(config: Config, *, read_only: bool = False) -> SqliteLog:
     return log
 
 
-def _recorder(
-    config: Config, replica: Replica, projector: Projector, store: PrimaryStore, room: FreeSpaceGuard, clock: Clock
+def _create_recorder(
+    config: Config,
+    replica: Replica,
+    projector: Projector,
+    store: PrimaryStore,
+    space_guard: FreeSpaceGuard,
+    clock: Clock,
 ) -> Recorder:
     return Recorder(
         replica,
@@ -250,24 +262,26 @@ def _recorder(
         clock,
         last_at_ms=lambda: store.last_at_ms,
         timeout_s=config.write_timeout_s,
-        check_room=lambda size: room.check(size) if replica.is_leader else None,  # another node may have room
-        may_have_older=lambda: replica.may_have_older,
+        check_room=lambda size: (
+            space_guard.check_write(size) if replica.is_leader else None
+        ),  # another node may have room
+        may_have_older=lambda: replica.may_have_legacy_members,
         quotas=TenantQuotas(store, lambda: replica.is_leader),
     )
 
 
-def _options(config: Config) -> Options:
-    tick_s, election_s = config.heartbeat_ms / 1000 / TICKS_A_HEARTBEAT, config.election_ms / 1000
-    return Options(
+def _build_raft_options(config: Config) -> ReplicaOptions:
+    tick_s, election_s = config.heartbeat_ms / 1000 / TICKS_PER_HEARTBEAT, config.election_ms / 1000
+    return ReplicaOptions(
         tick_s=tick_s,
-        heartbeat_ticks=TICKS_A_HEARTBEAT,
-        election_ticks=max(2 * TICKS_A_HEARTBEAT, round(election_s / tick_s)),
+        heartbeat_ticks=TICKS_PER_HEARTBEAT,
+        election_ticks=max(2 * TICKS_PER_HEARTBEAT, round(election_s / tick_s)),
         snapshot_threshold=config.snapshot_log_threshold,
-        hung_s=max(HUNG_S_MIN, election_s),
+        disk_stall_s=max(HUNG_S_MIN, election_s),
     )
 
 
-def _exchange(
+def _create_transport_adapter(
     config: Config, log: SqliteLog, replica: Replica, store: PrimaryStore, clock: Clock, tls: NodeTls | None
 ) -> TransportAdapter:
     return TransportAdapter(
@@ -277,28 +291,36 @@ def _exchange(
     )  # fmt: skip
 
 
-def _cluster(config: Config, log: SqliteLog, replica: Replica, exchange: TransportAdapter, clock: Clock) -> Cluster:
+def _create_cluster(
+    config: Config, log: SqliteLog, replica: Replica, adapter: TransportAdapter, clock: Clock
+) -> Cluster:
     return Cluster(
-        replica, log, exchange, peers=config.peers, http_peers=config.http_peers, clock=clock,
+        replica, log, adapter, peers=config.peers, http_peers=config.http_peers, clock=clock,
         replaces_lost_disks=config.replaces_lost_disks,
     )  # fmt: skip
 
 
-def make_embedder(config: Config, clock: Clock, stored: Space | None = None) -> AnyEmbedder:
+def make_embedder(config: Config, clock: Clock, stored: EmbeddingSpace | None = None) -> AnyEmbedder:
     """Return the embedder that the settings name; with the prefixes of the `stored` vectors, if only those differ.
 
     Raises:
         ConfigError: Its model cannot be loaded.
     """
-    spec = factory.stored(*stored) if stored is not None and stored in aliases_of(config) else _choice_of(config)
-    return factory.make(spec, server_of(config), clock, pretrained=pretrained_of(config))
+    spec = (
+        factory.spec_from_stored_vectors(*stored)
+        if stored is not None and stored in equivalent_vector_spaces(config)
+        else _configured_embedder_spec(config)
+    )
+    return factory.create_embedder(
+        spec, configured_inference_server(config), clock, pretrained=configured_pretrained_model(config)
+    )
 
 
 def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
     """Return the summarizer that the settings name; None: `off`."""
     match config.summaries.summarizer:
         case "extractive":
-            return extractive()
+            return create_extractive_summarizer()
         case "mock":
             return MockSummarizer()
         case "openai":
@@ -313,75 +335,90 @@ def make_summarizer(config: Config, clock: Clock) -> Summarizer | None:
             return None
 
 
-def server_of(config: Config) -> InferenceServer:
+def configured_inference_server(config: Config) -> InferenceServer:
     """Return the OpenAI-compatible server that the settings name."""
     return InferenceServer(config.openai_base_url, config.openai_api_key, config.embedding_chunk_bytes)
 
 
-def pretrained_of(config: Config) -> Prefixed | None:
+def configured_pretrained_model(config: Config) -> PrefixedModel | None:
     """Return the pretrained model that the settings name. Their prefixes are its own, unless a server's model is in use."""
     if config.embedder_model is None:
         return None
     if config.embedder == "openai":
-        return Prefixed(config.embedder_model)
-    return Prefixed(config.embedder_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
+        return PrefixedModel(config.embedder_model)
+    return PrefixedModel(config.embedder_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
 
 
-def aliases_of(config: Config) -> set[Space]:
+def equivalent_vector_spaces(config: Config) -> set[EmbeddingSpace]:
     """Return the spaces of the pretrained model of the settings: earlier versions chose other prefixes, and their vectors stay in use.
 
     Raises:
         ConfigError: The model cannot be loaded.
     """
-    pretrained = pretrained_of(config)
-    if pretrained is None or config.embedder not in PRETRAINED:
+    pretrained = configured_pretrained_model(config)
+    if pretrained is None or config.embedder not in PRETRAINED_EMBEDDERS:
         return set()
-    dimension = space_of_settings(config).dimension
-    return {Space(name, dimension) for name in factory.names_of(pretrained)}
+    dimension = configured_vector_space(config).dimension
+    return {EmbeddingSpace(name, dimension) for name in factory.list_vector_model_names(pretrained)}
 
 
-def guard_of(config: Config, cluster: Cluster | None = None) -> OriginGuard:
+def create_origin_guard(config: Config, cluster: Cluster | None = None) -> OriginGuard:
     """Return the guard that checks requests, made from the settings and the members of the cluster."""
     addresses = [config.http_address, config.raft_address, *config.http_peers.values(), *config.peers.values()]
-    server = None if config.openai_base_url is None else server_of_url(config.openai_base_url)
+    server = None if config.openai_base_url is None else parse_host_and_port(config.openai_base_url)
     return OriginGuard(
-        {config.bind_host.lower(), *config.hosts, *(split_authority(each)[0] for each in addresses), *own_names()},
+        {
+            config.bind_host.lower(),
+            *config.hosts,
+            *(split_authority(address)[0] for address in addresses),
+            *local_host_names(),
+        },
         config.cors_origins,
         lambda: () if cluster is None else [member.http_address for member in cluster.status().members],
-        [*HERE, *config.embedder_hosts, *([] if server is None else ["{}:{}".format(*server)])],
+        [*LOOPBACK_HOST_NAMES, *config.embedder_hosts, *([] if server is None else ["{}:{}".format(*server)])],
         is_tls_only=config.bind_host in LOOPBACK_HOSTS,
     )
 
 
-def space_of_settings(config: Config) -> Space:
+def configured_vector_space(config: Config) -> EmbeddingSpace:
     """Return the vector space of the embedder in the settings. A pretrained model is loaded for that.
 
     Raises:
         ConfigError: The model cannot be loaded.
     """
-    wanted = _choice_of(config)
-    return Space(wanted.model, wanted.dimension)
+    spec = _configured_embedder_spec(config)
+    return EmbeddingSpace(spec.model, spec.dimension)
 
 
-def _choice_of(config: Config) -> EmbedderSpec:
-    asked = Prefixed(config.embedding_model, config.embedding_query_prefix or "", config.embedding_text_prefix or "")
-    return factory.named(config.embedder, asked.name, config.embedding_dimension, pretrained_of(config))
+def _configured_embedder_spec(config: Config) -> EmbedderSpec:
+    model = PrefixedModel(
+        config.embedding_model, config.embedding_query_prefix or "", config.embedding_text_prefix or ""
+    )
+    return factory.spec_from_settings(
+        config.embedder, model.name, config.embedding_dimension, configured_pretrained_model(config)
+    )
 
 
-async def stored_space(config: Config, store: PrimaryStore) -> Space:
+async def stored_vector_space(config: Config, store: PrimaryStore) -> EmbeddingSpace:
     """Return the space of the newest vectors; without any, that of the settings."""
     newest = await store.embedding_space()
-    return await asyncio.to_thread(space_of_settings, config) if newest is None else newest
+    return await asyncio.to_thread(configured_vector_space, config) if newest is None else newest
 
 
-async def is_of_settings(config: Config, store: PrimaryStore) -> bool:
+async def vectors_match_settings(config: Config, store: PrimaryStore) -> bool:
     """Return whether the newest vectors, if any, are in the configured vector space."""
-    settings = await asyncio.to_thread(space_of_settings, config)
-    return await stored_space(config, store) in {settings, *await asyncio.to_thread(aliases_of, config)}
+    settings = await asyncio.to_thread(configured_vector_space, config)
+    return await stored_vector_space(config, store) in {
+        settings,
+        *await asyncio.to_thread(equivalent_vector_spaces, config),
+    }
 
 
-async def first_embedder(
-    config: Config, store: PrimaryStore, make: Callable[[Space], Awaitable[Embedder]], note: Note | None
+async def create_startup_embedder(
+    config: Config,
+    store: PrimaryStore,
+    make: Callable[[EmbeddingSpace], Awaitable[Embedder]],
+    override: EmbedderOverride | None,
 ) -> Embedder:
     """Return the embedder to start with: that of the newest vectors, if `engram reembed` switched the running node to it.
 
@@ -391,18 +428,18 @@ async def first_embedder(
         ConfigError: The stored vectors are not from the configured embedder, and there was no such switch; or the settings lack what
             that embedder needs.
     """
-    settings = await asyncio.to_thread(space_of_settings, config)
+    settings = await asyncio.to_thread(configured_vector_space, config)
     newest = await store.embedding_space()
-    noted = None if note is None else Space(note.model, note.dimension)
-    space = newest or noted or settings
-    if space != settings and space in await asyncio.to_thread(aliases_of, config):
+    override_space = None if override is None else EmbeddingSpace(override.model, override.dimension)
+    space = newest or override_space or settings
+    if space != settings and space in await asyncio.to_thread(equivalent_vector_spaces, config):
         _log.warning(
             "the stored vectors were made with other prefixes than the model has now, and keep them until `engram reembed`",
             extra={"model": space.model, "settings": settings.model},
         )
         return await make(space)
-    if newest is not None and noted != space and config.node_id is None:
-        _check(newest, settings)
+    if newest is not None and override_space != space and config.node_id is None:
+        _check_same_space(newest, settings)
     if space != settings:
         _log.warning(
             "memory was moved to another embedder than the settings name, and stays with it",
@@ -419,13 +456,13 @@ async def check_embedding_space(store: PrimaryStore, embedder: LocalEmbedder | R
     """
     space = await store.embedding_space()
     if space is not None:
-        _check(space, Space(embedder.model, embedder.dimension))
+        _check_same_space(space, EmbeddingSpace(embedder.model, embedder.dimension))
 
 
-def _check(stored: Space, wanted: Space) -> None:
-    if stored != wanted:
+def _check_same_space(stored: EmbeddingSpace, configured: EmbeddingSpace) -> None:
+    if stored != configured:
         raise ConfigError(
             f"the stored vectors are of model {stored.model} with {stored.dimension} dimensions, but the settings name "
-            f"{wanted.model} with {wanted.dimension}: run `engram reembed` with these settings, or set the old ones "
+            f"{configured.model} with {configured.dimension}: run `engram reembed` with these settings, or set the old ones "
             "and move the running node by `engram reembed --url`"
         )

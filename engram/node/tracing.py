@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from engram.api.services import Recording, Services
+from engram.api.services import EventRecorder, NodeServices
 from engram.errors import ConfigError
 from engram.events import Event
-from engram.import_export.dump import Erased
-from engram.observability.tracing import Collector, Tracer, collector_of, timed
+from engram.import_export.dump import ErasureWaiter
+from engram.observability.tracing import CollectorConfig, Tracer, parse_collector_config, time_stage
 from engram.recorder import Receipt
 from engram.settings.config import Config
 
@@ -21,42 +21,51 @@ _log = logging.getLogger(__name__)
 class _TracedRecorder:
     """A recorder that times each commit as a stage of the request's trace."""
 
-    def __init__(self, recorder: Recording) -> None:
+    def __init__(self, recorder: EventRecorder) -> None:
         self._recorder = recorder
         self.stamp_ms = recorder.stamp_ms
 
     async def record(self, events: Sequence[Event]) -> Receipt:
-        return await timed("commit", self._recorder.record(events))
+        return await time_stage("commit", self._recorder.record(events))
 
 
-class _TracedErased:
+class _TracedErasureWaiter:
     """An eraser that times each wait for it as a stage of the request's trace."""
 
-    def __init__(self, erased: Erased) -> None:
+    def __init__(self, erased: ErasureWaiter) -> None:
         self._erased = erased
 
     async def wait_erased(self, index: int) -> None:
-        await timed("erase", self._erased.wait_erased(index))
+        await time_stage("erase", self._erased.wait_erased(index))
 
 
-def collector(config: Config) -> Collector | None:
+def configured_collector(config: Config) -> CollectorConfig | None:
     """Return the collector for traces; None: no traces. Unusable settings only cause a warning: they may be meant for other programs."""
-    told = config.traces
-    if told.endpoint is None or told.exporter == "none":
+    settings = config.traces
+    if settings.endpoint is None or settings.exporter == "none":
         return None
-    if told.protocol != PROTOCOL:
+    if settings.protocol != PROTOCOL:
         _log.warning(
-            "tracing is disabled: OTEL_EXPORTER_OTLP_PROTOCOL is %r, but only %s is supported", told.protocol, PROTOCOL
+            "tracing is disabled: OTEL_EXPORTER_OTLP_PROTOCOL is %r, but only %s is supported",
+            settings.protocol,
+            PROTOCOL,
         )
         return None
     try:
-        return collector_of(told.endpoint, told.headers, told.service, told.share, config.node_id or 1, told.sampler)
+        return parse_collector_config(
+            settings.endpoint,
+            settings.headers,
+            settings.service,
+            settings.sample_ratio,
+            config.node_id or 1,
+            settings.sampler,
+        )
     except ConfigError as error:
         _log.warning("tracing is disabled: %s", error)
         return None
 
 
-def traced(services: Services, collector: Collector | None) -> Services:
+def add_tracing(services: NodeServices, collector: CollectorConfig | None) -> NodeServices:
     """Return services whose requests are traced, if there is a collector and the packages for it are installed."""
     if collector is None:
         return services
@@ -65,7 +74,10 @@ def traced(services: Services, collector: Collector | None) -> Services:
     except ConfigError as error:
         _log.warning("tracing is disabled: %s", error)
         return services
-    tracer.trace_work()
+    tracer.trace_background_tasks()
     return replace(
-        services, tracer=tracer, recorder=_TracedRecorder(services.recorder), erased=_TracedErased(services.erased)
+        services,
+        tracer=tracer,
+        recorder=_TracedRecorder(services.recorder),
+        erased=_TracedErasureWaiter(services.erased),
     )

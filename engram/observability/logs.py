@@ -13,9 +13,9 @@ import msgspec
 from rich.console import Console
 from rich.text import Text
 
-OURS = "engram"
+ROOT_LOGGER_NAME = "engram"
 
-_STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName", "color_message"}
+_STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName", "color_message"}
 """Attributes that every record has; all others came from `extra=`."""
 
 _STYLES = {"DEBUG": "dim", "INFO": "green", "WARNING": "yellow", "ERROR": "red", "CRITICAL": "bold red"}
@@ -29,18 +29,20 @@ def configure(*, level: str, form: Literal["pretty", "json"], stream: TextIO) ->
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(max(logging.WARNING, logging.getLevelNamesMapping()[level.upper()]))
-    logging.getLogger(OURS).setLevel(level.upper())
+    logging.getLogger(ROOT_LOGGER_NAME).setLevel(level.upper())
 
 
-def configured() -> tuple[str, str]:
+def current_level_and_format() -> tuple[str, str]:
     """Return the level and the form that `configure` was given, for another process of the same node."""
     is_json = any(isinstance(handler.formatter, JsonFormatter) for handler in logging.getLogger().handlers)
-    return logging.getLevelName(logging.getLogger(OURS).getEffectiveLevel()).lower(), "json" if is_json else "pretty"
+    return logging.getLevelName(
+        logging.getLogger(ROOT_LOGGER_NAME).getEffectiveLevel()
+    ).lower(), "json" if is_json else "pretty"
 
 
-def fields(record: logging.LogRecord) -> dict[str, object]:
+def extra_fields(record: logging.LogRecord) -> dict[str, object]:
     """Return what the caller gave as `extra=`."""
-    return {name: value for name, value in vars(record).items() if name not in _STANDARD}
+    return {name: value for name, value in vars(record).items() if name not in _STANDARD_ATTRIBUTES}
 
 
 class JsonFormatter(logging.Formatter):
@@ -48,14 +50,14 @@ class JsonFormatter(logging.Formatter):
 
     def format(self, record: logging.LogRecord) -> str:
         line: dict[str, object] = {
-            **fields(record),
-            "time": _time(record),
+            **extra_fields(record),
+            "time": _format_time(record),
             "level": record.levelname.lower(),
             "logger": record.name,
             "message": record.getMessage(),
         }
         if record.exc_info:
-            line["exception"] = _traceback(record)
+            line["exception"] = _format_traceback(record)
         return msgspec.json.encode(line, enc_hook=str).decode()
 
 
@@ -68,29 +70,29 @@ class PrettyHandler(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
-            self._console.print(self._line(record))
+            self._console.print(self._format_line(record))
         except Exception:  # noqa: BLE001 - a line that cannot be written must not stop the node
             self.handleError(record)
 
-    def _line(self, record: logging.LogRecord) -> Text:
-        line = Text(f"{_time(record)} ", style="dim", end="")
+    def _format_line(self, record: logging.LogRecord) -> Text:
+        line = Text(f"{_format_time(record)} ", style="dim", end="")
         line.append(f"{record.levelname:<7} ", style=_STYLES.get(record.levelname, ""))
         line.append(record.getMessage(), style="not dim")
-        for name, value in fields(record).items():
-            line.append(f" {name}=", style="cyan").append(_quoted(str(value)), style="not dim")
+        for name, value in extra_fields(record).items():
+            line.append(f" {name}=", style="cyan").append(_quote_if_needed(str(value)), style="not dim")
         if record.exc_info:
-            line.append(f"\n{_traceback(record)}", style="not dim")
+            line.append(f"\n{_format_traceback(record)}", style="not dim")
         return line
 
 
-def _quoted(value: str) -> str:
+def _quote_if_needed(value: str) -> str:
     """Return `value`, quoted if it could be mistaken for another field or line: clients choose their request ids, for instance."""
     return value if value.isprintable() and not set(value) & {" ", '"'} else msgspec.json.encode(value).decode()
 
 
-def _time(record: logging.LogRecord) -> str:
+def _format_time(record: logging.LogRecord) -> str:
     return datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def _traceback(record: logging.LogRecord) -> str:
+def _format_traceback(record: logging.LogRecord) -> str:
     return "".join(traceback.format_exception(record.exc_info[1])).rstrip() if record.exc_info else ""

@@ -26,7 +26,7 @@ from prometheus_client import (
 from prometheus_client.exposition import choose_encoder
 
 from engram.observability.node_state import NodeState
-from engram.observability.tracing import exemplar, lap
+from engram.observability.tracing import current_exemplar, record_stage
 
 disable_created_metrics()  # type: ignore[no-untyped-call]
 """Else each counter gets a second series, `_created`, with the time when it was made. Dashboards do not use it."""
@@ -43,7 +43,7 @@ REMOTE_SECONDS = (0.001, 0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 BATCH_ENTRIES = (1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024)
 
 
-_whole = re.compile(rb"^([^#\n][^\n]* \d+)\.0$", re.MULTILINE)
+_whole_number = re.compile(rb"^([^#\n][^\n]* \d+)\.0$", re.MULTILINE)
 
 
 class Exposition(NamedTuple):
@@ -128,75 +128,75 @@ class Metrics:
     event_loop_lag_seconds: Annotated[Histogram, "How late the event loop woke a timer.", REQUEST_SECONDS]
 
     def __init__(self, *, version: str) -> None:
-        self.registry = self.exposed = CollectorRegistry()
+        self.registry = self.exposed_registry = CollectorRegistry()
         self._read_state: Callable[[], Awaitable[NodeState]] | None = None
         for name, declared in get_annotations(Metrics).items():
-            setattr(self, name, _made(f"engram_{name}", declared, self.registry))
+            setattr(self, name, _create_instrument(f"engram_{name}", declared, self.registry))
         self._failures: Mapping[str, int] = {}
         """Values at the last scrape."""
         self.build_info = Info("engram_build", "Versions of engram and Python.", registry=self.registry)
         self.build_info.info({"version": version, "python": platform.python_version()})
         ProcessCollector(registry=self.registry)
 
-    def watch(self, read_state: Callable[[], Awaitable[NodeState]]) -> None:
+    def set_state_reader(self, read_state: Callable[[], Awaitable[NodeState]]) -> None:
         """Take the gauges from `read_state`, each time somebody scrapes."""
         self._read_state = read_state
 
-    def synced(self, seconds: float, entries: int) -> None:
+    def observe_fsync(self, seconds: float, entries: int) -> None:
         """Note one flush of the log that made `entries` entries durable."""
         self.log_fsync_duration_seconds.observe(seconds)
         if entries:
             self.log_batch_entries.observe(entries)
 
-    def committed(self, seconds: float) -> None:
+    def observe_commit(self, seconds: float) -> None:
         """Note the time from an entry's proposal to its commit."""
         self.commit_duration_seconds.observe(seconds)
 
-    def answers(self, method: str, route: str, status: int) -> Callable[[float], None]:
+    def make_response_observer(self, method: str, route: str, status: int) -> Callable[[float], None]:
         """Return a function that counts an answer by its duration in seconds; `route` is the pattern, never the path that a client sent."""
         total = self.http_requests_total.labels(method, route, str(status))
         duration = self.http_request_duration_seconds.labels(method, route)
 
         def answered(seconds: float) -> None:
             total.inc()
-            duration.observe(seconds, exemplar())
+            duration.observe(seconds, current_exemplar())
 
         return answered
 
-    def made_context(self, seconds: float) -> None:
+    def observe_context(self, seconds: float) -> None:
         """Note the time that a context took."""
-        self.context_duration_seconds.observe(seconds, exemplar())
+        self.context_duration_seconds.observe(seconds, current_exemplar())
 
-    def messages_added(self, role: str, count: int) -> None:
+    def count_messages_added(self, role: str, count: int) -> None:
         """Count messages that were accepted; duplicates are not."""
         self.memory_messages_added_total.labels(role).inc(count)
 
-    def searched(self, stage: str, seconds: float) -> None:
+    def observe_search_stage(self, stage: str, seconds: float) -> None:
         """Note one stage of one search; the stage `rank` is also the vector search in the recall index."""
-        self.search_duration_seconds.labels(stage).observe(seconds, exemplar())
-        lap(stage, seconds)
+        self.search_duration_seconds.labels(stage).observe(seconds, current_exemplar())
+        record_stage(stage, seconds)
         if stage == "rank":
             self.memory_vector_search_duration_seconds.labels("recall").observe(seconds)
 
-    def embedded(self, model: str, seconds: float) -> None:
+    def observe_embedding(self, model: str, seconds: float) -> None:
         """Count a call of the embedder."""
-        self.memory_embedding_duration_seconds.labels(model).observe(seconds, exemplar())
-        lap("embed", seconds)
+        self.memory_embedding_duration_seconds.labels(model).observe(seconds, current_exemplar())
+        record_stage("embed", seconds)
 
-    def abandoned(self, work: str) -> None:
+    def count_abandoned_work(self, work: str) -> None:
         """Count work that was given up for one message."""
         self.work_abandoned_total.labels(work).inc()
 
-    def summarized(self, model: str, seconds: float) -> None:
+    def observe_summarization(self, model: str, seconds: float) -> None:
         """Note a call that gave a summary."""
         self.summarization_duration_seconds.labels(model).observe(seconds)
 
-    def consolidated(self, messages: int) -> None:
+    def count_consolidation(self, messages: int) -> None:
         """Count a summary and the messages that it stands for."""
         self.consolidations_total.inc()
         self.messages_consolidated_total.inc(messages)
 
-    def short_term_store_failed(self, operation: str) -> None:
+    def count_redis_failure(self, operation: str) -> None:
         """Count a failure of Redis."""
         self.memory_short_term_store_errors_total.labels(operation).inc()
 
@@ -217,20 +217,20 @@ class Metrics:
         """Count another attempt after a failure of LanceDB."""
         self.memory_long_term_store_retries_total.inc()
 
-    def led_by(self, leader_id: int) -> None:
+    def count_leader_change(self, leader_id: int) -> None:
         """Count an election that this node has seen the outcome of; 0 only says that the leader is lost."""
         if leader_id:
             self.raft_leader_changes_total.inc()
 
-    def snapshot_built(self) -> None:
+    def count_snapshot_built(self) -> None:
         """Count a snapshot of this node's own."""
         self.snapshot_build_total.inc()
 
-    def snapshot_installed(self) -> None:
+    def count_snapshot_installed(self) -> None:
         """Count a snapshot that another node sent."""
         self.snapshot_install_total.inc()
 
-    def history_reduced(self, entries: int, bytes_saved: int) -> None:
+    def count_history_reduction(self, entries: int, bytes_saved: int) -> None:
         """Count old entries of which a part or all was left out."""
         self.history_reduced_entries_total.inc(entries)
         self.history_reduced_bytes_total.inc(bytes_saved)
@@ -238,7 +238,7 @@ class Metrics:
     async def scrape(self, accept: str = "") -> Exposition:
         """Return all values as they are now, in the form that the Accept header asks for."""
         if self._read_state is not None:
-            self._show(await self._read_state())
+            self._update_gauges(await self._read_state())
         return self.render(accept)
 
     def render(self, accept: str = "") -> Exposition:
@@ -247,16 +247,16 @@ class Metrics:
         That has whole numbers without `.0`, so that a shell can compare them.
         """
         encode, content_type = choose_encoder(accept)
-        text = encode(self.exposed)
-        return Exposition(text if "openmetrics" in content_type else _whole.sub(rb"\1", text), content_type)
+        text = encode(self.exposed_registry)
+        return Exposition(text if "openmetrics" in content_type else _whole_number.sub(rb"\1", text), content_type)
 
-    def _show(self, state: NodeState) -> None:
-        self.fronts.set(state.fronts)
+    def _update_gauges(self, state: NodeState) -> None:
+        self.fronts.set(state.frontends)
         self.raft_term.set(state.term)
         self.raft_commit_index.set(state.commit_index)
         self.raft_applied_index.set(state.applied_index)
         self.raft_is_leader.set(state.is_leader)
-        self.raft_members_away.set(state.members_away)
+        self.raft_members_away.set(state.unreachable_members)
         self.snapshot_last_index.set(state.base_index)
         self.memory_embedding_queue_size.set(state.embedding_queue_size)
         for kind, count in state.embedding_failures.items():
@@ -281,11 +281,11 @@ class Metrics:
             self.read_model_digest.labels(model).set(low_bits)
 
 
-def _made(name: str, declared: Any, registry: CollectorRegistry) -> object:
+def _create_instrument(name: str, declared: Any, registry: CollectorRegistry) -> object:
     """Return the instrument that an annotation of `Metrics` declares."""
-    kind, (what, *labels) = declared.__origin__, declared.__metadata__
+    kind, (help_text, *labels) = declared.__origin__, declared.__metadata__
     buckets = {"buckets": labels.pop(0)} if kind is Histogram else {}
-    made = kind(name, what, labels, registry=registry, **buckets)
+    instrument = kind(name, help_text, labels, registry=registry, **buckets)
     if labels and kind is not Gauge:  # labels of gauges are removed and added again
-        made.labels = cache(made.labels)  # looking up labels takes longer than counting
-    return made
+        instrument.labels = cache(instrument.labels)  # looking up labels takes longer than counting
+    return instrument

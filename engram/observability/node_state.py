@@ -29,7 +29,7 @@ class NodeState(NamedTuple):
     """The log index that `digests` were taken at; 0 before."""
     digests: Mapping[str, int] = {}
     """The last 32 bits of the digest of each read model, by its name."""
-    members_away: int = 0
+    unreachable_members: int = 0
     """Members of the cluster that the leader does not reach; 0 on others."""
     tenants: Mapping[str, tuple[int, int]] = {}
     """Messages, and bytes of their text, of the largest tenants, and of all others together."""
@@ -37,5 +37,5 @@ class NodeState(NamedTuple):
     """Free space on the disks, by what is stored there."""
     certificates_left_s: Mapping[str, float] = {}
     """For how long each certificate is still valid, by its listener; negative: it has expired."""
-    fronts: int = 0
+    frontends: int = 0
     """Frontend processes that serve HTTP."""

@@ -22,7 +22,7 @@ T = TypeVar("T")
 QUEUE_SPANS: Final = 8_192
 """Limit of spans that wait for the collector. More are dropped, so that a collector that is away delays no request."""
 
-SEND_S: Final = 2.0
+EXPORT_TIMEOUT_S: Final = 2.0
 """Timeout for sending some hundred spans; a node that stops waits for the last ones."""
 
 PATH: Final = "/v1/traces"
@@ -43,7 +43,7 @@ OPERATIONS: Final[Mapping[str, str]] = {
 """Values of `gen_ai.operation.name`, by route."""
 
 
-class Collector(Struct, frozen=True):
+class CollectorConfig(Struct, frozen=True):
     """The collector of traces, and which of them it gets."""
 
     endpoint: str
@@ -56,15 +56,20 @@ class Collector(Struct, frozen=True):
     """Whether the sampling decision of a request's sender is followed."""
 
 
-RATIO: Final = "traceidratio"
-SAMPLERS: Final[Mapping[str, float | None]] = {"always_on": 1.0, "always_off": 0.0, RATIO: None}
+RATIO_SAMPLER: Final = "traceidratio"
+SAMPLERS: Final[Mapping[str, float | None]] = {"always_on": 1.0, "always_off": 0.0, RATIO_SAMPLER: None}
 """OpenTelemetry's names, and which share of the traces each takes; None: that of OTEL_TRACES_SAMPLER_ARG."""
-BY_SENDER: Final = "parentbased_"
+PARENT_BASED_PREFIX: Final = "parentbased_"
 
 
-def collector_of(
-    endpoint: str, headers: str, service: str, share: str, node_id: int, sampler: str = f"{BY_SENDER}{RATIO}"
-) -> Collector:
+def parse_collector_config(
+    endpoint: str,
+    headers: str,
+    service: str,
+    share: str,
+    node_id: int,
+    sampler: str = f"{PARENT_BASED_PREFIX}{RATIO_SAMPLER}",
+) -> CollectorConfig:
     """Return the collector that OpenTelemetry's variables describe.
 
     Raises:
@@ -76,19 +81,21 @@ def collector_of(
     if not all(sign for _, sign, _ in pairs):
         raise ConfigError("OTEL_EXPORTER_OTLP_HEADERS takes name=value, with commas between")
     try:
-        part = float(share)
+        ratio = float(share)
     except ValueError:
-        part = -1.0
-    if not 0 <= part <= 1:
+        ratio = -1.0
+    if not 0 <= ratio <= 1:
         raise ConfigError("OTEL_TRACES_SAMPLER_ARG takes a number from 0 to 1")
-    kind = sampler.removeprefix(BY_SENDER)
+    kind = sampler.removeprefix(PARENT_BASED_PREFIX)
     if kind not in SAMPLERS:
         raise ConfigError(
-            f"OTEL_TRACES_SAMPLER is {sampler!r}; it takes {', '.join(SAMPLERS)}, each optionally prefixed with {BY_SENDER}"
+            f"OTEL_TRACES_SAMPLER is {sampler!r}; it takes {', '.join(SAMPLERS)}, each optionally prefixed with {PARENT_BASED_PREFIX}"
         )
-    own = SAMPLERS[kind]
-    told = {name.strip().lower(): unquote(value.strip()) for name, _, value in pairs}
-    return Collector(endpoint, told, service, part if own is None else own, node_id, kind != sampler)
+    fixed_ratio = SAMPLERS[kind]
+    parsed_headers = {name.strip().lower(): unquote(value.strip()) for name, _, value in pairs}
+    return CollectorConfig(
+        endpoint, parsed_headers, service, ratio if fixed_ratio is None else fixed_ratio, node_id, kind != sampler
+    )
 
 
 class _Stage(NamedTuple):
@@ -97,7 +104,7 @@ class _Stage(NamedTuple):
     ended_s: float
 
 
-class Trace:
+class RequestTrace:
     """The trace of one request."""
 
     def __init__(self, span: Any, began_ms: int, clock: Clock) -> None:
@@ -112,41 +119,41 @@ class Trace:
         """Id of the trace that the request belongs to, in OpenTelemetry's form."""
         return f"{self.span.get_span_context().trace_id:032x}"
 
-    def lap(self, name: str, seconds: float) -> None:
+    def record_stage(self, name: str, seconds: float) -> None:
         """Note a stage that ends now."""
         now_s = self._clock.monotonic_s()
         self.stages.append(_Stage(name, now_s - seconds, now_s))
 
     @contextmanager
-    def timed(self, name: str) -> Iterator[None]:
+    def time_stage(self, name: str) -> Iterator[None]:
         """Note the work inside this context as a stage, however it ends."""
         began_s = self._clock.monotonic_s()
         try:
             yield
         finally:
-            self.lap(name, self._clock.monotonic_s() - began_s)
+            self.record_stage(name, self._clock.monotonic_s() - began_s)
 
-    def ns(self, at_s: float) -> int:
+    def to_epoch_ns(self, at_s: float) -> int:
         """Return a time of the monotonic clock as nanoseconds since 1970."""
         return self._began_ms * 1_000_000 + int((at_s - self._began_s) * 1e9)
 
 
-_current: ContextVar[Trace | None] = ContextVar("trace", default=None)
+_current: ContextVar[RequestTrace | None] = ContextVar("trace", default=None)
 
 
-def lap(name: str, seconds: float) -> None:
+def record_stage(name: str, seconds: float) -> None:
     """Note a stage of the current request that took `seconds` and ends now."""
     trace = _current.get()
     if trace is not None:
-        trace.lap(name, seconds)
+        trace.record_stage(name, seconds)
 
 
-async def timed(name: str, work: Awaitable[T]) -> T:
+async def time_stage(name: str, work: Awaitable[T]) -> T:
     """Return the result of `work`, and note it as a stage of the current request."""
     trace = _current.get()
     if trace is None:
         return await work
-    with trace.timed(name):
+    with trace.time_stage(name):
         return await work
 
 
@@ -154,39 +161,39 @@ _tracer: ContextVar["Tracer | None"] = ContextVar("tracer", default=None)
 """The tracer of the current task, and of those that it starts."""
 
 
-def trace_id() -> str | None:
+def current_trace_id() -> str | None:
     """Return the trace id of the current request; None: it has none."""
     trace = _current.get()
     return None if trace is None else trace.trace_id
 
 
-def exemplar() -> dict[str, str] | None:
+def current_exemplar() -> dict[str, str] | None:
     """Return the exemplar for a duration in a histogram, which leads to the trace of the request; None: no trace is sent."""
     trace = _current.get()
     return {"trace_id": trace.trace_id} if trace is not None and trace.span.is_recording() else None
 
 
-def headers() -> dict[str, str]:
+def propagation_headers() -> dict[str, str]:
     """Return the headers with which another process continues the trace of the current request; empty if there is none."""
     tracer, trace = _tracer.get(), _current.get()
-    return {} if tracer is None or trace is None else tracer.headers(trace.span)
+    return {} if tracer is None or trace is None else tracer.propagation_headers(trace.span)
 
 
-def go_on(headers: Mapping[str, str]) -> None:
+def continue_trace(headers: Mapping[str, str]) -> None:
     """Continue the trace of another process, which sent its `headers`, with this task's later requests to servers."""
     tracer = _tracer.get()
     if tracer is not None and headers:
-        tracer.go_on(headers)
+        tracer.continue_trace(headers)
 
 
 @contextmanager
-def asking(operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
+def trace_model_request(operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
     """Trace a request to a model's server; yield the headers with which the server continues the trace."""
     tracer = _tracer.get()
     if tracer is None:
         yield {}
         return
-    with tracer.asking(operation, model, texts) as headers:
+    with tracer.trace_model_request(operation, model, texts) as headers:
         yield headers
 
 
@@ -198,7 +205,7 @@ class Tracer:
     """
 
     def __init__(
-        self, collector: Collector, clock: Clock, on_dropped: Callable[[int], None], exporter: Any = None
+        self, collector: CollectorConfig, clock: Clock, on_dropped: Callable[[int], None], exporter: Any = None
     ) -> None:
         """`exporter` takes the spans; None: the collector over HTTP."""
         try:
@@ -208,77 +215,81 @@ class Tracer:
             from opentelemetry.trace import SpanKind, StatusCode, get_current_span, set_span_in_context  # noqa: PLC0415
             from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator  # noqa: PLC0415
 
-            exporter = exporter or _exporter(collector)
+            exporter = exporter or _create_exporter(collector)
         except ImportError:
             raise ConfigError(
                 "OTEL_EXPORTER_OTLP_ENDPOINT is set: traces need `pip install 'engram-server[otel]'`"
             ) from None
         self._clock = clock
         self._node_id = collector.node_id
-        self._kinds, self._failed = SpanKind, StatusCode.ERROR
-        self._within, self._span_of = set_span_in_context, get_current_span
+        self._span_kinds, self._error_status = SpanKind, StatusCode.ERROR
+        self._set_span_in_context, self._get_current_span = set_span_in_context, get_current_span
         propagator = TraceContextTextMapPropagator()
         self._extract, self._inject = propagator.extract, propagator.inject
-        own = TraceIdRatioBased(collector.share)
-        named = Resource({"service.name": collector.service, "service.instance.id": str(collector.node_id)})
+        sampler = TraceIdRatioBased(collector.share)
+        resource = Resource({"service.name": collector.service, "service.instance.id": str(collector.node_id)})
         self._provider = TracerProvider(
-            sampler=ParentBased(own) if collector.heeds_sender else own,
+            sampler=ParentBased(sampler) if collector.heeds_sender else sampler,
             resource=OTELResourceDetector()
             .detect()
-            .merge(named),  # `Resource.create` starts threads for that, and waits
+            .merge(resource),  # `Resource.create` starts threads for that, and waits
         )  # it sends what waits when the process ends
-        self._provider.add_span_processor(_processor(exporter, on_dropped))
+        self._provider.add_span_processor(_create_span_processor(exporter, on_dropped))
         self._tracer = self._provider.get_tracer("engram")
 
-    def begin(self, headers: Mapping[str, str]) -> Trace:
+    def start_request(self, headers: Mapping[str, str]) -> RequestTrace:
         """Return the trace of a request that came now; all that is awaited from here on belongs to it."""
         now_ms = self._clock.now_ms()
-        context, kind = self._extract(headers), self._kinds.SERVER
+        context, kind = self._extract(headers), self._span_kinds.SERVER
         span = self._tracer.start_span("request", context, kind, start_time=now_ms * 1_000_000)
-        trace = Trace(span, now_ms, self._clock)
+        trace = RequestTrace(span, now_ms, self._clock)
         _current.set(trace)
         _tracer.set(self)
         return trace
 
-    def trace_work(self) -> None:
+    def trace_background_tasks(self) -> None:
         """Trace the requests to servers of tasks that are started from now on."""
         _tracer.set(self)
 
-    def headers(self, span: Any) -> dict[str, str]:
+    def propagation_headers(self, span: Any) -> dict[str, str]:
         """Return the headers with which others continue the trace of `span`."""
         headers: dict[str, str] = {}
-        self._inject(headers, self._within(span))
+        self._inject(headers, self._set_span_in_context(span))
         return headers
 
-    def go_on(self, headers: Mapping[str, str]) -> None:
+    def continue_trace(self, headers: Mapping[str, str]) -> None:
         """Continue the trace that `headers` name in the current task."""
-        _current.set(Trace(self._span_of(self._extract(headers)), self._clock.now_ms(), self._clock))
+        _current.set(RequestTrace(self._get_current_span(self._extract(headers)), self._clock.now_ms(), self._clock))
 
     @contextmanager
-    def asking(self, operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
+    def trace_model_request(self, operation: str, model: str, texts: int) -> Iterator[Mapping[str, str]]:
         """Trace a request to a model's server: within the current request's trace, or else in a new one."""
         trace = _current.get()
-        around = None if trace is None else self._within(trace.span)
-        said: dict[str, Any] = {
+        parent_context = None if trace is None else self._set_span_in_context(trace.span)
+        attributes: dict[str, Any] = {
             "gen_ai.operation.name": operation,
             "gen_ai.request.model": model,
             "engram.texts": texts,
         }
-        span = self._tracer.start_span(f"{operation} {model}", around, self._kinds.CLIENT, attributes=said)
+        span = self._tracer.start_span(
+            f"{operation} {model}", parent_context, self._span_kinds.CLIENT, attributes=attributes
+        )
         try:
-            yield self.headers(span)
+            yield self.propagation_headers(span)
         except BaseException as error:
             span.set_attribute("error.type", type(error).__name__)
-            span.set_status(self._failed)
+            span.set_status(self._error_status)
             raise
         finally:
             span.end()
 
-    def end(self, trace: Trace, method: str, route: str, status: int, request_id: str, segments: Sequence[str]) -> None:
+    def end_request(
+        self, trace: RequestTrace, method: str, route: str, status: int, request_id: str, segments: Sequence[str]
+    ) -> None:
         """End the span of a request, which is answered, with its stages."""
         _current.set(None)
         span = trace.span
-        end_ns = trace.ns(self._clock.monotonic_s())
+        end_ns = trace.to_epoch_ns(self._clock.monotonic_s())
         if span.is_recording():
             name = f"{method} {route}"
             span.update_name(name)
@@ -293,38 +304,38 @@ class Tracer:
                 **({"error.type": str(status)} if status >= 500 else {}),  # noqa: PLR2004 - of HTTP
             })  # fmt: skip
             if status >= 500:  # noqa: PLR2004 - of HTTP
-                span.set_status(self._failed)
-            self._draw(trace)
+                span.set_status(self._error_status)
+            self._emit_stage_spans(trace)
         span.end(end_ns)
 
-    def _draw(self, trace: Trace) -> None:
+    def _emit_stage_spans(self, trace: RequestTrace) -> None:
         """Emit a span for each stage, as a child of the shortest stage that contains it."""
-        drawn: list[tuple[_Stage, Any]] = []
+        spans: list[tuple[_Stage, Any]] = []
         for stage in sorted(trace.stages, key=lambda each: each.began_s - each.ended_s):
-            around = [
-                span for outer, span in drawn if outer.began_s <= stage.began_s and stage.ended_s <= outer.ended_s
+            enclosing = [
+                span for outer, span in spans if outer.began_s <= stage.began_s and stage.ended_s <= outer.ended_s
             ]
-            context = self._within(around[-1] if around else trace.span)
-            span = self._tracer.start_span(stage.name, context, start_time=trace.ns(stage.began_s))
-            drawn.append((stage, span))
-        for stage, span in drawn:
-            span.end(trace.ns(stage.ended_s))
+            context = self._set_span_in_context(enclosing[-1] if enclosing else trace.span)
+            span = self._tracer.start_span(stage.name, context, start_time=trace.to_epoch_ns(stage.began_s))
+            spans.append((stage, span))
+        for stage, span in spans:
+            span.end(trace.to_epoch_ns(stage.ended_s))
 
     def close(self) -> None:
         """Send the waiting spans, for some seconds at most. It blocks."""
         self._provider.shutdown()
 
 
-def _exporter(collector: Collector) -> Any:
+def _create_exporter(collector: CollectorConfig) -> Any:
     from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter  # noqa: PLC0415
 
     base = collector.endpoint.rstrip("/")
     return OTLPSpanExporter(
-        base if base.endswith(PATH) else base + PATH, headers=dict(collector.headers), timeout=SEND_S
+        base if base.endswith(PATH) else base + PATH, headers=dict(collector.headers), timeout=EXPORT_TIMEOUT_S
     )
 
 
-def _processor(exporter: Any, on_dropped: Callable[[int], None]) -> Any:
+def _create_span_processor(exporter: Any, on_dropped: Callable[[int], None]) -> Any:
     """Return a processor that queues spans for `exporter`, and counts those that are dropped."""
     from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExportResult  # noqa: PLC0415
 

@@ -17,11 +17,11 @@ from typing import Any
 from engram.util import stack_dump
 
 
-def main(target: str, level: str, form: str, *numbers: str) -> None:
+def main(target: str, level: str, form: str, *fds: str) -> None:
     """Run the function, a coroutine that takes the sockets; the process ends with it."""
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.SIG_IGN)
-    stack_dump.show()
+    stack_dump.enable()
     module, _, function = target.partition(":")
     logs = importlib.import_module(
         "engram.observability.logs"
@@ -29,17 +29,17 @@ def main(target: str, level: str, form: str, *numbers: str) -> None:
     logs.configure(level=level, form=form, stream=sys.stderr)
     run: Callable[[Sequence[socket.socket]], Coroutine[Any, Any, None]]
     run = getattr(importlib.import_module(module), function)
-    sockets = [socket.socket(fileno=int(number)) for number in numbers]
-    with asyncio.Runner(loop_factory=_new_event_loop()) as runner:
+    sockets = [socket.socket(fileno=int(number)) for number in fds]
+    with asyncio.Runner(loop_factory=_event_loop_factory()) as runner:
         runner.run(run(sockets))
 
 
-def _new_event_loop() -> Callable[[], asyncio.AbstractEventLoop]:
+def _event_loop_factory() -> Callable[[], asyncio.AbstractEventLoop]:
     try:
-        found: Callable[[], asyncio.AbstractEventLoop] = importlib.import_module("uvloop").new_event_loop
+        factory: Callable[[], asyncio.AbstractEventLoop] = importlib.import_module("uvloop").new_event_loop
     except ImportError:  # it does not exist for Windows
         return asyncio.new_event_loop
-    return found
+    return factory
 
 
 def run() -> None:

@@ -12,8 +12,8 @@ from types import NoneType
 from typing import Final, Never
 
 from engram.errors import TimedOutError
-from engram.processes.rpc import Channel, connected
-from engram.processes.rpc_method import Asked, RpcMethod, Told
+from engram.processes.rpc import RpcChannel, open_channel
+from engram.processes.rpc_method import RequestT, ResponseT, RpcMethod
 from engram.processes.supervisor import supervise
 from engram.util.clock import Clock
 
@@ -34,40 +34,40 @@ class OnDemandProcess:
         self._clock = clock
         self._rng = rng
         self._idle_s = idle_s
-        self._is_wanted = asyncio.Event()
-        self._rest = asyncio.timeout(None)
+        self._needed = asyncio.Event()
+        self._idle_timeout = asyncio.timeout(None)
         """Idle timeout: expires after `idle_s` without a request."""
-        self._channel: Channel | None = None
+        self._channel: RpcChannel | None = None
 
-    async def ask(self, topic: RpcMethod[Asked, Told], question: Asked) -> Told | None:
+    async def call(self, method: RpcMethod[RequestT, ResponseT], request: RequestT) -> ResponseT | None:
         """Call a method and return its response; None: the process is not running, or has just exited, so the caller must do the work.
 
         Raises:
             EngramError: The handler raised this error.
         """
-        self._is_wanted.set()
+        self._needed.set()
         if self._channel is None:
             return None
-        if not self._rest.expired():
-            self._rest.reschedule(asyncio.get_running_loop().time() + self._idle_s)
+        if not self._idle_timeout.expired():
+            self._idle_timeout.reschedule(asyncio.get_running_loop().time() + self._idle_s)
         with suppress(TimedOutError):
-            return await self._channel.ask(topic, question)
+            return await self._channel.call(method, request)
         return None
 
     async def run(self) -> Never:
         """Keep the process running while it is needed, until cancelled."""
         while True:
-            await self._is_wanted.wait()
+            await self._needed.wait()
             with suppress(TimeoutError):
-                async with asyncio.timeout(self._idle_s) as self._rest:
-                    await supervise(self._name, self._target, self._work, clock=self._clock, rng=self._rng)
-            self._is_wanted.clear()
+                async with asyncio.timeout(self._idle_s) as self._idle_timeout:
+                    await supervise(self._name, self._target, self._hold_channel, clock=self._clock, rng=self._rng)
+            self._needed.clear()
 
-    async def _work(self, sockets: Sequence[socket.socket], _: int) -> None:
-        [end] = sockets
-        async with connected(end) as channel:
+    async def _hold_channel(self, sockets: Sequence[socket.socket], _: int) -> None:
+        [sock] = sockets
+        async with open_channel(sock) as channel:
             with suppress(TimedOutError):
-                await channel.ask(READY)
+                await channel.call(READY)
                 self._channel = channel
             try:
                 await channel.ended.wait()

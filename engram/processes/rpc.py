@@ -17,7 +17,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from engram.errors import EngramError, FatalError, TimedOutError
-from engram.processes.rpc_method import Answer, Asked, Begun, RpcMethod, Told
+from engram.processes.rpc_method import DeferredResponse, RequestT, ResponseT, RpcHandler, RpcMethod
 
 _LENGTH_BYTES: Final = 4
 _DONE: Final = ""
@@ -34,7 +34,7 @@ class _Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
     data: bytes
 
 
-class _Failure(msgspec.Struct, frozen=True, array_like=True):
+class _SerializedError(msgspec.Struct, frozen=True, array_like=True):
     """An error in serialized form."""
 
     kind: str
@@ -42,43 +42,43 @@ class _Failure(msgspec.Struct, frozen=True, array_like=True):
     fields: Mapping[str, str | int | None]
 
 
-_frame = msgspec.msgpack.Decoder(list[_Message])
-_failure = msgspec.msgpack.Decoder(_Failure)
+_frame_decoder = msgspec.msgpack.Decoder(list[_Message])
+_error_decoder = msgspec.msgpack.Decoder(_SerializedError)
 _encoder = msgspec.msgpack.Encoder()
 
 
-class _Answers(dict[str, Answer]):
-    def __missing__(self, topic: str) -> Answer:
-        raise FatalError(f"{topic!r} is not a known RPC method")
+class _HandlerTable(dict[str, RpcHandler]):
+    def __missing__(self, method: str) -> RpcHandler:
+        raise FatalError(f"{method!r} is not a known RPC method")
 
 
-class Channel(asyncio.Protocol):
-    """One end of a connection between two processes. Use `connected`."""
+class RpcChannel(asyncio.Protocol):
+    """One end of a connection between two processes. Use `open_channel`."""
 
-    def __init__(self, answers: Iterable[Answer], tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, handlers: Iterable[RpcHandler], tasks: asyncio.TaskGroup) -> None:
         self.ended = asyncio.Event()
         """Set when the other end is gone, or this one is closed."""
-        self._answers = _Answers()
-        self.learn(answers)
+        self._handlers = _HandlerTable()
+        self.add_handlers(handlers)
         self._tasks = tasks
-        self._working: dict[asyncio.Task[None], Coroutine[Any, Any, object]] = {}
+        self._running_tasks: dict[asyncio.Task[None], Coroutine[Any, Any, object]] = {}
         """Tasks, and what each waits for."""
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
         self._received = bytearray()
-        self._leaving: list[_Message] = []
-        self._asked: dict[int, asyncio.Future[bytes]] = {}
+        self._outbox: list[_Message] = []
+        self._pending_calls: dict[int, asyncio.Future[bytes]] = {}
         self._last_number = 0
 
-    def learn(self, answers: Iterable[Answer]) -> None:
+    def add_handlers(self, handlers: Iterable[RpcHandler]) -> None:
         """Register more handlers."""
-        self._answers.update((answer.topic, answer) for answer in answers)
+        self._handlers.update((handler.method_name, handler) for handler in handlers)
 
-    def meanwhile(self, work: Coroutine[Any, Any, None]) -> None:
+    def start_background_task(self, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` as a task until the connection ends."""
-        self._start(work, work)
+        self._start_task(work, work)
 
-    async def ask(self, topic: RpcMethod[Asked, Told], question: Asked | None = None) -> Told:
+    async def call(self, method: RpcMethod[RequestT, ResponseT], request: RequestT | None = None) -> ResponseT:
         """Call a method of the other process, and return its response.
 
         Raises:
@@ -86,26 +86,26 @@ class Channel(asyncio.Protocol):
             EngramError: The handler raised this error.
         """
         if self.ended.is_set():
-            raise _gone(topic.name)
+            raise _peer_exited_error(method.name)
         self._last_number = number = self._last_number + 1
-        answered: asyncio.Future[bytes] = self._loop.create_future()
-        self._asked[number] = answered
-        self._send(_Message(number, topic.name, topic.asked.encode(question)))
+        future: asyncio.Future[bytes] = self._loop.create_future()
+        self._pending_calls[number] = future
+        self._send(_Message(number, method.name, method.request_codec.encode(request)))
         try:
-            told: Told = topic.told.decode(await answered)
+            response: ResponseT = method.response_codec.decode(await future)
         finally:
-            self._asked.pop(number, None)
-        return told
+            self._pending_calls.pop(number, None)
+        return response
 
-    def tell(self, topic: RpcMethod[Asked, None], note: Asked | None = None) -> None:
+    def notify(self, method: RpcMethod[RequestT, None], request: RequestT | None = None) -> None:
         """Send a notification: there is no response, and no error if the other process is gone."""
-        self._send(_Message(0, topic.name, topic.asked.encode(note)))
+        self._send(_Message(0, method.name, method.request_codec.encode(request)))
 
     def close(self) -> None:
         """Close the connection, and cancel its tasks."""
         if self._transport is not None:
             self._transport.abort()
-        for task, awaited in self._working.items():
+        for task, awaited in self._running_tasks.items():
             task.cancel()
             if getcoroutinestate(awaited) == CORO_CREATED:  # now it will never begin, and Python would warn of that
                 awaited.close()
@@ -123,119 +123,121 @@ class Channel(asyncio.Protocol):
             end = body + int.from_bytes(received[start:body], "little")
             if len(received) < end:
                 break
-            for message in _frame.decode(received[body:end]):
-                self._take(message)
+            for message in _frame_decoder.decode(received[body:end]):
+                self._handle_message(message)
             start = end
         del received[:start]
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002 - whatever the reason, it is gone
         """Fail all pending calls."""
         self.ended.set()
-        for answered in self._asked.values():
-            if not answered.done():
-                answered.set_exception(_gone("a question"))
+        for future in self._pending_calls.values():
+            if not future.done():
+                future.set_exception(_peer_exited_error("a question"))
 
-    def _take(self, message: _Message) -> None:
+    def _handle_message(self, message: _Message) -> None:
         if message.number >= 0:
-            self._take_question(message)
+            self._handle_request(message)
             return
-        answered = self._asked.get(-message.number)
-        if answered is None or answered.done():  # the caller was cancelled
+        future = self._pending_calls.get(-message.number)
+        if future is None or future.done():  # the caller was cancelled
             return
         if message.topic == _DONE:
-            answered.set_result(message.data)
+            future.set_result(message.data)
         else:
-            answered.set_exception(_restored(_failure.decode(message.data)))
+            future.set_exception(_deserialize_error(_error_decoder.decode(message.data)))
 
-    def _take_question(self, message: _Message) -> None:
+    def _handle_request(self, message: _Message) -> None:
         try:
-            answer = self._answers[message.topic]
-            telling = answer.begin(message.data)
-            if isinstance(telling, Begun):
-                telling.result.add_done_callback(partial(self._finish, message, answer, telling.made))
-            elif isinstance(telling, CoroutineType):
-                self._start(self._reply(message, answer, telling), telling)
+            handler = self._handlers[message.topic]
+            outcome = handler.handle(message.data)
+            if isinstance(outcome, DeferredResponse):
+                outcome.future.add_done_callback(partial(self._reply_from_future, message, handler, outcome.convert))
+            elif isinstance(outcome, CoroutineType):
+                self._start_task(self._reply_from_coroutine(message, handler, outcome), outcome)
             else:
-                self._tell_back(message, answer, telling)
+                self._send_response(message, handler, outcome)
         except Exception as error:  # noqa: BLE001 - the caller must get it
-            self._fail(message, error)
+            self._send_error(message, error)
 
-    def _start(self, work: Coroutine[Any, Any, None], awaited: Coroutine[Any, Any, object]) -> None:
+    def _start_task(self, work: Coroutine[Any, Any, None], awaited: Coroutine[Any, Any, object]) -> None:
         task = self._tasks.create_task(work)
-        self._working[task] = awaited
-        task.add_done_callback(self._working.pop)
+        self._running_tasks[task] = awaited
+        task.add_done_callback(self._running_tasks.pop)
 
-    def _finish(
-        self, message: _Message, answer: Answer, made: Callable[[Any], object], result: asyncio.Future[Any]
+    def _reply_from_future(
+        self, message: _Message, handler: RpcHandler, convert: Callable[[Any], object], result: asyncio.Future[Any]
     ) -> None:
         error = result.exception()
         if error is None:
-            self._tell_back(message, answer, made(result.result()))
+            self._send_response(message, handler, convert(result.result()))
         else:
-            self._fail(message, error)
+            self._send_error(message, error)
 
-    async def _reply(self, message: _Message, answer: Answer, telling: Coroutine[Any, Any, object]) -> None:
+    async def _reply_from_coroutine(
+        self, message: _Message, handler: RpcHandler, outcome: Coroutine[Any, Any, object]
+    ) -> None:
         try:
-            self._tell_back(message, answer, await telling)
+            self._send_response(message, handler, await outcome)
         except Exception as error:  # noqa: BLE001 - a task boundary: the caller must get it
-            self._fail(message, error)
+            self._send_error(message, error)
 
-    def _tell_back(self, message: _Message, answer: Answer, told: object) -> None:
+    def _send_response(self, message: _Message, handler: RpcHandler, response: object) -> None:
         if message.number:
-            self._send(_Message(-message.number, _DONE, answer.encode(told)))
+            self._send(_Message(-message.number, _DONE, handler.encode(response)))
 
-    def _fail(self, message: _Message, error: BaseException) -> None:
+    def _send_error(self, message: _Message, error: BaseException) -> None:
         if not isinstance(error, EngramError):
             _log.error("an RPC handler failed", exc_info=error, extra={"topic": message.topic})
             error = FatalError(type(error).__name__)
         if message.number:
-            self._send(_Message(-message.number, _FAILED, _encoder.encode(_described(error))))
+            self._send(_Message(-message.number, _FAILED, _encoder.encode(_serialize_error(error))))
 
     def _send(self, message: _Message) -> None:
-        if not self._leaving:
+        if not self._outbox:
             self._loop.call_soon(self._flush)
-        self._leaving.append(message)
+        self._outbox.append(message)
 
     def _flush(self) -> None:
-        leaving, self._leaving = self._leaving, []
+        messages, self._outbox = self._outbox, []
         if self._transport is not None and not self.ended.is_set():
-            frame = _encoder.encode(leaving)
+            frame = _encoder.encode(messages)
             # Not joined: a long frame would be copied.
             self._transport.writelines([len(frame).to_bytes(_LENGTH_BYTES, "little"), frame])
 
 
 @asynccontextmanager
-async def connected(end: socket.socket, answers: Iterable[Answer] = ()) -> AsyncIterator[Channel]:
+async def open_channel(sock: socket.socket, handlers: Iterable[RpcHandler] = ()) -> AsyncIterator[RpcChannel]:
     """Open a channel over a connected Unix socket, which is closed on exit; `handlers` answer the other side's calls."""
     async with asyncio.TaskGroup() as tasks:
-        channel = Channel(answers, tasks)
-        _ = await asyncio.get_running_loop().create_unix_connection(lambda: channel, sock=end)
+        channel = RpcChannel(handlers, tasks)
+        _ = await asyncio.get_running_loop().create_unix_connection(lambda: channel, sock=sock)
         try:
             yield channel
         finally:
             channel.close()
 
 
-def _gone(topic: str) -> TimedOutError:
-    return TimedOutError(f"the process that was asked for {topic!r} has ended; the outcome is unknown")
+def _peer_exited_error(method: str) -> TimedOutError:
+    return TimedOutError(f"the process that was asked for {method!r} has ended; the outcome is unknown")
 
 
-def _described(error: EngramError) -> _Failure:
+def _serialize_error(error: EngramError) -> _SerializedError:
     fields = {name: value for name, value in vars(error).items() if value is None or isinstance(value, str | int)}
-    return _Failure(type(error).__name__, str(error), fields)
+    return _SerializedError(type(error).__name__, str(error), fields)
 
 
-def _restored(failure: _Failure) -> EngramError:
+def _deserialize_error(failure: _SerializedError) -> EngramError:
     """Rebuild the other side's error without calling its constructor, which takes the parts of the message rather than the message."""
-    kind = _kinds(EngramError).get(failure.kind, FatalError)
+    kind = _error_classes_by_name(EngramError).get(failure.kind, FatalError)
     error = kind.__new__(kind, failure.detail)
     error.args = (failure.detail,)
     vars(error).update(failure.fields)
     return error
 
 
-def _kinds(base: type[EngramError]) -> dict[str, type[EngramError]]:
-    found = {base.__name__: base}
+def _error_classes_by_name(base: type[EngramError]) -> dict[str, type[EngramError]]:
+    classes = {base.__name__: base}
     for kind in base.__subclasses__():
-        found |= _kinds(kind)
-    return found
+        classes |= _error_classes_by_name(kind)
+    return classes

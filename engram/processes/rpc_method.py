@@ -9,28 +9,28 @@ import msgspec
 import numpy as np
 
 T = TypeVar("T")
-Asked = TypeVar("Asked")
-Told = TypeVar("Told")
+RequestT = TypeVar("RequestT")
+ResponseT = TypeVar("ResponseT")
 
 
-class Begun(NamedTuple, Generic[Told]):
+class DeferredResponse(NamedTuple, Generic[ResponseT]):
     """A response that a future will provide, which is cheaper than a task."""
 
-    result: asyncio.Future[Any]
+    future: asyncio.Future[Any]
     """Fails with an `EngramError` only."""
-    made: Callable[[Any], Told]
+    convert: Callable[[Any], ResponseT]
     """Converts the future's result to the response."""
 
 
-Telling: TypeAlias = Begun[Told] | Coroutine[Any, Any, Told] | Told
+HandlerResult: TypeAlias = DeferredResponse[ResponseT] | Coroutine[Any, Any, ResponseT] | ResponseT
 """What a handler may return."""
 
 
-class Answer(NamedTuple):
+class RpcHandler(NamedTuple):
     """The handler of one RPC method."""
 
-    topic: str
-    begin: Callable[[bytes], Telling[Any]]
+    method_name: str
+    handle: Callable[[bytes], HandlerResult[Any]]
     encode: Callable[[Any], bytes]
 
 
@@ -38,49 +38,51 @@ class ValueCodec(Generic[T]):
     """Serializes values of a type. Bytes stay as they are, and arrays may be anywhere in a value."""
 
     def __init__(self, kind: type[T]) -> None:
-        self.is_nothing = kind is NoneType
+        self.is_none = kind is NoneType
         is_bytes = kind is bytes
         self.encode: Callable[[Any], bytes] = bytes if is_bytes else _encoder.encode
         self.decode: Callable[[bytes], Any] = (
-            bytes if is_bytes else msgspec.msgpack.Decoder(kind, dec_hook=_array).decode
+            bytes if is_bytes else msgspec.msgpack.Decoder(kind, dec_hook=_decode_ndarray).decode
         )
 
 
-class RpcMethod(Generic[Asked, Told]):
+class RpcMethod(Generic[RequestT, ResponseT]):
     """A method that one process can call in another. Use `NoneType` where there is no request or no response."""
 
-    def __init__(self, name: str, asked: type[Asked], told: type[Told]) -> None:
+    def __init__(self, name: str, request_type: type[RequestT], response_type: type[ResponseT]) -> None:
         self.name = name
-        self.asked = ValueCodec(asked)
-        self.told = ValueCodec(told)
+        self.request_codec = ValueCodec(request_type)
+        self.response_codec = ValueCodec(response_type)
 
     @overload
-    def by(self: "RpcMethod[None, Told]", function: Callable[[], Telling[Told]]) -> Answer: ...
+    def bind_handler(
+        self: "RpcMethod[None, ResponseT]", function: Callable[[], HandlerResult[ResponseT]]
+    ) -> RpcHandler: ...
 
     @overload
-    def by(self, function: Callable[[Asked], Telling[Told]]) -> Answer: ...
+    def bind_handler(self, function: Callable[[RequestT], HandlerResult[ResponseT]]) -> RpcHandler: ...
 
-    def by(self, function: Callable[..., Telling[Told]]) -> Answer:
+    def bind_handler(self, function: Callable[..., HandlerResult[ResponseT]]) -> RpcHandler:
         """Return a handler that calls `function`, without an argument if the method has no request."""
-        decode = self.asked.decode
-        begin = (lambda _: function()) if self.asked.is_nothing else (lambda question: function(decode(question)))
-        return Answer(self.name, begin, self.told.encode)
+        decode = self.request_codec.decode
+        handle = (lambda _: function()) if self.request_codec.is_none else (lambda request: function(decode(request)))
+        return RpcHandler(self.name, handle, self.response_codec.encode)
 
 
-def optional(kind: type[T]) -> type[T | None]:
+def optional_type(kind: type[T]) -> type[T | None]:
     """Return the type of a response that may be None."""
     return cast("type[T | None]", kind | None)
 
 
-def _plain(value: object) -> object:
+def _encode_ndarray(value: object) -> object:
     if isinstance(value, np.ndarray):
         return value.dtype.char, value.shape, value.tobytes()
     raise NotImplementedError(f"a {type(value).__name__} cannot be sent to another process")
 
 
-def _array(_: type, plain: tuple[str, tuple[int, ...], bytes]) -> object:
+def _decode_ndarray(_: type, plain: tuple[str, tuple[int, ...], bytes]) -> object:
     kind, shape, data = plain
     return np.ndarray(shape, kind, data)
 
 
-_encoder: Final = msgspec.msgpack.Encoder(enc_hook=_plain)
+_encoder: Final = msgspec.msgpack.Encoder(enc_hook=_encode_ndarray)

@@ -4,12 +4,12 @@ import os
 import tempfile
 
 
-def new_memory(size_bytes: int) -> int:
+def create_shared_memory(size_bytes: int) -> int:
     """Return the descriptor of a new file of zeros."""
     if hasattr(os, "memfd_create"):
-        number = os.memfd_create("engram")
+        fd = os.memfd_create("engram")
     else:
         with tempfile.TemporaryFile() as file:
-            number = os.dup(file.fileno())
-    os.ftruncate(number, size_bytes)
-    return number
+            fd = os.dup(file.fileno())
+    os.ftruncate(fd, size_bytes)
+    return fd

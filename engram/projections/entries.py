@@ -5,12 +5,12 @@ from typing import Final, Protocol, TypeVar
 
 from engram.errors import CorruptionError
 from engram.events import decode
-from engram.projections.state_machine.fold import Decoded
+from engram.projections.state_machine.fold import DecodedEntry
 
-NORMAL: Final = 0
+NORMAL_ENTRY_KIND: Final = 0
 """The kind of an entry that holds events; others are the log's own."""
 
-BATCH: Final = 1_024
+READ_BATCH_ENTRIES: Final = 1_024
 """Entries that are read at a time."""
 
 GAP_ENTRIES_MAX: Final = 8
@@ -42,14 +42,14 @@ class LogEntry(Protocol):
         """Events; empty when they were erased."""
 
 
-class Log(Protocol):
+class ReadableLog(Protocol):
     """A log that can be read."""
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:
         """Return the first committed entries after the index `after`, `limit` at most; none only at the end."""
 
 
-class Read(Protocol[Entry_co]):
+class ReadEntries(Protocol[Entry_co]):
     """The `read` method of a log."""
 
     def __call__(self, after: int, limit: int) -> Awaitable[Sequence[Entry_co]]:
@@ -58,53 +58,53 @@ class Read(Protocol[Entry_co]):
 
 def has_events(entry: LogEntry) -> bool:
     """Return whether there are events in an entry: it is of the right kind, and was not erased."""
-    return entry.kind == NORMAL and bool(entry.data)
+    return entry.kind == NORMAL_ENTRY_KIND and bool(entry.data)
 
 
-def decoded(entry: LogEntry) -> Decoded:
+def decode_entry(entry: LogEntry) -> DecodedEntry:
     """Return an entry with its events; without any when it was erased, or is one of the log's own.
 
     Raises:
         CorruptionError: The payload cannot be decoded.
     """
-    if entry.kind != NORMAL or not entry.data:
-        return Decoded(entry.index, ())
+    if entry.kind != NORMAL_ENTRY_KIND or not entry.data:
+        return DecodedEntry(entry.index, ())
     try:
-        return Decoded(entry.index, decode(entry.data))
+        return DecodedEntry(entry.index, decode(entry.data))
     except CorruptionError as error:
         raise CorruptionError(f"log entry {entry.index}: {error}") from error
 
 
-async def in_batches(read: Read[Entry_co], after: int) -> AsyncIterator[Sequence[Entry_co]]:
+async def read_in_batches(read: ReadEntries[Entry_co], after: int) -> AsyncIterator[Sequence[Entry_co]]:
     """Yield all entries after the index `after`, in order."""
-    while batch := await read(after, BATCH):
+    while batch := await read(after, READ_BATCH_ENTRIES):
         yield batch
         after = batch[-1].index
 
 
-async def entries_at(log: Log, wanted: Sequence[int]) -> AsyncIterator[LogEntry]:
-    """Yield the entries at the ascending indexes `wanted`; those that the log has not kept are left out."""
+async def read_entries_at(log: ReadableLog, indexes: Sequence[int]) -> AsyncIterator[LogEntry]:
+    """Yield the entries at the ascending indexes `indexes`; those that the log has not kept are left out."""
     start = 0
-    while start < len(wanted):
-        end = _run_end(wanted, start)
-        after, last = wanted[start] - 1, wanted[end - 1]
-        inside = set(wanted[start:end])
+    while start < len(indexes):
+        end = _find_run_end(indexes, start)
+        after, last = indexes[start] - 1, indexes[end - 1]
+        run_indexes = set(indexes[start:end])
         while after < last:
             entries = await log.read(after, last - after)
             for entry in entries:
-                if entry.index in inside:
+                if entry.index in run_indexes:
                     yield entry
             after = entries[-1].index if entries else last
         start = end
 
 
-def _run_end(wanted: Sequence[int], start: int) -> int:
-    """Return the end, exclusive, of the run of `wanted` from `start` on that is read together."""
+def _find_run_end(indexes: Sequence[int], start: int) -> int:
+    """Return the end, exclusive, of the run of `indexes` from `start` on that is read together."""
     end = start + 1
     while (
-        end < len(wanted)
-        and wanted[end] - wanted[end - 1] <= GAP_ENTRIES_MAX + 1
-        and wanted[end] - wanted[start] < RUN_ENTRIES_MAX
+        end < len(indexes)
+        and indexes[end] - indexes[end - 1] <= GAP_ENTRIES_MAX + 1
+        and indexes[end] - indexes[start] < RUN_ENTRIES_MAX
     ):
         end += 1
     return end

@@ -12,21 +12,21 @@ from itertools import count
 from typing import Protocol
 
 from engram.errors import CorruptionError, NoLeaderError, NoRoomError, NotReadyError, TimedOutError
-from engram.projections.entries import Log, LogEntry
+from engram.projections.entries import LogEntry, ReadableLog
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Verdict
 
-REST_S = 0.020
+BATCH_DELAY_S = 0.020
 """How long a follower gathers entries at most. This does not delay a new leader: an election takes longer."""
 
-REST_ENTRIES_MAX = 256
+BATCH_DELAY_LAG_MAX = 256
 """A node with more entries than this to fold does not wait between batches: it was down, or is slow."""
 
-DUE_S = 0.100
+CATCH_UP_TIMEOUT_S = 0.100
 """How long a read without an index waits: it need not see the latest entry, and the leader may be gone."""
 
 
-class ProjectorStatus(Protocol):
+class LogStatusView(Protocol):
     """The part of the log's status that the projector looks at."""
 
     @property
@@ -34,7 +34,7 @@ class ProjectorStatus(Protocol):
         """Index of the last entry that is durable here, committed or not."""
 
 
-class GrowingLog(Log, Protocol):
+class LiveLog(ReadableLog, Protocol):
     """The log of a running node."""
 
     def entries(self, after: int) -> AsyncIterator[Sequence[LogEntry]]:
@@ -45,14 +45,14 @@ class GrowingLog(Log, Protocol):
         """Index of the last committed entry that `entries` yields now."""
 
     @property
-    def coming_index(self) -> int:
+    def expected_commit_index(self) -> int:
         """Index of the last entry that `entries` yields now, or is about to; 0 on a node that has folded every acknowledged entry."""
 
-    def status(self) -> ProjectorStatus:
+    def status(self) -> LogStatusView:
         """Return the state of the log."""
 
 
-Waiter = asyncio.Future[Sequence[Verdict]]
+VerdictsFuture = asyncio.Future[Sequence[Verdict]]
 
 
 class Projector:
@@ -61,15 +61,15 @@ class Projector:
     `may_rest` is called after each batch: whether the next one may be delayed for readers that do not wait for an entry here.
     """
 
-    def __init__(self, log: GrowingLog, store: PrimaryStore, *, may_rest: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, log: LiveLog, store: PrimaryStore, *, may_delay: Callable[[], bool] = lambda: False) -> None:
         self._log = log
         self._store = store
-        self._may_rest = may_rest
-        self._wanted = asyncio.Event()
+        self._may_delay = may_delay
+        self._has_waiters = asyncio.Event()
         """Set when a request waits for an entry: it ends the delay between batches."""
-        self._expected: dict[int, list[tuple[int, Waiter]]] = {}
+        self._proposal_waiters: dict[int, list[tuple[int, VerdictsFuture]]] = {}
         """Log index -> (term, future) of those who proposed an entry for it."""
-        self._awaited: list[tuple[int, int, asyncio.Future[None]]] = []
+        self._index_waiters: list[tuple[int, int, asyncio.Future[None]]] = []
         """A heap of (log index, tie-breaker, future) of requests that wait for an entry, from any node."""
         self._tie_breaker = count()
         self._is_stopped = False
@@ -84,34 +84,34 @@ class Projector:
         try:
             await self._check_same_log()
             async for entries in self._log.entries(self._store.applied_index):
-                self._answer(entries, await self._store.apply(entries))
-                if self._may_rest() and not (self._expected or self._awaited):
-                    await self._rest()
+                self._resolve_waiters(entries, await self._store.apply(entries))
+                if self._may_delay() and not (self._proposal_waiters or self._index_waiters):
+                    await self._wait_for_larger_batch()
         except NoRoomError:
-            if not self._store.is_ending:
+            if not self._store.is_stopping:
                 raise
         finally:
             self._stop()
 
-    def expect(self, log_index: int, term: int) -> Waiter:
+    def expect_verdicts(self, log_index: int, term: int) -> VerdictsFuture:
         """Return a future of the verdicts, one for each event of the entry that was proposed at that position.
 
         It fails with NoLeaderError when an entry of another term takes the place: nothing was written. It fails with
         TimedOutError when the projector stops first: the outcome is unknown.
         """
-        waiter: Waiter = asyncio.get_running_loop().create_future()
+        waiter: VerdictsFuture = asyncio.get_running_loop().create_future()
         if self._is_stopped or log_index <= self._store.applied_index:
-            waiter.set_exception(_unknown(log_index))
+            waiter.set_exception(_outcome_unknown_error(log_index))
         else:
-            self._expected.setdefault(log_index, []).append((term, waiter))
-            self._wanted.set()
+            self._proposal_waiters.setdefault(log_index, []).append((term, waiter))
+            self._has_waiters.set()
         return waiter
 
-    def abandon(self, term: int) -> None:
+    def fail_pending_proposals(self, term: int) -> None:
         """Fail pending proposals of `term` and earlier ones with "outcome unknown"."""
-        for log_index, waiters in list(self._expected.items()):
-            for proposed, waiter in waiters:
-                if proposed <= term and not waiter.done():
+        for log_index, waiters in list(self._proposal_waiters.items()):
+            for proposed_term, waiter in waiters:
+                if proposed_term <= term and not waiter.done():
                     waiter.set_exception(
                         TimedOutError(
                             f"this node lost its leadership after it accepted entry {log_index}; the entry may or may not "
@@ -120,15 +120,15 @@ class Projector:
                     )
 
     @property
-    def due_index(self) -> int:
+    def catch_up_index(self) -> int:
         """The entry for which a read should wait briefly, on a follower that keeps up; else 0."""
-        coming_index = self._log.coming_index
-        return coming_index if coming_index - self._store.applied_index <= REST_ENTRIES_MAX else 0
+        coming_index = self._log.expected_commit_index
+        return coming_index if coming_index - self._store.applied_index <= BATCH_DELAY_LAG_MAX else 0
 
     async def catch_up(self) -> None:
-        """Wait until reads here see the entry at `due_index`, or for CATCH_UP_TIMEOUT_S: it may not be committed yet."""
+        """Wait until reads here see the entry at `catch_up_index`, or for CATCH_UP_TIMEOUT_S: it may not be committed yet."""
         with suppress(NotReadyError):
-            await self.wait_applied(self.due_index, DUE_S)
+            await self.wait_applied(self.catch_up_index, CATCH_UP_TIMEOUT_S)
 
     async def wait_applied(self, index: int, timeout_s: float) -> None:
         """Return when reads see the entry at `index`.
@@ -139,9 +139,9 @@ class Projector:
         if index <= self._store.applied_index:
             return
         reached = asyncio.get_running_loop().create_future()
-        awaited = (index, next(self._tie_breaker), reached)
-        heapq.heappush(self._awaited, awaited)
-        self._wanted.set()
+        waiter = (index, next(self._tie_breaker), reached)
+        heapq.heappush(self._index_waiters, waiter)
+        self._has_waiters.set()
         try:
             async with asyncio.timeout(timeout_s):
                 await reached
@@ -150,18 +150,18 @@ class Projector:
                 f"entry {index} was not applied here within {timeout_s:g} s; entry {self._store.applied_index} was"
             ) from None
         finally:
-            if reached.cancelled() and awaited in self._awaited:  # it may never be reached
-                self._awaited.remove(awaited)
-                heapq.heapify(self._awaited)
+            if reached.cancelled() and waiter in self._index_waiters:  # it may never be reached
+                self._index_waiters.remove(waiter)
+                heapq.heapify(self._index_waiters)
 
-    async def _rest(self) -> None:
+    async def _wait_for_larger_batch(self) -> None:
         """Let entries gather until a request waits for one."""
-        if self._log.applied_index - self._store.applied_index > REST_ENTRIES_MAX:
+        if self._log.applied_index - self._store.applied_index > BATCH_DELAY_LAG_MAX:
             return
-        self._wanted.clear()
+        self._has_waiters.clear()
         with suppress(TimeoutError):
-            async with asyncio.timeout(REST_S):
-                await self._wanted.wait()
+            async with asyncio.timeout(BATCH_DELAY_S):
+                await self._has_waiters.wait()
 
     async def _check_same_log(self) -> None:
         """Refuse a log that is not the one which the store was folded from.
@@ -176,33 +176,33 @@ class Projector:
             )
         if applied_index == 0:
             return
-        there = await self._log.read(applied_index - 1, 1)
-        if there and there[0].index == applied_index and there[0].term != self._store.applied_term:
+        entries = await self._log.read(applied_index - 1, 1)
+        if entries and entries[0].index == applied_index and entries[0].term != self._store.applied_term:
             raise CorruptionError(
                 f"the projections have applied entry {applied_index} of term {self._store.applied_term}, but the log "
-                f"has one of term {there[0].term} there: it is another log; delete the projections' file to rebuild it"
+                f"has one of term {entries[0].term} there: it is another log; delete the projections' file to rebuild it"
             )
 
-    def _answer(self, entries: Sequence[LogEntry], verdicts: Sequence[Sequence[Verdict]]) -> None:
-        if self._expected:
-            for entry, words in zip(entries, verdicts, strict=True):
-                for term, waiter in self._expected.pop(entry.index, ()):
-                    _settle(waiter, entry, term, words)
-        while self._awaited and self._awaited[0][0] <= self._store.applied_index:
-            _, _, reached = heapq.heappop(self._awaited)
+    def _resolve_waiters(self, entries: Sequence[LogEntry], verdicts: Sequence[Sequence[Verdict]]) -> None:
+        if self._proposal_waiters:
+            for entry, entry_verdicts in zip(entries, verdicts, strict=True):
+                for term, waiter in self._proposal_waiters.pop(entry.index, ()):
+                    _resolve_proposal(waiter, entry, term, entry_verdicts)
+        while self._index_waiters and self._index_waiters[0][0] <= self._store.applied_index:
+            _, _, reached = heapq.heappop(self._index_waiters)
             if not reached.done():
                 reached.set_result(None)
 
     def _stop(self) -> None:
         self._is_stopped = True
-        for log_index, waiters in self._expected.items():
+        for log_index, waiters in self._proposal_waiters.items():
             for _, waiter in waiters:
                 if not waiter.done():
-                    waiter.set_exception(_unknown(log_index))
-        self._expected.clear()
+                    waiter.set_exception(_outcome_unknown_error(log_index))
+        self._proposal_waiters.clear()
 
 
-def _settle(waiter: Waiter, entry: LogEntry, term: int, verdicts: Sequence[Verdict]) -> None:
+def _resolve_proposal(waiter: VerdictsFuture, entry: LogEntry, term: int, verdicts: Sequence[Verdict]) -> None:
     if waiter.done():
         return
     if entry.term == term:
@@ -213,7 +213,7 @@ def _settle(waiter: Waiter, entry: LogEntry, term: int, verdicts: Sequence[Verdi
         )
 
 
-def _unknown(log_index: int) -> TimedOutError:
+def _outcome_unknown_error(log_index: int) -> TimedOutError:
     return TimedOutError(
         f"this node stopped before it applied entry {log_index}; it may or may not be written: retry with the same ids"
     )

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.as_of.reads import PastReads
-from engram.projections.entries import Log
+from engram.projections.entries import ReadableLog
 from engram.projections.primary import time_index
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.store import PrimaryStore
@@ -24,31 +24,33 @@ class AsOfSearcher:
         self._models = frozenset(models)
         """Models of query vectors: vectors of other models cannot be compared with them."""
 
-    async def search(self, scope: Sequence[SessionRow], wanted: SearchRequest) -> SearchResult:
+    async def search(self, scope: Sequence[SessionRow], request: SearchRequest) -> SearchResult:
         """Return the best matching messages of `scope`, whose rows must be of the same log index.
 
         The result is also degraded if messages had vectors of another model at that time: those are found by words and time only.
         """
-        cuts = {row.session_key: await self._reads.cut(row) for row in scope}
-        foreign = {key: cut._replace(vectors=()) for key, cut in cuts.items() if not cut.models <= self._models}
-        found = await self._searcher.search(scope, wanted, cuts=cuts | foreign)
-        return found._replace(degraded=found.degraded or bool(foreign))
+        cuts = {row.session_key: await self._reads.recall_index_rewind(row) for row in scope}
+        cuts_without_vectors = {
+            key: cut._replace(vectors=()) for key, cut in cuts.items() if not cut.models <= self._models
+        }
+        result = await self._searcher.search(scope, request, cuts=cuts | cuts_without_vectors)
+        return result._replace(degraded=result.degraded or bool(cuts_without_vectors))
 
 
-class Past(NamedTuple):
+class AsOfServices(NamedTuple):
     """The reads, searcher and context reader for one log index."""
 
     reads: PastReads
-    searches: AsOfSearcher
-    contexts: ContextReader
+    searcher: AsOfSearcher
+    context_reader: ContextReader
 
     async def at_ms(self) -> int:
         """Return the time of that log index."""
-        return await time_index.time_at(self.reads.present, self.reads.log, self.reads.horizon)
+        return await time_index.time_at_log_index(self.reads.present, self.reads.log, self.reads.horizon)
 
-    async def whole_session(self, session: SessionRow) -> SessionRow:
+    async def session_with_counts(self, session: SessionRow) -> SessionRow:
         """Return a session with its counts at that log index, which its row alone does not have."""
-        return await self.reads.whole_session(session)
+        return await self.reads.session_with_past_counts(session)
 
 
 class AsOfReader:
@@ -57,7 +59,7 @@ class AsOfReader:
     def __init__(
         self,
         reads: PrimaryStore,
-        log: Log,
+        log: ReadableLog,
         searcher: Searcher,
         tokens: TokenCounter,
         *,
@@ -66,24 +68,24 @@ class AsOfReader:
         clock: Clock | None = None,
     ) -> None:
         self._clock = clock if clock is not None else SystemClock()
-        self.present = reads
+        self.current_reads = reads
         self.log = log
         self._searcher = searcher
         self._tokens = tokens
         self._models: Collection[str] = (model,)
         self._short_term_count = short_term_count
 
-    def use(self, models: Collection[str]) -> None:
+    def set_query_models(self, models: Collection[str]) -> None:
         """Set the models of query vectors."""
         self._models = models
 
-    async def index_at(self, at_ms: int) -> int:
+    async def log_index_at(self, at_ms: int) -> int:
         """Return the last log index before the first entry that is later than `at_ms`; 0 when all are."""
-        return await time_index.index_at(self.present, self.log, at_ms, self._clock.now_ms())
+        return await time_index.log_index_at_time(self.current_reads, self.log, at_ms, self._clock.now_ms())
 
-    def at(self, log_index: int) -> Past:
+    def services_at(self, log_index: int) -> AsOfServices:
         """Return the services that read as of `log_index`, which must have been applied."""
-        reads = PastReads(self.present, self.log, log_index)
-        searches = AsOfSearcher(reads, self._searcher, models=self._models)
-        contexts = ContextReader(reads, searches, self._tokens, short_term_count=self._short_term_count)
-        return Past(reads, searches, contexts)
+        reads = PastReads(self.current_reads, self.log, log_index)
+        searcher = AsOfSearcher(reads, self._searcher, models=self._models)
+        context_reader = ContextReader(reads, searcher, self._tokens, short_term_count=self._short_term_count)
+        return AsOfServices(reads, searcher, context_reader)

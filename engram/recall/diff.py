@@ -19,10 +19,10 @@ from engram.events import (
 )
 from engram.limits import AnswerSize
 from engram.projections.as_of.reads import PastReads
-from engram.projections.entries import Log, decoded, entries_at
+from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.fold import Decoded
+from engram.projections.state_machine.fold import DecodedEntry
 
 CHANGES_MAX: Final = 10_000
 """Entries of a session's timeline that a diff may cover: about two seconds, and a response of some megabytes."""
@@ -33,7 +33,7 @@ PAGE_MESSAGES: Final = 32
 DECODED_BYTES_MAX: Final = 4 * 1024 * 1024
 """Entries are decoded and compared in batches of about this size."""
 
-_ADVICE: Final = "choose from and to closer together"
+_SIZE_LIMIT_ADVICE: Final = "choose from and to closer together"
 
 
 class EmbeddingChange(NamedTuple):
@@ -53,7 +53,7 @@ class SummaryChange(NamedTuple):
     message_ids: Sequence[str]
 
 
-class Difference(NamedTuple):
+class SessionDiff(NamedTuple):
     """What changed in a session. Anything that has been deleted since appears only as its id, with its last deletion."""
 
     before: SessionRow | None
@@ -77,7 +77,7 @@ class DocumentChange(NamedTuple):
     after: RecordRow
 
 
-class DocumentsDifference(NamedTuple):
+class DocumentsDiff(NamedTuple):
     """What changed in a namespace. A document that has been deleted since appears only as the hash of its key, with its last deletion."""
 
     changed: Sequence[DocumentChange]
@@ -86,9 +86,9 @@ class DocumentsDifference(NamedTuple):
     """Name of the record -> log index of its deletion."""
 
 
-async def difference(
-    reads: PrimaryStore, log: Log, before: PastReads, after: PastReads, *, session_id: str, tenant: str
-) -> Difference:
+async def diff_session(
+    reads: PrimaryStore, log: ReadableLog, before: PastReads, after: PastReads, *, session_id: str, tenant: str
+) -> SessionDiff:
     """Return what changed in a session after the index of `before`, up to that of `after`.
 
     Raises:
@@ -96,15 +96,17 @@ async def difference(
         InvalidError: There are more than `CHANGES_MAX` changes.
         NotFoundError: The session was not there at the later index, or is forgotten.
     """
-    there = await after.session(session_id, tenant)
-    if there is None:
+    session = await after.session(session_id, tenant)
+    if session is None:
         raise NotFoundError("session", session_id, as_of=after.applied_index)
-    was = await before.session(session_id, tenant)
+    earlier_session = await before.session(session_id, tenant)
     embedded: list[EmbeddingChange] = []
     deleted: dict[str, int] = {}
     unpinned: dict[str, int] = {}
     summarized: list[SummaryChange] = []
-    async for index, event in _changes(reads, log, there.session_key, before.applied_index, after.applied_index):
+    async for index, event in _iter_effective_events(
+        reads, log, session.session_key, before.applied_index, after.applied_index
+    ):
         match event:
             case MessageEmbedded() if index <= after.applied_index:
                 embedded.append(EmbeddingChange(event.message_id, index, event.model))
@@ -116,81 +118,92 @@ async def difference(
                 unpinned[event.fact_id] = index
             case _:
                 pass
-    pinned = [fact for fact in await after.facts(there.session_key) if fact.log_index > before.applied_index]
-    size = AnswerSize(_ADVICE)
+    pinned = [fact for fact in await after.facts(session.session_key) if fact.log_index > before.applied_index]
+    size = AnswerSize(_SIZE_LIMIT_ADVICE)
     size.add(*(fact.text for fact in pinned), *(summary.text for summary in summarized))
-    return Difference(
-        before=None if was is None else await before.whole_session(was),
-        after=await after.whole_session(there),
-        added=[row async for row in _added(after, there, -1 if was is None else was.next_ordinal - 1, size)],
-        deleted=_up_to(after.applied_index, deleted),
+    return SessionDiff(
+        before=None if earlier_session is None else await before.session_with_past_counts(earlier_session),
+        after=await after.session_with_past_counts(session),
+        added=[
+            row
+            async for row in _iter_added_messages(
+                after, session, -1 if earlier_session is None else earlier_session.next_ordinal - 1, size
+            )
+        ],
+        deleted=_deletions_up_to(after.applied_index, deleted),
         embedded=embedded,
         pinned=pinned,
-        unpinned=_up_to(after.applied_index, unpinned),
+        unpinned=_deletions_up_to(after.applied_index, unpinned),
         summarized=summarized,
     )
 
 
-async def difference_of_documents(
-    reads: PrimaryStore, log: Log, before: PastReads, after: PastReads, session: SessionRow
-) -> DocumentsDifference:
+async def diff_documents(
+    reads: PrimaryStore, log: ReadableLog, before: PastReads, after: PastReads, session: SessionRow
+) -> DocumentsDiff:
     """Return which documents of the namespace `session` have another value at the index of `after` than at that of `before`.
 
     Raises:
         AnswerTooLargeError: The texts that changed are too long together.
         InvalidError: There are more than `CHANGES_MAX` changes.
     """
-    put: dict[str, None] = {}
+    written_names: dict[str, None] = {}
     deleted: dict[str, int] = {}
-    async for index, event in _changes(reads, log, session.session_key, before.applied_index, after.applied_index):
+    async for index, event in _iter_effective_events(
+        reads, log, session.session_key, before.applied_index, after.applied_index
+    ):
         match event:
             case RecordPut(collection="", changed_at_ms=None) if index <= after.applied_index:
-                put[event.name] = None
+                written_names[event.name] = None
             case RecordDeleted():
                 deleted[event.name] = index
             case _:
                 pass
     changed: list[DocumentChange] = []
-    size = AnswerSize(_ADVICE)
-    for name in put:
+    size = AnswerSize(_SIZE_LIMIT_ADVICE)
+    for name in written_names:
         if (row := await after.record_row(session.session_key, name)) is not None:
             previous = await before.record_row(session.session_key, name)
             size.add(row.value, None if previous is None else previous.value)
             changed.append(DocumentChange(previous, row))
-    there = {change.after.name for change in changed}
-    gone = {name: index for name, index in _up_to(after.applied_index, deleted).items() if name not in there}
-    return DocumentsDifference(sorted(changed, key=lambda change: change.after.changed_slot), gone)
+    changed_names = {change.after.name for change in changed}
+    removed = {
+        name: index
+        for name, index in _deletions_up_to(after.applied_index, deleted).items()
+        if name not in changed_names
+    }
+    return DocumentsDiff(sorted(changed, key=lambda change: change.after.changed_slot), removed)
 
 
-def _up_to(log_index: int, gone: Mapping[str, int]) -> dict[str, int]:
+def _deletions_up_to(log_index: int, deletions: Mapping[str, int]) -> dict[str, int]:
     """Return the deletions up to a log index. `deletions` has the last event of each id: earlier ones are erased entries."""
-    return {identifier: index for identifier, index in gone.items() if index <= log_index}
+    return {identifier: index for identifier, index in deletions.items() if index <= log_index}
 
 
-async def _changes(
-    reads: PrimaryStore, log: Log, session_key: int, after: int, up_to: int
+async def _iter_effective_events(
+    reads: PrimaryStore, log: ReadableLog, session_key: int, after: int, up_to: int
 ) -> AsyncIterator[tuple[int, Event]]:
     """Yield the events after `after` that had an effect, also those after `up_to`: the last deletion of an id may be there."""
-    seen = 0
-    while places := await reads.timeline(session_key, after=after, limit=PAGE_ENTRIES):
-        seen += sum(place <= up_to for place in places)
-        if seen > CHANGES_MAX:
+    change_count = 0
+    while log_indexes := await reads.timeline(session_key, after=after, limit=PAGE_ENTRIES):
+        change_count += sum(log_index <= up_to for log_index in log_indexes)
+        if change_count > CHANGES_MAX:
             raise InvalidError(
                 f"from and to have more than {CHANGES_MAX} changes of the session between them, which is the limit: "
                 "choose them closer together"
             )
-        async for batch in _decoded_batches(log, places):
-            for entry, counts in zip(batch, await reads.effective(batch), strict=True):
-                for event in compress(entry.events, counts):
+        async for batch in _iter_decoded_batches(log, log_indexes):
+            for entry, is_effective in zip(batch, await reads.effective_event_flags(batch), strict=True):
+                for event in compress(entry.events, is_effective):
                     yield entry.log_index, event
-        after = places[-1]
+        after = log_indexes[-1]
 
 
-async def _decoded_batches(log: Log, log_indexes: Sequence[int]) -> AsyncIterator[Sequence[Decoded]]:
-    batch: list[Decoded] = []
+async def _iter_decoded_batches(log: ReadableLog, log_indexes: Sequence[int]) -> AsyncIterator[Sequence[DecodedEntry]]:
+    batch: list[DecodedEntry] = []
     size_bytes = 0
-    async for entry in entries_at(log, log_indexes):
-        batch.append(decoded(entry))
+    async for entry in read_entries_at(log, log_indexes):
+        batch.append(decode_entry(entry))
         size_bytes += len(entry.data)
         if size_bytes > DECODED_BYTES_MAX:
             yield batch
@@ -198,7 +211,9 @@ async def _decoded_batches(log: Log, log_indexes: Sequence[int]) -> AsyncIterato
     yield batch
 
 
-async def _added(reads: PastReads, row: SessionRow, after: int, size: AnswerSize) -> AsyncIterator[MessageRow]:
+async def _iter_added_messages(
+    reads: PastReads, row: SessionRow, after: int, size: AnswerSize
+) -> AsyncIterator[MessageRow]:
     while True:
         page = await reads.messages(row.session_key, after=after, limit=PAGE_MESSAGES)
         for message in page:

@@ -25,7 +25,7 @@ class IssuerSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SetKey:
+class ConfiguredKey:
     """A key in the settings: its value, or the file that holds it, or neither."""
 
     name: str
@@ -35,28 +35,34 @@ class SetKey:
     """It is read again when it changes."""
 
 
-def set_key(reader: EnvironmentReader, value: Setting[str | None], file: Setting[Path | None]) -> SetKey:
+def read_configured_key(
+    reader: EnvironmentReader, value: Setting[str | None], file: Setting[Path | None]
+) -> ConfiguredKey:
     """Return the key that is given by its value or by its file."""
     reader.check(
-        not (reader.given(value) and reader.given(file)),
+        not (reader.is_set(value) and reader.is_set(file)),
         f"{value.name} and {file.name} are both set: set only one of them",
     )
-    return SetKey(name=value.name, value=reader.take(value), file=reader.take(file))
+    return ConfiguredKey(name=value.name, value=reader.get(value), file=reader.get(file))
 
 
-def issuer(reader: EnvironmentReader) -> IssuerSettings | None:
+def read_issuer_settings(reader: EnvironmentReader) -> IssuerSettings | None:
     """Return the issuer that the settings name; None: there is none."""
     name, audience, keys = (
-        reader.take(settings.JWT_ISSUER),
-        reader.take(settings.JWT_AUDIENCE),
-        reader.take(settings.JWT_KEYS),
+        reader.get(settings.JWT_ISSUER),
+        reader.get(settings.JWT_AUDIENCE),
+        reader.get(settings.JWT_KEYS),
     )
     parts = (settings.JWT_ISSUER, settings.JWT_AUDIENCE, settings.JWT_KEYS)
-    check_together(reader, parts, "tokens of an issuer need all three")
-    further: Sequence[Setting[Any]] = (settings.JWT_AUDIENCE_CLAIM, settings.JWT_USER_CLAIM, settings.JWT_RIGHTS)
-    for setting in further:
+    check_all_or_none(reader, parts, "tokens of an issuer need all three")
+    optional_settings: Sequence[Setting[Any]] = (
+        settings.JWT_AUDIENCE_CLAIM,
+        settings.JWT_USER_CLAIM,
+        settings.JWT_RIGHTS,
+    )
+    for setting in optional_settings:
         reader.check(
-            name is not None or not reader.given(setting), f"{setting.name} is set, but ENGRAM_JWT_ISSUER is not"
+            name is not None or not reader.is_set(setting), f"{setting.name} is set, but ENGRAM_JWT_ISSUER is not"
         )
     if name is None or audience is None or keys is None:
         return None
@@ -64,22 +70,24 @@ def issuer(reader: EnvironmentReader) -> IssuerSettings | None:
         name=name,
         audiences=frozenset({audience, *filter(None, map(str.strip, audience.split(",")))}),
         keys=keys,
-        audience_claim=reader.take(settings.JWT_AUDIENCE_CLAIM),
-        user_claim=reader.take(settings.JWT_USER_CLAIM),
-        rights=reader.take(settings.JWT_RIGHTS),
+        audience_claim=reader.get(settings.JWT_AUDIENCE_CLAIM),
+        user_claim=reader.get(settings.JWT_USER_CLAIM),
+        rights=reader.get(settings.JWT_RIGHTS),
     )
 
 
-def check_together(reader: EnvironmentReader, parts: Sequence[Setting[Any]], why: str) -> None:
+def check_all_or_none(reader: EnvironmentReader, parts: Sequence[Setting[Any]], reason: str) -> None:
     """Report a problem if some, but not all, of `parts` are set."""
-    given = [part.name for part in parts if reader.given(part)]
-    missing = [part.name for part in parts if not reader.given(part)]
-    reader.check(not given or not missing, f"{' and '.join(missing)} must be set with {' and '.join(given)}: {why}")
+    present = [part.name for part in parts if reader.is_set(part)]
+    missing = [part.name for part in parts if not reader.is_set(part)]
+    reader.check(
+        not present or not missing, f"{' and '.join(missing)} must be set with {' and '.join(present)}: {reason}"
+    )
 
 
-def check_keys(reader: EnvironmentReader) -> None:
+def warn_if_auth_off(reader: EnvironmentReader) -> None:
     """Warn if authentication is off."""
-    if reader.take(settings.AUTH) == "off":
+    if reader.get(settings.AUTH) == "off":
         reader.warnings.append(
             "ENGRAM_AUTH is off: anyone who can reach this node has full access, unless a proxy checks keys"
         )

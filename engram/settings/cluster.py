@@ -9,7 +9,7 @@ from engram.settings.catalog import RaftTls, Setting
 from engram.settings.environment import EnvironmentReader
 from engram.util.addresses import Address
 
-ANY_HOSTS = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
+WILDCARD_HOSTS = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
 """Addresses that bind all interfaces; a peer cannot connect to them."""
 
 LOOPBACK_HOSTS = frozenset({"127.0.0.1", "::1", "localhost"})
@@ -39,55 +39,55 @@ class MemberSettings:
     tls: RaftTls = "off"
 
 
-def member(reader: EnvironmentReader, http_bind: Address) -> MemberSettings:
+def read_member_settings(reader: EnvironmentReader, http_bind: Address) -> MemberSettings:
     """Return the cluster settings; `http_bind` is where this node answers clients."""
     for setting in CLUSTER_SETTINGS:
-        reader.take(setting)  # reports malformed values even where nothing uses them
-    if not reader.given(settings.NODE_ID):
+        reader.get(setting)  # reports malformed values even where nothing uses them
+    if not reader.is_set(settings.NODE_ID):
         reader.warnings.extend(
             f"{setting.name} is set, but NODE_ID is not: the node runs alone and does not use it"
             for setting in CLUSTER_SETTINGS
-            if reader.given(setting)
+            if reader.is_set(setting)
         )
         return MemberSettings()
-    node_id, bind = reader.take(settings.NODE_ID), reader.take(settings.RAFT_ADDR)
-    address = _raft_address(reader)
-    http_address = _http_address(reader, node_id, http_bind, address)
+    node_id, bind = reader.get(settings.NODE_ID), reader.get(settings.RAFT_ADDR)
+    address = _read_raft_address(reader)
+    http_address = _read_http_address(reader, node_id, http_bind, address)
     return MemberSettings(
         node_id=node_id,
         bind=bind,
         address=str(address or ""),
         http_address=str(http_address or ""),
-        peers=_others(reader, settings.CLUSTER_PEERS, node_id, address),
-        http_peers=_others(reader, settings.CLUSTER_HTTP_PEERS, node_id, http_address),
-        tls=_raft_tls(reader),
+        peers=_read_peers(reader, settings.CLUSTER_PEERS, node_id, address),
+        http_peers=_read_peers(reader, settings.CLUSTER_HTTP_PEERS, node_id, http_address),
+        tls=_read_raft_tls(reader),
     )
 
 
-def _raft_tls(reader: EnvironmentReader) -> RaftTls:
+def _read_raft_tls(reader: EnvironmentReader) -> RaftTls:
     """Return RAFT_TLS. With certificates the default is `required`: a forgotten setting must not mean plain text."""
-    said, has_certificates = reader.take(settings.RAFT_TLS), reader.given(settings.RAFT_TLS_DIR)
-    reader.check(said in {None, "off"} or has_certificates, f"RAFT_TLS is {said!r}: it needs RAFT_TLS_DIR")
-    return said or ("required" if has_certificates else "off")
+    mode, has_certificates = reader.get(settings.RAFT_TLS), reader.is_set(settings.RAFT_TLS_DIR)
+    reader.check(mode in {None, "off"} or has_certificates, f"RAFT_TLS is {mode!r}: it needs RAFT_TLS_DIR")
+    return mode or ("required" if has_certificates else "off")
 
 
-def _raft_address(reader: EnvironmentReader) -> Address | None:
+def _read_raft_address(reader: EnvironmentReader) -> Address | None:
     """Return where other nodes reach this one's log; None is a problem that has been noted."""
-    reader.check(reader.given(settings.RAFT_ADDR), "NODE_ID is set: it needs RAFT_ADDR")
-    address = reader.take(settings.RAFT_ADVERTISE_ADDR) or reader.take(settings.RAFT_ADDR)
+    reader.check(reader.is_set(settings.RAFT_ADDR), "NODE_ID is set: it needs RAFT_ADDR")
+    address = reader.get(settings.RAFT_ADVERTISE_ADDR) or reader.get(settings.RAFT_ADDR)
     reader.check(
-        address is None or address.host not in ANY_HOSTS,
+        address is None or address.host not in WILDCARD_HOSTS,
         f"{address} is a wildcard address: RAFT_ADVERTISE_ADDR must name an address that other nodes can reach",
     )
     return address
 
 
-def _http_address(
+def _read_http_address(
     reader: EnvironmentReader, node_id: int | None, bind: Address, raft: Address | None
 ) -> Address | None:
     """Return where clients reach this node: the address in the settings, else the one it binds, else the host of its log."""
-    said = reader.take(settings.ADVERTISE_ADDR) or reader.take(settings.CLUSTER_HTTP_PEERS).get(node_id or 0)
-    if said is None:
+    advertised = reader.get(settings.ADVERTISE_ADDR) or reader.get(settings.CLUSTER_HTTP_PEERS).get(node_id or 0)
+    if advertised is None:
         reader.check(
             bind.port != 0, "ENGRAM_BIND_ADDR has port 0: ENGRAM_ADVERTISE_ADDR must say where clients reach it"
         )
@@ -95,28 +95,33 @@ def _http_address(
             reader.warnings.append(
                 f"clients are redirected to {bind}, which only this machine reaches: set ENGRAM_ADVERTISE_ADDR"
             )
-        if bind.host not in ANY_HOSTS:
+        if bind.host not in WILDCARD_HOSTS:
             return bind
         return Address(raft.host, bind.port) if raft is not None else None
     reader.check(
-        said.host not in ANY_HOSTS,
-        f"{said} is a wildcard address: ENGRAM_ADVERTISE_ADDR must name an address that clients can reach",
+        advertised.host not in WILDCARD_HOSTS,
+        f"{advertised} is a wildcard address: ENGRAM_ADVERTISE_ADDR must name an address that clients can reach",
     )
-    return said
+    return advertised
 
 
-def _others(
-    reader: EnvironmentReader, setting: Setting[dict[int, Address]], node_id: int | None, own: Address | None
+def _read_peers(
+    reader: EnvironmentReader, setting: Setting[dict[int, Address]], node_id: int | None, own_address: Address | None
 ) -> Mapping[int, str]:
     """Return the addresses of the other nodes in `setting`; this node may be listed, with the address it announces."""
-    nodes = reader.take(setting)
-    for other, address in nodes.items():
-        if other == node_id:
-            reader.check(own in {None, address}, f"{setting.name} has this node at {address}, but it announces {own}")
-        else:
-            reader.check(address != own, f"{setting.name} has node {other} at {address}, which is this node's own")
+    nodes = reader.get(setting)
+    for peer_id, address in nodes.items():
+        if peer_id == node_id:
             reader.check(
-                address.host not in ANY_HOSTS,
-                f"{setting.name} has node {other} at {address}: no node can be reached there",
+                own_address in {None, address},
+                f"{setting.name} has this node at {address}, but it announces {own_address}",
             )
-    return {other: str(address) for other, address in nodes.items() if other != node_id}
+        else:
+            reader.check(
+                address != own_address, f"{setting.name} has node {peer_id} at {address}, which is this node's own"
+            )
+            reader.check(
+                address.host not in WILDCARD_HOSTS,
+                f"{setting.name} has node {peer_id} at {address}: no node can be reached there",
+            )
+    return {peer_id: str(address) for peer_id, address in nodes.items() if peer_id != node_id}

@@ -13,17 +13,17 @@ from typing import Any, Final, Literal, Self
 from engram.settings import auth
 from engram.settings import catalog as settings
 from engram.settings.catalog import LogFormat, RaftTls, Setting, SummarizerChoice
-from engram.settings.cluster import member
+from engram.settings.cluster import read_member_settings
 from engram.settings.environment import EnvironmentReader
 from engram.settings.parsers import LogLevel
 from engram.util.addresses import Address
 
-Embedder = Literal["builtin", "minilm", "multilingual", "openai"]
+EmbedderKind = Literal["builtin", "minilm", "multilingual", "openai"]
 
-OWN_DIMENSIONS: Mapping[Embedder, int] = {"builtin": 256, "minilm": 384, "multilingual": 384}
+LOCAL_EMBEDDER_DIMENSIONS: Mapping[EmbedderKind, int] = {"builtin": 256, "minilm": 384, "multilingual": 384}
 """Dimensions of the embedders that run in the node."""
 
-PRETRAINED: Final = frozenset({"minilm", "multilingual"})
+PRETRAINED_EMBEDDERS: Final = frozenset({"minilm", "multilingual"})
 """Those of them for which ENGRAM_EMBEDDER_MODEL can name another model."""
 
 MODEL_DIMENSIONS = {"text-embedding-3-small": 1536, "text-embedding-3-large": 3072, "text-embedding-ada-002": 1536}
@@ -31,7 +31,7 @@ MODEL_DIMENSIONS = {"text-embedding-3-small": 1536, "text-embedding-3-large": 30
 
 MEBIBYTE = 1024 * 1024
 
-TAKEN_AS_IT_IS: Mapping[str, Setting[Any]] = {
+SETTINGS_BY_FIELD: Mapping[str, Setting[Any]] = {
     "tls_bind": settings.TLS_ADDR,
     "tls_cert": settings.TLS_CERT,
     "tls_key": settings.TLS_KEY,
@@ -47,7 +47,7 @@ TAKEN_AS_IT_IS: Mapping[str, Setting[Any]] = {
     "embedding_chunk_bytes": settings.EMBEDDING_CHUNK_BYTES,
     "embedding_max_concurrency": settings.EMBEDDING_MAX_CONCURRENCY,
     "embedding_claim_max": settings.MPSC_CHANNEL_SIZE,
-    "fronts": settings.FRONTS,
+    "fronts": settings.FRONTENDS,
     "short_term_count": settings.SHORT_TERM_COUNT,
     "snapshot_log_threshold": settings.SNAPSHOT_LOG_THRESHOLD,
     "session_days": settings.SESSION_DAYS,
@@ -70,7 +70,7 @@ TAKEN_AS_IT_IS: Mapping[str, Setting[Any]] = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Summaries:
+class SummarySettings:
     """Settings for summaries of long conversations."""
 
     summarizer: SummarizerChoice
@@ -87,7 +87,7 @@ class Summaries:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Traces:
+class TracingSettings:
     """OpenTelemetry's variables. They are checked when they are used: they may be set for all programs of a machine."""
 
     endpoint: str | None
@@ -97,19 +97,19 @@ class Traces:
     exporter: str
     protocol: str
     sampler: str
-    share: str
+    sample_ratio: str
 
     @classmethod
-    def taken(cls, reader: EnvironmentReader) -> Self:
+    def from_reader(cls, reader: EnvironmentReader) -> Self:
         """Read the variables."""
         return cls(
-            endpoint=reader.take(settings.OTEL_ENDPOINT),
-            headers=reader.take(settings.OTEL_HEADERS) or "",
-            service=reader.take(settings.OTEL_SERVICE),
-            exporter=reader.take(settings.OTEL_EXPORTER),
-            protocol=reader.take(settings.OTEL_PROTOCOL),
-            sampler=reader.take(settings.OTEL_SAMPLER),
-            share=reader.take(settings.OTEL_SHARE),
+            endpoint=reader.get(settings.OTEL_ENDPOINT),
+            headers=reader.get(settings.OTEL_HEADERS) or "",
+            service=reader.get(settings.OTEL_SERVICE),
+            exporter=reader.get(settings.OTEL_EXPORTER),
+            protocol=reader.get(settings.OTEL_PROTOCOL),
+            sampler=reader.get(settings.OTEL_SAMPLER),
+            sample_ratio=reader.get(settings.OTEL_SAMPLE_RATIO),
         )
 
 
@@ -130,7 +130,7 @@ class Config:
     lance_uri: str
     redis_url: str | None = field(repr=False)
     """May carry a password. None: the primary store serves short-term memory alone."""
-    embedder: Embedder
+    embedder: EmbedderKind
     openai_api_key: str | None = field(repr=False)
     openai_base_url: str | None = field(repr=False)
     """May carry a user name and a password."""
@@ -149,7 +149,7 @@ class Config:
     embedding_max_concurrency: int
     embedding_claim_max: int
     """Messages in one pass of the embedding worker, at most."""
-    summaries: Summaries
+    summaries: SummarySettings
     short_term_count: int
     snapshot_log_threshold: int
     fronts: int | None
@@ -167,9 +167,9 @@ class Config:
     """Hour in UTC of the daily verification. None: the node verifies only on request."""
     asks_for_keys: Literal["auto", "optional", "off"]
     """auto: keys are required once there are any; optional: requests without a key stay allowed; off: a proxy in front checks keys."""
-    operator_key: auth.SetKey
+    operator_key: auth.ConfiguredKey
     """It has every right."""
-    metrics_key: auth.SetKey
+    metrics_key: auth.ConfiguredKey
     """It only reads metrics."""
     audit: str
     """`reads`: reads are written to the audit log; `off`: they are not."""
@@ -205,7 +205,7 @@ class Config:
     """Folder of the certificate for connections between nodes; None: `raft_tls` is off."""
     replaces_lost_disks: bool
     """Whether a leader replaces, by itself, a member that comes back with an empty disk."""
-    traces: Traces
+    traces: TracingSettings
     log_level: LogLevel
     log_format: LogFormat
     warnings: tuple[str, ...]
@@ -228,67 +228,67 @@ class Config:
             ConfigError: Something is wrong; the message lists every problem.
         """
         reader = EnvironmentReader(environ, dotenv)
-        bind = _bind(reader, host, port)
-        data_dir = reader.take(settings.DATA_DIR)
-        embedder = _embedder(reader)
-        own = member(reader, bind)
+        bind = _read_bind_address(reader, host, port)
+        data_dir = reader.get(settings.DATA_DIR)
+        embedder = _resolve_embedder(reader)
+        member_settings = read_member_settings(reader, bind)
         config = cls(
             bind_host=bind.host,
             bind_port=bind.port,
             data_dir=data_dir,
-            log_path=reader.take(settings.LOG_PATH) or data_dir / "raft" / "engram.db",
+            log_path=reader.get(settings.LOG_PATH) or data_dir / "raft" / "engram.db",
             projections_path=data_dir / "projections.db",
-            lance_uri=reader.take(settings.LANCE_URI) or str(data_dir / "lancedb"),
+            lance_uri=reader.get(settings.LANCE_URI) or str(data_dir / "lancedb"),
             embedder=embedder,
-            embedding_dimension=_dimension(reader, embedder),
-            summaries=_summaries(reader),
-            recall_cache_bytes_max=reader.take(settings.RECALL_CACHE_MB) * MEBIBYTE,
-            operator_key=auth.set_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
-            metrics_key=auth.set_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
-            issuer=auth.issuer(reader),
-            recalls_max=reader.take(settings.RECALLS),
-            finds_knowledge=_finds_knowledge(reader),
-            traces=Traces.taken(reader),
-            disk_reserve_bytes=_disk_reserve_bytes(reader),
-            write_timeout_s=reader.take(settings.WRITE_TIMEOUT_MS) / 1000,
-            node_id=own.node_id,
-            raft_bind=own.bind,
-            raft_address=own.address,
-            http_address=own.http_address,
-            peers=own.peers,
-            http_peers=own.http_peers,
-            raft_tls=own.tls,
+            embedding_dimension=_resolve_embedding_dimension(reader, embedder),
+            summaries=_read_summary_settings(reader),
+            recall_cache_bytes_max=reader.get(settings.RECALL_CACHE_MB) * MEBIBYTE,
+            operator_key=auth.read_configured_key(reader, settings.OPERATOR_KEY, settings.OPERATOR_KEY_FILE),
+            metrics_key=auth.read_configured_key(reader, settings.METRICS_KEY, settings.METRICS_KEY_FILE),
+            issuer=auth.read_issuer_settings(reader),
+            recalls_max=reader.get(settings.RECALLS),
+            finds_knowledge=_is_extraction_enabled(reader),
+            traces=TracingSettings.from_reader(reader),
+            disk_reserve_bytes=_read_disk_reserve_bytes(reader),
+            write_timeout_s=reader.get(settings.WRITE_TIMEOUT_MS) / 1000,
+            node_id=member_settings.node_id,
+            raft_bind=member_settings.bind,
+            raft_address=member_settings.address,
+            http_address=member_settings.http_address,
+            peers=member_settings.peers,
+            http_peers=member_settings.http_peers,
+            raft_tls=member_settings.tls,
             warnings=(),
-            **{name: reader.take(setting) for name, setting in TAKEN_AS_IT_IS.items()},
+            **{name: reader.get(setting) for name, setting in SETTINGS_BY_FIELD.items()},
         )
-        return replace(config, warnings=_finish(reader, config, exports=dotenv is not None))
+        return replace(config, warnings=_validate_and_collect_warnings(reader, config, exports=dotenv is not None))
 
 
-def _finish(reader: EnvironmentReader, config: Config, *, exports: bool) -> tuple[str, ...]:
+def _validate_and_collect_warnings(reader: EnvironmentReader, config: Config, *, exports: bool) -> tuple[str, ...]:
     """Check the settings together, and return the warnings."""
-    _check_pairs(reader)
+    _check_related_settings(reader)
     _check_base_urls(reader, config)
     warnings = reader.finish()
     if exports:
-        reader.export(os.environ)
+        reader.export_library_variables(os.environ)
     return warnings
 
 
-def _disk_reserve_bytes(reader: EnvironmentReader) -> int | None:
-    reserve_mb = reader.take(settings.DISK_RESERVE_MB)
+def _read_disk_reserve_bytes(reader: EnvironmentReader) -> int | None:
+    reserve_mb = reader.get(settings.DISK_RESERVE_MB)
     return None if reserve_mb is None else reserve_mb * MEBIBYTE
 
 
-def _finds_knowledge(reader: EnvironmentReader) -> bool:
-    choice = reader.take(settings.KNOWLEDGE_EXTRACTOR)
+def _is_extraction_enabled(reader: EnvironmentReader) -> bool:
+    choice = reader.get(settings.KNOWLEDGE_EXTRACTOR)
     if choice == "openai":
         reader.warnings.append("KNOWLEDGE_EXTRACTOR is 'openai', but this version extracts statements only by rules")
     return choice != "off"
 
 
-def _bind(reader: EnvironmentReader, host: str | None, port: int | None) -> Address:
+def _read_bind_address(reader: EnvironmentReader, host: str | None, port: int | None) -> Address:
     """Return the address of HTTP: `ENGRAM_BIND_ADDR`, with `host` and `port` replaced if they are given."""
-    bind = reader.take(settings.BIND_ADDR)
+    bind = reader.get(settings.BIND_ADDR)
     if host is not None:
         bare = host[1:-1] if host.startswith("[") and host.endswith("]") else host
         reader.check(
@@ -299,69 +299,70 @@ def _bind(reader: EnvironmentReader, host: str | None, port: int | None) -> Addr
     return bind if port is None else replace(bind, port=port)
 
 
-def _embedder(reader: EnvironmentReader) -> Embedder:
+def _resolve_embedder(reader: EnvironmentReader) -> EmbedderKind:
     """Resolve `auto`: a pretrained model means `minilm`; else a key or a server of one's own means `openai`."""
-    choice = reader.take(settings.EMBEDDER)
-    remote = reader.given(settings.OPENAI_API_KEY) or reader.given(settings.OPENAI_BASE_URL)
+    choice = reader.get(settings.EMBEDDER)
+    remote = reader.is_set(settings.OPENAI_API_KEY) or reader.is_set(settings.OPENAI_BASE_URL)
     if choice == "auto":
-        choice = "minilm" if reader.given(settings.EMBEDDER_MODEL) else "openai" if remote else "builtin"
+        choice = "minilm" if reader.is_set(settings.EMBEDDER_MODEL) else "openai" if remote else "builtin"
     reader.check(choice != "openai" or remote, "EMBEDDER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL")
-    if choice != "openai" and reader.given(settings.EMBEDDING_MODEL):
+    if choice != "openai" and reader.is_set(settings.EMBEDDING_MODEL):
         reader.warnings.append(f"EMBEDDING_MODEL is set, but EMBEDDER is {choice!r}, which has one model")
     for setting in (settings.EMBEDDING_QUERY_PREFIX, settings.EMBEDDING_TEXT_PREFIX):
-        if choice != "openai" and reader.given(setting) and not reader.given(settings.EMBEDDER_MODEL):
+        if choice != "openai" and reader.is_set(setting) and not reader.is_set(settings.EMBEDDER_MODEL):
             reader.warnings.append(f"{setting.name} is set, but EMBEDDER is {choice!r}, whose model takes no prefix")
-    if choice != "openai" and reader.given(settings.EMBEDDING_CHUNK_BYTES):
+    if choice != "openai" and reader.is_set(settings.EMBEDDING_CHUNK_BYTES):
         reader.warnings.append(f"EMBEDDING_CHUNK_BYTES is set, but EMBEDDER is {choice!r}, which uses no server")
-    if choice not in PRETRAINED and reader.given(settings.EMBEDDER_MODEL):
+    if choice not in PRETRAINED_EMBEDDERS and reader.is_set(settings.EMBEDDER_MODEL):
         reader.warnings.append(
             f"ENGRAM_EMBEDDER_MODEL is set, but EMBEDDER is {choice!r}: memory can be moved to that model"
         )
     return choice
 
 
-def _summaries(reader: EnvironmentReader) -> Summaries:
-    choice = reader.take(settings.SUMMARIZER)
-    own = (settings.SUMMARIZER_BASE_URL, settings.SUMMARIZER_API_KEY)
+def _read_summary_settings(reader: EnvironmentReader) -> SummarySettings:
+    choice = reader.get(settings.SUMMARIZER)
+    endpoint_settings = (settings.SUMMARIZER_BASE_URL, settings.SUMMARIZER_API_KEY)
     reader.check(
-        choice != "openai" or any(map(reader.given, (*own, settings.OPENAI_API_KEY, settings.OPENAI_BASE_URL))),
+        choice != "openai"
+        or any(map(reader.is_set, (*endpoint_settings, settings.OPENAI_API_KEY, settings.OPENAI_BASE_URL))),
         "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL, or SUMMARIZER_API_KEY or SUMMARIZER_BASE_URL",
     )
-    for_a_model: tuple[Setting[Any], ...] = (settings.SUMMARIZER_MODEL, *own)
-    for setting in for_a_model:
-        if choice != "openai" and reader.given(setting):
+    model_settings: tuple[Setting[Any], ...] = (settings.SUMMARIZER_MODEL, *endpoint_settings)
+    for setting in model_settings:
+        if choice != "openai" and reader.is_set(setting):
             reader.warnings.append(f"{setting.name} is set, but SUMMARIZER is {choice!r}, which uses no model")
-    base_url, api_key = map(reader.take, own)
+    base_url, api_key = map(reader.get, endpoint_settings)
     if base_url is None:  # OPENAI_API_KEY goes to no other server than its own
-        base_url, api_key = reader.take(settings.OPENAI_BASE_URL), api_key or reader.take(settings.OPENAI_API_KEY)
-    return Summaries(
+        base_url, api_key = reader.get(settings.OPENAI_BASE_URL), api_key or reader.get(settings.OPENAI_API_KEY)
+    return SummarySettings(
         summarizer=choice,
-        model=reader.take(settings.SUMMARIZER_MODEL),
+        model=reader.get(settings.SUMMARIZER_MODEL),
         base_url=base_url,
         api_key=api_key,
-        threshold=reader.take(settings.CONSOLIDATION_THRESHOLD),
-        window=reader.take(settings.CONSOLIDATION_TARGET_WINDOW),
-        concurrency_max=reader.take(settings.CONSOLIDATION_MAX_WORKERS),
-        claim_max=reader.take(settings.CONSOLIDATION_CHANNEL_SIZE),
+        threshold=reader.get(settings.CONSOLIDATION_THRESHOLD),
+        window=reader.get(settings.CONSOLIDATION_TARGET_WINDOW),
+        concurrency_max=reader.get(settings.CONSOLIDATION_MAX_WORKERS),
+        claim_max=reader.get(settings.CONSOLIDATION_CHANNEL_SIZE),
     )
 
 
-def _dimension(reader: EnvironmentReader, embedder: Embedder) -> int:
-    given = reader.take(settings.EMBEDDING_DIMENSION)
-    if embedder in PRETRAINED and reader.given(settings.EMBEDDER_MODEL):
-        return given or 0
-    if embedder in OWN_DIMENSIONS:
-        own = OWN_DIMENSIONS[embedder]
+def _resolve_embedding_dimension(reader: EnvironmentReader, embedder: EmbedderKind) -> int:
+    configured = reader.get(settings.EMBEDDING_DIMENSION)
+    if embedder in PRETRAINED_EMBEDDERS and reader.is_set(settings.EMBEDDER_MODEL):
+        return configured or 0
+    if embedder in LOCAL_EMBEDDER_DIMENSIONS:
+        fixed = LOCAL_EMBEDDER_DIMENSIONS[embedder]
         reader.check(
-            given in {None, own},
-            f"EMBEDDING_DIMENSION is {given}: vectors of the embedder {embedder!r} have {own} dimensions",
+            configured in {None, fixed},
+            f"EMBEDDING_DIMENSION is {configured}: vectors of the embedder {embedder!r} have {fixed} dimensions",
         )
-        return own
-    if given is not None:
-        return given
-    model = reader.take(settings.EMBEDDING_MODEL)
+        return fixed
+    if configured is not None:
+        return configured
+    model = reader.get(settings.EMBEDDING_MODEL)
     reader.check(
-        model in MODEL_DIMENSIONS or reader.given(settings.EMBEDDING_DIMENSION),
+        model in MODEL_DIMENSIONS or reader.is_set(settings.EMBEDDING_DIMENSION),
         f"EMBEDDING_DIMENSION must be set: the dimension of {model!r} is unknown",
     )
     return MODEL_DIMENSIONS.get(model, 0)
@@ -370,15 +371,15 @@ def _dimension(reader: EnvironmentReader, embedder: Embedder) -> int:
 def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
     """Paths are appended to these addresses, so none works with a query. That is an error only for one that is in use."""
     summarizes = config.summaries.summarizer == "openai"
-    shares = summarizes and not reader.given(settings.SUMMARIZER_BASE_URL)
+    shares = summarizes and not reader.is_set(settings.SUMMARIZER_BASE_URL)
     in_use = (
         (settings.OPENAI_BASE_URL, config.embedder == "openai" or shares),
         (settings.SUMMARIZER_BASE_URL, summarizes),
     )
     for setting, is_used in in_use:
-        url = reader.take(setting) or ""
+        url = reader.get(setting) or ""
         if "?" in url:
-            report = reader.note if is_used else reader.warnings.append
+            report = reader.add_problem if is_used else reader.warnings.append
             report(
                 f"{setting.name} has a query, which cannot be sent: leave out the ? and what follows. "
                 "For Azure it is https://NAME.openai.azure.com/openai/v1, without api-version"
@@ -387,16 +388,16 @@ def _check_base_urls(reader: EnvironmentReader, config: Config) -> None:
             reader.warnings.append(f"{setting.name} should end before /embeddings or /chat/completions: that is added")
 
 
-def _check_pairs(reader: EnvironmentReader) -> None:
-    auth.check_keys(reader)
-    auth.check_together(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS needs all three")
-    heartbeat_ms, election_ms = reader.take(settings.HEARTBEAT_MS), reader.take(settings.ELECTION_MS)
+def _check_related_settings(reader: EnvironmentReader) -> None:
+    auth.warn_if_auth_off(reader)
+    auth.check_all_or_none(reader, (settings.TLS_ADDR, settings.TLS_CERT, settings.TLS_KEY), "TLS needs all three")
+    heartbeat_ms, election_ms = reader.get(settings.HEARTBEAT_MS), reader.get(settings.ELECTION_MS)
     reader.check(
         election_ms >= 2 * heartbeat_ms,
         f"ENGRAM_ELECTION_MS is {election_ms}: it must be twice ENGRAM_HEARTBEAT_MS, which is {heartbeat_ms}, or more",
     )
-    threshold = reader.take(settings.CONSOLIDATION_THRESHOLD)
-    window = reader.take(settings.CONSOLIDATION_TARGET_WINDOW)
+    threshold = reader.get(settings.CONSOLIDATION_THRESHOLD)
+    window = reader.get(settings.CONSOLIDATION_TARGET_WINDOW)
     reader.check(
         window < threshold,
         f"CONSOLIDATION_TARGET_WINDOW is {window}: it must be below CONSOLIDATION_THRESHOLD, which is {threshold}",

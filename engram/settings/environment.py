@@ -16,15 +16,15 @@ from typing import Final, TypeVar
 from dotenv.parser import Binding, parse_stream
 
 from engram.errors import ConfigError
-from engram.settings.catalog import CLIENT_NAMES, MISNOMERS, OLD_NAMES, OUR_PREFIX, SETTINGS, Setting
-from engram.settings.parsers import A_PATH
+from engram.settings.catalog import CLIENT_NAMES, COMMON_WRONG_NAMES, ENGRAM_PREFIX, OLD_NAMES, SETTINGS, Setting
+from engram.settings.parsers import EXPECTED_PATH_MESSAGE
 
 T = TypeVar("T")
 
-RESEMBLANCE = 0.85
+TYPO_SIMILARITY_MIN = 0.85
 """How close a name in `.env` must be to one of ours before it is taken for a typo: 1 is equal."""
 
-GIVEN: Final = "SETTINGS_GIVEN"
+GIVEN_NAMES_VARIABLE: Final = "SETTINGS_GIVEN"
 """Variable with the names, separated by commas, that a program set for the node that it starts. A typo in one of them is an error.
 
 It does not have our prefix, so that earlier versions ignore it.
@@ -36,23 +36,26 @@ LIBRARY_PREFIXES: Final = ("HF_", "AWS_", "AZURE_", "GOOGLE_", "OTEL_RESOURCE_AT
 QUOTES: Final = {'"': '"', "'": "'", "\u201c": "\u201d", "\u2018": "\u2019", "\u201e": "\u201c", "\u00ab": "\u00bb"}
 """Opening quotation marks around a value, and their closing ones: plain and typographic."""
 
-SERVICE: Final = re.compile(
+SERVICE_LINK_NAME: Final = re.compile(
     r"(?=\w+\Z)ENGRAM(_\w+)?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR|((PORT_)?(START|END))))?|ENV_\w+)"
 )
 """Names that Kubernetes adds to every container for a Service whose own name begins with `engram`, and Docker for a link."""
 
-SERVICE_URL: Final = re.compile(r"ENGRAM(_\w+)?_PORT=(tcp|udp|sctp)://.*|ENGRAM(_\w+)?_NAME=/.[^/]*/.+")
+SERVICE_LINK_ASSIGNMENT: Final = re.compile(r"ENGRAM(_\w+)?_PORT=(tcp|udp|sctp)://.*|ENGRAM(_\w+)?_NAME=/.[^/]*/.+")
 """Names from Kubernetes and Docker that only their value distinguishes from a mistyped setting."""
 
 VARIABLE: Final = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 
-NOT_A_PATH: Final = (
+INVALID_PATH_PATTERNS: Final = (
     (re.compile(r"[\x00-\x1f\x7f]"), "it has a control character in it; a \\ in double quotes makes some"),
     (re.compile(r" #"), "it has a comment after it"),
     (re.compile(r"%\w+%"), "variables are written as in ${HOME}"),
     (re.compile(r"[$`]"), "it is not expanded by a shell: only ~, $NAME and ${NAME} are supported"),
     *(
-        [(re.compile(r"\\"), "folders are separated by / on this system"), (re.compile(r"^[A-Za-z]:"), A_PATH)]
+        [
+            (re.compile(r"\\"), "folders are separated by / on this system"),
+            (re.compile(r"^[A-Za-z]:"), EXPECTED_PATH_MESSAGE),
+        ]
         if os.sep == "/"
         else []
     ),
@@ -66,10 +69,10 @@ class EnvironmentReader:
     def __init__(self, environ: Mapping[str, str], dotenv: Path | None) -> None:
         self.problems: list[str] = []
         self.warnings: list[str] = []
-        self._written = {**self._file(dotenv), **{name: value for name, value in environ.items() if value}}
-        self._values = {name: value for name, given in self._written.items() if (value := unquoted(given))}
+        self._raw_values = {**self._read_dotenv(dotenv), **{name: value for name, value in environ.items() if value}}
+        self._values = {name: value for name, raw in self._raw_values.items() if (value := strip_quotes(raw))}
 
-    def take(self, setting: Setting[T]) -> T:
+    def get(self, setting: Setting[T]) -> T:
         """Return the value of `setting`; its default when it is unset or wrong."""
         name = setting.name
         if setting.old_name and name not in self._values and setting.old_name in self._values:
@@ -80,17 +83,17 @@ class EnvironmentReader:
         try:
             if value[0] in QUOTES or value[-1] in QUOTES.values():
                 raise ValueError("it has a quotation mark at one end only")  # noqa: TRY301 - as `parse` does
-            return setting.parse(self._path(name) if setting.is_path else value)
+            return setting.parse(self._resolve_path(name) if setting.is_path else value)
         except ValueError as error:
-            shown = "is malformed (its value is not shown)" if setting.secret else f"is {value!r}"
-            self.note(f"{name} {shown}: {error}")
+            description = "is malformed (its value is not shown)" if setting.secret else f"is {value!r}"
+            self.add_problem(f"{name} {description}: {error}")
             return setting.default
 
-    def given(self, setting: Setting[T]) -> bool:
+    def is_set(self, setting: Setting[T]) -> bool:
         """Return whether it is set."""
         return setting.name in self._values
 
-    def export(self, process: MutableMapping[str, str]) -> None:
+    def export_library_variables(self, process: MutableMapping[str, str]) -> None:
         """Put the variables of libraries into a process's environment. Empty ones are removed: a library takes them for a value."""
         for name in {*process, *self._values}:
             if (
@@ -103,7 +106,7 @@ class EnvironmentReader:
                 elif process.get(name) == "":
                     del process[name]
 
-    def _path(self, name: str) -> str:
+    def _resolve_path(self, name: str) -> str:
         """Return the path in the setting `name`, with `~` and variables replaced.
 
         If the path exists exactly as it is written, it stays so: earlier versions made such folders.
@@ -111,26 +114,26 @@ class EnvironmentReader:
         Raises:
             ValueError: It is no valid path.
         """
-        written, value = self._written[name].strip(), self._values[name]
+        raw, value = self._raw_values[name].strip(), self._values[name]
         try:
-            meant = path_meant(value, {**self._written, **self._values})
+            expanded = expand_path(value, {**self._raw_values, **self._values})
         except ValueError:
-            if Path(written).exists():
-                return written
+            if Path(raw).exists():
+                return raw
             raise
-        if meant != written and Path(written).exists():
+        if expanded != raw and Path(raw).exists():
             self.warnings.append(
-                f"{name} is taken literally, since {Path(written).absolute()} is there: move that to {meant}"
+                f"{name} is taken literally, since {Path(raw).absolute()} is there: move that to {expanded}"
             )
-            return written
-        return meant
+            return raw
+        return expanded
 
-    def check(self, holds: bool, problem: str) -> None:  # noqa: FBT001 - reads like an assertion
+    def check(self, condition: bool, problem: str) -> None:  # noqa: FBT001 - reads like an assertion
         """Report `problem` unless `condition` is true."""
-        if not holds:
-            self.note(problem)
+        if not condition:
+            self.add_problem(problem)
 
-    def note(self, problem: str) -> None:
+    def add_problem(self, problem: str) -> None:
         """Store `problem` for `finish`, ignoring duplicates."""
         if problem not in self.problems:
             self.problems.append(problem)
@@ -141,68 +144,74 @@ class EnvironmentReader:
         Raises:
             ConfigError: There were problems.
         """
-        self._check_names()
+        self._check_unknown_names()
         for setting in SETTINGS:
             if not setting.used and setting.name in self._values:
-                self.take(setting)
+                self.get(setting)
                 self.warnings.append(f"{setting.name} is set, but nothing in this version uses it yet")
         if self.problems:
             count = "1 problem" if len(self.problems) == 1 else f"{len(self.problems)} problems"
             raise ConfigError(f"{count} with the settings:\n" + "\n".join(f"  - {item}" for item in self.problems))
         return tuple(self.warnings)
 
-    def _check_names(self) -> None:
-        known = [setting.name for setting in SETTINGS]
-        for name, meant in _typos(self._values.get(GIVEN, "").split(",")):
-            self.note(f"{name} is not a setting; did you mean {meant}?")
+    def _check_unknown_names(self) -> None:
+        setting_names = [setting.name for setting in SETTINGS]
+        for name, intended in _find_typos(self._values.get(GIVEN_NAMES_VARIABLE, "").split(",")):
+            self.add_problem(f"{name} is not a setting; did you mean {intended}?")
         for name, value in sorted(self._values.items()):
             if name in OLD_NAMES:
                 self.warnings.append(f"{name} is an old name; use {OLD_NAMES[name]}")
-            elif name.startswith(OUR_PREFIX) and name not in known and not _is_of_others(name, value):
-                near = MISNOMERS.get(name) or _resembled(name)
-                self.note(f"{name} is not a setting" + (f"; did you mean {near}?" if near else ""))
-            elif name.upper().startswith(OUR_PREFIX) and name.upper() in known and name not in known:
+            elif (
+                name.startswith(ENGRAM_PREFIX)
+                and name not in setting_names
+                and not _is_for_another_program(name, value)
+            ):
+                suggestion = COMMON_WRONG_NAMES.get(name) or _closest_setting_name(name)
+                self.add_problem(f"{name} is not a setting" + (f"; did you mean {suggestion}?" if suggestion else ""))
+            elif name.upper().startswith(ENGRAM_PREFIX) and name.upper() in setting_names and name not in setting_names:
                 self.warnings.append(f"{name} is not a setting: it is written {name.upper()}")
 
-    def _file(self, path: Path | None) -> dict[str, str]:
+    def _read_dotenv(self, path: Path | None) -> dict[str, str]:
         if path is None or not path.is_file():  # a folder of that name is a virtual environment
             return {}
         values: dict[str, str] = {}
         try:
-            bindings = _bindings(path.read_bytes())
+            bindings = _parse_dotenv(path.read_bytes())
         except UnicodeDecodeError as error:
             line = error.object.count(b"\n", 0, error.start) + 1
-            self.note(f"{path} cannot be read: line {line} is not in UTF-8; save the file in that encoding")
+            self.add_problem(f"{path} cannot be read: line {line} is not in UTF-8; save the file in that encoding")
             return {}
         except OSError as error:
-            self.note(f"{path} cannot be read: {error.strerror}")
+            self.add_problem(f"{path} cannot be read: {error.strerror}")
             return {}
         for binding in bindings:
             if binding.error:
-                self.note(f"{path} line {binding.original.line} is not NAME=value")
+                self.add_problem(f"{path} line {binding.original.line} is not NAME=value")
             elif binding.key and binding.value:
                 values[binding.key] = binding.value
-        self.warnings.extend(f"{path}: {name} is not a setting; did you mean {near}?" for name, near in _typos(values))
+        self.warnings.extend(
+            f"{path}: {name} is not a setting; did you mean {suggestion}?" for name, suggestion in _find_typos(values)
+        )
         return values
 
 
-def _typos(names: Iterable[str]) -> Iterator[tuple[str, str]]:
+def _find_typos(names: Iterable[str]) -> Iterator[tuple[str, str]]:
     """Yield the names without our prefix that are probably mistyped settings, each with the right name."""
-    known = [*(setting.name for setting in SETTINGS), *OLD_NAMES]
+    setting_names = [*(setting.name for setting in SETTINGS), *OLD_NAMES]
     for name in names:
-        if name not in known and not name.upper().startswith(OUR_PREFIX):
-            for near in difflib.get_close_matches(name.upper(), known, n=1, cutoff=RESEMBLANCE):
-                yield name, near
+        if name not in setting_names and not name.upper().startswith(ENGRAM_PREFIX):
+            for suggestion in difflib.get_close_matches(name.upper(), setting_names, n=1, cutoff=TYPO_SIMILARITY_MIN):
+                yield name, suggestion
 
 
-def _resembled(name: str) -> str | None:
+def _closest_setting_name(name: str) -> str | None:
     """Return the setting that is most similar to a name with our prefix, if any is. The prefix is not compared."""
-    known = {setting.name.removeprefix(OUR_PREFIX): setting.name for setting in SETTINGS}
-    near = difflib.get_close_matches(name.removeprefix(OUR_PREFIX), known, n=1)
-    return known[near[0]] if near else None
+    setting_names = {setting.name.removeprefix(ENGRAM_PREFIX): setting.name for setting in SETTINGS}
+    matches = difflib.get_close_matches(name.removeprefix(ENGRAM_PREFIX), setting_names, n=1)
+    return setting_names[matches[0]] if matches else None
 
 
-def unquoted(value: str) -> str:
+def strip_quotes(value: str) -> str:
     """Return `value` without white space and pairs of quotation marks around it."""
     bare = value.strip()
     while len(bare) > 1 and QUOTES.get(bare[0]) == bare[-1]:
@@ -210,7 +219,7 @@ def unquoted(value: str) -> str:
     return bare
 
 
-def path_meant(value: str, variables: Mapping[str, str]) -> str:
+def expand_path(value: str, variables: Mapping[str, str]) -> str:
     """Return `value` with `~` and `variables` replaced as a shell does; an address stays as it is.
 
     Raises:
@@ -221,10 +230,10 @@ def path_meant(value: str, variables: Mapping[str, str]) -> str:
     for name in (braced or plain for braced, plain in VARIABLE.findall(value)):
         if not variables.get(name):
             raise ValueError(f"{name}, which it names, is not set")
-    path = VARIABLE.sub(lambda found: variables[found[1] or found[2]], value)
-    for sign, claim in NOT_A_PATH:
-        if sign.search(path):
-            raise ValueError(claim)
+    path = VARIABLE.sub(lambda match: variables[match[1] or match[2]], value)
+    for pattern, message in INVALID_PATH_PATTERNS:
+        if pattern.search(path):
+            raise ValueError(message)
     if not path.startswith("~"):
         return path
     user, slash, rest = path.partition("/")
@@ -235,13 +244,15 @@ def path_meant(value: str, variables: Mapping[str, str]) -> str:
     return home + slash + rest
 
 
-def _bindings(data: bytes) -> list[Binding]:
+def _parse_dotenv(data: bytes) -> list[Binding]:
     """Return the lines of a `.env`, in the encodings that editors and shells save it in."""
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) and len(data) > len(codecs.BOM_UTF16)
     text = data.decode("utf-16" if is_utf16 else "utf-8-sig")
     return list(parse_stream(StringIO(text, newline=None)))
 
 
-def _is_of_others(name: str, value: str) -> bool:
+def _is_for_another_program(name: str, value: str) -> bool:
     """Return whether a name with our prefix was set for another program."""
-    return name in CLIENT_NAMES or bool(SERVICE.fullmatch(name) or SERVICE_URL.fullmatch(f"{name}={value}"))
+    return name in CLIENT_NAMES or bool(
+        SERVICE_LINK_NAME.fullmatch(name) or SERVICE_LINK_ASSIGNMENT.fullmatch(f"{name}={value}")
+    )

@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 LogLevel = Literal["critical", "error", "warning", "info", "debug"]
 
-FRONTS_MAX: Final = 64
+FRONTENDS_MAX: Final = 64
 KEY_CHARACTERS_MIN: Final = 32
 
 HOST_NAME: Final = re.compile(r"[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?")
@@ -23,29 +23,29 @@ WEB_PORTS: Final = {"http": 80, "https": 443}
 """Schemes of web pages, and their default ports, which origins leave out."""
 
 
-def text(value: str) -> str:
+def parse_text(value: str) -> str:
     """Parse any text."""
     return value
 
 
-def model(value: str) -> str | None:
+def parse_model_name(value: str) -> str | None:
     """Parse the name of a model or its folder; `off` is none."""
     return None if value.lower() == "off" else value
 
 
-A_PATH: Final = "it takes a folder or file of this system, as in /var/lib/engram"
+EXPECTED_PATH_MESSAGE: Final = "it takes a folder or file of this system, as in /var/lib/engram"
 
 
-def path(value: str) -> Path:
+def parse_path(value: str) -> Path:
     """Parse a file or folder."""
     if "://" in value:
-        raise ValueError(A_PATH)
+        raise ValueError(EXPECTED_PATH_MESSAGE)
     return Path(value)
 
 
-def keys_of_issuer(value: str) -> Path | str:
+def parse_jwks_location(value: str) -> Path | str:
     """Parse a file, or the https address of one."""
-    return url("https")(value) if "://" in value else Path(value)
+    return url_parser("https")(value) if "://" in value else Path(value)
 
 
 LANCE_SCHEMES: Final = (
@@ -55,7 +55,7 @@ LANCE_SCHEMES: Final = (
 """Schemes that LanceDB opens. LanceDB Cloud (db://) needs a key that there is no setting for."""
 
 
-def lance_uri(value: str) -> str:
+def parse_lance_uri(value: str) -> str:
     """Parse a folder, or an address that LanceDB knows how to open."""
     scheme, mark, _ = value.partition("://")
     if mark and scheme not in LANCE_SCHEMES:
@@ -65,40 +65,40 @@ def lance_uri(value: str) -> str:
     return value
 
 
-def integer(low: int, high: int) -> Callable[[str], int]:
+def integer_parser(low: int, high: int) -> Callable[[str], int]:
     """Return a parser for integers from `low` to `high`."""
 
     def parse(value: str) -> int:
-        claim = f"it takes an integer from {low} to {high}"
+        message = f"it takes an integer from {low} to {high}"
         digits = value.removeprefix("-")
         if not (digits.isascii() and digits.isdigit()) or not low <= int(value) <= high:
-            raise ValueError(claim)
+            raise ValueError(message)
         return int(value)
 
     return parse
 
 
-def fronts(value: str) -> int | None:
+def parse_frontend_count(value: str) -> int | None:
     """Parse a number of processes, or `auto`, which is None."""
     if value.lower() == "auto":
         return None
     try:
-        return integer(0, FRONTS_MAX)(value)
+        return integer_parser(0, FRONTENDS_MAX)(value)
     except ValueError:
-        raise ValueError(f"it takes `auto` or an integer from 0 to {FRONTS_MAX}") from None
+        raise ValueError(f"it takes `auto` or an integer from 0 to {FRONTENDS_MAX}") from None
 
 
-def hour(value: str) -> int | None:
+def parse_hour(value: str) -> int | None:
     """Parse an hour of the day, or `off`, which is None."""
     if value.lower() == "off":
         return None
     try:
-        return integer(0, 23)(value)
+        return integer_parser(0, 23)(value)
     except ValueError:
         raise ValueError("it takes `off` or an hour from 0 to 23") from None
 
 
-def choice(options: Mapping[str, T]) -> Callable[[str], T]:
+def choice_parser(options: Mapping[str, T]) -> Callable[[str], T]:
     """Return a parser for the names of `options`."""
 
     def parse(value: str) -> T:
@@ -110,130 +110,130 @@ def choice(options: Mapping[str, T]) -> Callable[[str], T]:
     return parse
 
 
-def names(*options: str) -> Callable[[str], str]:
+def one_of_parser(*options: str) -> Callable[[str], str]:
     """Return a parser for these names."""
-    return choice({option: option for option in options})
+    return choice_parser({option: option for option in options})
 
 
-def address(value: str) -> Address:
+def parse_bind_address(value: str) -> Address:
     """Parse `host:port`."""
     return parse_address(value)
 
 
-def peer(value: str) -> Address:
+def parse_peer_address(value: str) -> Address:
     """Parse `host:port`, where others reach something."""
     return parse_address(value, port_min=1)
 
 
-def peers(value: str) -> dict[int, Address]:
+def parse_peers(value: str) -> dict[int, Address]:
     """Parse a list of `id:host:port`, separated by commas."""
-    found: dict[int, Address] = {}
+    addresses: dict[int, Address] = {}
     for item in filter(None, map(str.strip, value.split(","))):
-        identifier, _, written = item.partition(":")
+        identifier, _, address_text = item.partition(":")
         try:
-            node_id = integer(1, 2**63 - 1)(identifier)
-            found[node_id], known = peer(written), node_id in found
+            node_id = integer_parser(1, 2**63 - 1)(identifier)
+            addresses[node_id], is_duplicate = parse_peer_address(address_text), node_id in addresses
         except ValueError:
             raise ValueError(f"it takes id:host:port,...; {item!r} is not that") from None
-        if known:
+        if is_duplicate:
             raise ValueError(f"it names node {node_id} twice")
-    if len(set(found.values())) < len(found):
+    if len(set(addresses.values())) < len(addresses):
         raise ValueError("it names one address for two nodes")
-    return found
+    return addresses
 
 
-def visible(value: str) -> bool:
+def is_visible_ascii(value: str) -> bool:
     """Return whether a text has visible ASCII characters alone."""
     return value.isascii() and all("!" <= character <= "~" for character in value)
 
 
-def header_text(value: str) -> str:
+def parse_header_value(value: str) -> str:
     """Parse the value of an HTTP header. Checked here: aiohttp's own error would print the secret."""
-    if not visible(value):
+    if not is_visible_ascii(value):
         raise ValueError("it takes visible ASCII characters only, without spaces")
     return value
 
 
-def url(*schemes: str) -> Callable[[str], str]:
+def url_parser(*schemes: str) -> Callable[[str], str]:
     """Return a parser for addresses with one of `schemes`, with a port or without."""
     starts = " or ".join(f"{scheme}://" for scheme in schemes)
-    claim = f"it takes an address that starts with {starts}, with a port, if any, of up to {PORT_MAX}"
+    message = f"it takes an address that starts with {starts}, with a port, if any, of up to {PORT_MAX}"
 
     def parse(value: str) -> str:
         try:
             parts = urlsplit(value)
-            sound = parts.scheme in schemes and parts.hostname and parts.port != 0 and visible(value)
+            is_valid = parts.scheme in schemes and parts.hostname and parts.port != 0 and is_visible_ascii(value)
         except ValueError:
-            raise ValueError(claim) from None  # its own message may contain a part of the value
-        if not sound:
-            raise ValueError(claim)
+            raise ValueError(message) from None  # its own message may contain a part of the value
+        if not is_valid:
+            raise ValueError(message)
         return value
 
     return parse
 
 
-def redis_url(value: str) -> str:
+def parse_redis_url(value: str) -> str:
     """Parse the address of a Redis server; the driver would use another database if the one in it is no number."""
-    address = url("redis", "rediss")(value)
+    address = url_parser("redis", "rediss")(value)
     database = urlsplit(address).path.removeprefix("/")
     if database and not (database.isascii() and database.isdigit()):
         raise ValueError("its path must be the number of a database, as in redis://localhost:6379/0")
     return address
 
 
-def listed(parse: Callable[[str], str]) -> Callable[[str], frozenset[str]]:
+def comma_list_parser(parse: Callable[[str], str]) -> Callable[[str], frozenset[str]]:
     """Return a parser for lists of what `parse` takes, separated by commas."""
     return lambda value: frozenset(parse(item) for item in map(str.strip, value.split(",")) if item)
 
 
-def host(value: str) -> str:
+def parse_host(value: str) -> str:
     """Parse the name or address of a machine, and return it as a URL's `hostname` has it."""
-    claim = f"it takes names of hosts, with commas between, without scheme and port; {value!r} is not one"
+    message = f"it takes names of hosts, with commas between, without scheme and port; {value!r} is not one"
     bare = value[1:-1] if value.startswith("[") and value.endswith("]") else value
     if ":" in bare:
         try:
             return str(IPv6Address(bare))
         except ValueError:
-            raise ValueError(claim) from None
+            raise ValueError(message) from None
     try:
         name = bare.lower().removesuffix(".").encode("idna").decode()  # as browsers send a name like bücher.example
     except UnicodeError:
-        raise ValueError(claim) from None
+        raise ValueError(message) from None
     if not HOST_NAME.fullmatch(name):
-        raise ValueError(claim)
+        raise ValueError(message)
     return name
 
 
-def host_and_port(value: str) -> str:
+def parse_host_and_port(value: str) -> str:
     """Parse a host, or one with a port."""
     if value.count(":") == 1 or "]:" in value:
         address = parse_address(value, port_min=1)
-        return str(Address(host(address.host), address.port))
-    return host(value)
+        return str(Address(parse_host(address.host), address.port))
+    return parse_host(value)
 
 
-def origin(value: str) -> str:
+def parse_origin(value: str) -> str:
     """Parse scheme, host and port of a page, and return them as a browser sends them in `Origin`."""
-    claim = f"it takes origins of pages, with commas between, as in https://app.example.com; {value!r} is not one"
+    message = f"it takes origins of pages, with commas between, as in https://app.example.com; {value!r} is not one"
     try:
         parts = urlsplit(value)
-        port, name = parts.port, host(parts.hostname or "")
+        port, name = parts.port, parse_host(parts.hostname or "")
     except ValueError:
-        raise ValueError(claim) from None
+        raise ValueError(message) from None
     if parts.scheme not in WEB_PORTS or parts.path.strip("/") or parts.query or parts.fragment or "@" in parts.netloc:
-        raise ValueError(claim)
-    named = Address(name, port or WEB_PORTS[parts.scheme])
-    return f"{parts.scheme}://{str(named).removesuffix(f':{WEB_PORTS[parts.scheme]}')}"
+        raise ValueError(message)
+    address = Address(name, port or WEB_PORTS[parts.scheme])
+    return f"{parts.scheme}://{str(address).removesuffix(f':{WEB_PORTS[parts.scheme]}')}"
 
 
-def key(value: str) -> str:
+def parse_api_key(value: str) -> str:
     """Parse a key that is too long to be guessed."""
     if len(value) < KEY_CHARACTERS_MIN or not value.isascii() or not value.isprintable():
         raise ValueError(f"it takes {KEY_CHARACTERS_MIN} characters of ASCII or more, as `openssl rand -hex 32` makes")
     return value
 
 
-def umask(value: str) -> int:
+def parse_umask(value: str) -> int:
     """Parse the mode bits that new files do not get."""
     if not re.fullmatch("0{0,2}[0-7]{1,2}", value):
         raise ValueError("it takes an octal number from 000 to 077: the node itself must read and write its files")
@@ -252,7 +252,7 @@ LOG_LEVELS: Mapping[str, LogLevel] = {
 }
 
 
-def log_level(value: str) -> LogLevel:
+def parse_log_level(value: str) -> LogLevel:
     """Parse a level, or directives as RUST_LOG has them: in `info,engram=debug,hyper=warn` ours is debug."""
     levels: dict[str, str] = {}
     for directive in value.lower().split(","):

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from engram.tls.reload import Made, Renewable
+from engram.tls.reload import LoadedCertificate, ReloadableCertificate
 
-HTTP: Final = "http"
+HTTP_LISTENER: Final = "http"
 
 
 class HttpTls:
@@ -20,19 +20,19 @@ class HttpTls:
             ConfigError: They cannot be used.
         """
         self._paths = certificate, key
-        self.certificate = Renewable(HTTP, self._paths, self._make)
+        self.certificate = ReloadableCertificate(HTTP_LISTENER, self._paths, self._build_ssl_context)
         self.context = self.certificate.value
         """For the listener; it is never changed. A key that does not fit, once loaded, would keep all clients out."""
-        self.context.sni_callback = self._choose
+        self.context.sni_callback = self._use_current_context
 
-    def _choose(self, connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
+    def _use_current_context(self, connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
         connection.context = self.certificate.value
 
-    def _make(self, contents: Sequence[bytes]) -> Made[ssl.SSLContext]:
+    def _build_ssl_context(self, contents: Sequence[bytes]) -> LoadedCertificate[ssl.SSLContext]:
         from engram.tls import x509  # noqa: PLC0415 - see engram/tls/__init__.py
 
         certificate, key = contents
-        said = x509.read(certificate, key)
+        info = x509.parse_certificate(certificate, key)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.set_alpn_protocols(["http/1.1"])
@@ -42,4 +42,4 @@ class HttpTls:
             )  # the key has none; without this OpenSSL would ask for one
         except OSError as error:  # ssl.SSLError is one
             raise ValueError(f"OpenSSL does not take them: {error.strerror or error}") from None
-        return Made(context, said.expires_at_s)
+        return LoadedCertificate(context, info.expires_at_s)

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from engram.tls.reload import Made, Renewable
+from engram.tls.reload import LoadedCertificate, ReloadableCertificate
 
-RAFT: Final = "raft"
+RAFT_LISTENER: Final = "raft"
 
-ROOTS: Final = "ca.crt"
-CERTIFICATE: Final = "node.crt"
-KEY: Final = "node.key"
+CA_FILE: Final = "ca.crt"
+CERTIFICATE_FILE: Final = "node.crt"
+KEY_FILE: Final = "node.key"
 
 AUTHORITY_DAYS: Final = 3650
 """How long a new authority is valid, and so the certificates that it signs."""
@@ -27,38 +27,40 @@ class NodePem(NamedTuple):
     key: bytes
 
 
-def name_of(node_id: int) -> str:
+def node_host_name(node_id: int) -> str:
     """Return the name in the certificate of a node."""
     return f"node-{node_id}.engram"
 
 
-def nodes_named(names: Iterable[str]) -> frozenset[int]:
+def parse_node_ids(names: Iterable[str]) -> frozenset[int]:
     """Return the nodes that a certificate with these names is for."""
-    return frozenset(int(found[1]) for name in names if (found := _name.fullmatch(name)))
+    return frozenset(int(match[1]) for name in names if (match := _name.fullmatch(name)))
 
 
 class NodeTls:
     """The certificate of this node, and that of the authority of its cluster."""
 
-    def __init__(self, folder: Path, node_id: int, *, takes_plain: bool) -> None:
+    def __init__(self, folder: Path, node_id: int, *, accepts_plaintext: bool) -> None:
         """Read `ca.crt`, `node.crt` and `node.key` in `folder`. May block.
 
-        `takes_plain`: also connections without TLS, in both directions, while a cluster changes over.
+        `accepts_plaintext`: also connections without TLS, in both directions, while a cluster changes over.
 
         Raises:
             ConfigError: They cannot be used, or are those of another node.
         """
-        self.takes_plain = takes_plain
+        self.accepts_plaintext = accepts_plaintext
         self._node_id = node_id
-        paths = [folder / name for name in (ROOTS, CERTIFICATE, KEY)]
-        self.certificate = Renewable(RAFT, paths, self._make)
+        paths = [folder / name for name in (CA_FILE, CERTIFICATE_FILE, KEY_FILE)]
+        self.certificate = ReloadableCertificate(RAFT_LISTENER, paths, self._validate_pem_files)
 
-    def _make(self, contents: Sequence[bytes]) -> Made[NodePem]:
+    def _validate_pem_files(self, contents: Sequence[bytes]) -> LoadedCertificate[NodePem]:
         from engram.tls import x509  # noqa: PLC0415 - see engram/tls/__init__.py
 
         pem = NodePem(*contents)
-        said = x509.read(pem.certificate, pem.key)
-        if self._node_id not in nodes_named(said.names):
-            named = ", ".join(sorted(said.names)) or "no host"
-            raise ValueError(f"the certificate is for {named}, and this node needs one for {name_of(self._node_id)}")
-        return Made(pem, min(said.expires_at_s, x509.issuer_expires_at_s(pem.certificate, pem.roots)))
+        info = x509.parse_certificate(pem.certificate, pem.key)
+        if self._node_id not in parse_node_ids(info.names):
+            host_names = ", ".join(sorted(info.names)) or "no host"
+            raise ValueError(
+                f"the certificate is for {host_names}, and this node needs one for {node_host_name(self._node_id)}"
+            )
+        return LoadedCertificate(pem, min(info.expires_at_s, x509.issuer_expires_at_s(pem.certificate, pem.roots)))

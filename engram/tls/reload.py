@@ -13,17 +13,17 @@ from engram.util.clock import Clock
 
 T = TypeVar("T")
 
-LOOK_S: Final = 10.0
+RELOAD_INTERVAL_S: Final = 10.0
 """How often the files are checked for changes."""
 
 DAY_S: Final = 86_400
-WARN_S: Final = 14 * DAY_S
+EXPIRY_WARNING_S: Final = 14 * DAY_S
 """How long before a certificate expires the daily warnings begin."""
 
 _log = logging.getLogger(__name__)
 
 
-class Made(NamedTuple, Generic[T]):
+class LoadedCertificate(NamedTuple, Generic[T]):
     """The object that was built from a certificate's files, and when the certificate expires."""
 
     value: T
@@ -31,76 +31,80 @@ class Made(NamedTuple, Generic[T]):
     """Since the Unix epoch."""
 
 
-class Renewable(Generic[T]):
+class ReloadableCertificate(Generic[T]):
     """The certificate of a listener, which is reloaded when its files change."""
 
-    def __init__(self, listener: str, paths: Sequence[Path], make: Callable[[Sequence[bytes]], Made[T]]) -> None:
-        """Read `paths`; `make` raises ValueError for contents that cannot be used. May block.
+    def __init__(
+        self, listener: str, paths: Sequence[Path], load: Callable[[Sequence[bytes]], LoadedCertificate[T]]
+    ) -> None:
+        """Read `paths`; `load` raises ValueError for contents that cannot be used. May block.
 
         Raises:
             ConfigError: They cannot be used.
         """
         self.listener = listener
-        self.trouble = ""
+        self.reload_error = ""
         """Why the newest files are not in use; empty: they are."""
         self._paths = paths
-        self._make = make
-        self._seen: Sequence[bytes] = ()
+        self._load = load
+        self._last_contents: Sequence[bytes] = ()
         """The file contents at the last check, valid or not."""
         try:
-            self._seen = self._contents()
-            self._made = make(self._seen)
+            self._last_contents = self._read_files()
+            self._loaded = load(self._last_contents)
         except ValueError as error:
-            raise ConfigError(self._told(error)) from None
+            raise ConfigError(self._format_error(error)) from None
 
     @property
     def value(self) -> T:
         """What new connections use, such as an SSL context."""
-        return self._made.value
+        return self._loaded.value
 
     @property
     def expires_at_s(self) -> float:
         """When the certificate in use ends, since the Unix epoch."""
-        return self._made.expires_at_s
+        return self._loaded.expires_at_s
 
-    def look(self) -> None:
+    def reload_if_changed(self) -> None:
         """Reload the files if they have changed. Invalid files are logged, and the old certificate stays in use. May block."""
         try:
-            contents = self._contents()
-            if contents == self._seen:
+            contents = self._read_files()
+            if contents == self._last_contents:
                 return
-            self._seen = contents
-            self._made = self._make(contents)
+            self._last_contents = contents
+            self._loaded = self._load(contents)
         except ValueError as error:
-            trouble = self._told(error)
-            if trouble != self.trouble:
-                _log.error("a new certificate cannot be used, and the old one stays: %s", trouble)
-            self.trouble = trouble
+            problem = self._format_error(error)
+            if problem != self.reload_error:
+                _log.error("a new certificate cannot be used, and the old one stays: %s", problem)
+            self.reload_error = problem
             return
-        self.trouble = ""
-        _log.info("a new certificate is in use", extra={"listener": self.listener, "until": date_of(self.expires_at_s)})
+        self.reload_error = ""
+        _log.info(
+            "a new certificate is in use", extra={"listener": self.listener, "until": format_date(self.expires_at_s)}
+        )
 
-    async def keep_new(self) -> Never:
+    async def reload_periodically(self) -> Never:
         """Check the files every RELOAD_INTERVAL_S, until cancelled."""
         while True:
-            await asyncio.sleep(LOOK_S)
-            await asyncio.to_thread(self.look)
+            await asyncio.sleep(RELOAD_INTERVAL_S)
+            await asyncio.to_thread(self.reload_if_changed)
 
-    def _contents(self) -> Sequence[bytes]:
+    def _read_files(self) -> Sequence[bytes]:
         try:
             return [path.read_bytes() for path in self._paths]
         except OSError as error:
-            self._seen = ()  # it may come back as it was
+            self._last_contents = ()  # it may come back as it was
             raise ValueError(f"{error.filename} cannot be read: {error.strerror}") from None
 
-    def _told(self, error: ValueError) -> str:
+    def _format_error(self, error: ValueError) -> str:
         return f"{', '.join(map(str, self._paths))}: {error}"
 
 
-class Renewal:
+class CertificateReloader:
     """Reloads a node's certificates, and warns of those that expire soon."""
 
-    def __init__(self, certificates: Sequence[Renewable[Any]], clock: Clock) -> None:
+    def __init__(self, certificates: Sequence[ReloadableCertificate[Any]], clock: Clock) -> None:
         self._certificates = certificates
         self._clock = clock
         self._wake = asyncio.Event()
@@ -109,27 +113,27 @@ class Renewal:
     async def run(self) -> None:
         """Check the files every RELOAD_INTERVAL_S, and on request, until cancelled."""
         while True:
-            self._warn()
+            self._warn_of_expiry()
             with suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_S):
+                async with asyncio.timeout(RELOAD_INTERVAL_S):
                     await self._wake.wait()
             self._wake.clear()
             for certificate in self._certificates:
-                await asyncio.to_thread(certificate.look)
+                await asyncio.to_thread(certificate.reload_if_changed)
 
-    def look_now(self) -> None:
+    def request_reload(self) -> None:
         """Request a check of the files, without waiting for it."""
         self._wake.set()
 
-    def left_s(self) -> dict[str, float]:
+    def seconds_until_expiry(self) -> dict[str, float]:
         """Return for how long each certificate is still valid, by its listener; negative: it has expired."""
         now_s = self._clock.now_ms() / 1000
-        return {each.listener: each.expires_at_s - now_s for each in self._certificates}
+        return {certificate.listener: certificate.expires_at_s - now_s for certificate in self._certificates}
 
-    def _warn(self) -> None:
+    def _warn_of_expiry(self) -> None:
         now_s = self._clock.monotonic_s()
-        for listener, left_s in self.left_s().items():
-            if left_s > WARN_S:
+        for listener, left_s in self.seconds_until_expiry().items():
+            if left_s > EXPIRY_WARNING_S:
                 self._warned_s.pop(listener, None)
             elif now_s - self._warned_s.get(listener, -DAY_S) >= DAY_S:
                 self._warned_s[listener] = now_s
@@ -143,6 +147,6 @@ def describe_validity(left_s: float) -> str:
     return f"expires in {left_s / DAY_S:.0f} days" if left_s >= DAY_S else f"expires in {left_s / 3600:.1f} hours"
 
 
-def date_of(at_s: float) -> str:
+def format_date(at_s: float) -> str:
     """Return the day of a time since the Unix epoch."""
     return datetime.fromtimestamp(at_s, UTC).date().isoformat()

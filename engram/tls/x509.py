@@ -16,11 +16,11 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-SLOW_CLOCKS = timedelta(hours=1)
+CLOCK_SKEW_ALLOWANCE = timedelta(hours=1)
 """New certificates are backdated by this much, for machines whose clocks are behind."""
 
 
-class Certificate(NamedTuple):
+class CertificateInfo(NamedTuple):
     """The host names and the expiry of a certificate."""
 
     names: frozenset[str]
@@ -29,20 +29,20 @@ class Certificate(NamedTuple):
     """Since the Unix epoch."""
 
 
-class Issued(NamedTuple):
+class PemKeyPair(NamedTuple):
     """A new certificate and its key, in PEM."""
 
     certificate: bytes
     key: bytes
 
 
-def read(chain: bytes, key: bytes) -> Certificate:
+def parse_certificate(chain: bytes, key: bytes) -> CertificateInfo:
     """Parse the first certificate of `chain`, and check that it matches `key`.
 
     Raises:
         ValueError: They do not match, or one of them cannot be parsed.
     """
-    first = _certificates(chain)[0]
+    first = _load_certificates(chain)[0]
     try:
         private = load_pem_private_key(key, None)
     except TypeError:
@@ -51,7 +51,7 @@ def read(chain: bytes, key: bytes) -> Certificate:
         raise ValueError("the key is not a private key in PEM, or not a whole one") from None
     if first.public_key() != private.public_key():
         raise ValueError("the key is that of another certificate")
-    return Certificate(_names(first), first.not_valid_after_utc.timestamp())
+    return CertificateInfo(_dns_names(first), first.not_valid_after_utc.timestamp())
 
 
 def issuer_expires_at_s(chain: bytes, roots: bytes) -> float:
@@ -60,8 +60,8 @@ def issuer_expires_at_s(chain: bytes, roots: bytes) -> float:
     Raises:
         ValueError: The issuer is neither in `roots` nor in the chain.
     """
-    first, *others = _certificates(chain)
-    for issuer in [*others, *_certificates(roots)]:
+    first, *others = _load_certificates(chain)
+    for issuer in [*others, *_load_certificates(roots)]:
         try:
             first.verify_directly_issued_by(issuer)
         except (ValueError, TypeError, InvalidSignature):
@@ -70,7 +70,7 @@ def issuer_expires_at_s(chain: bytes, roots: bytes) -> float:
     raise ValueError("the certificate was issued by another authority")
 
 
-class Authority:
+class CertificateAuthority:
     """A private authority, whose certificate is the only one that its holders trust."""
 
     def __init__(self, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> None:
@@ -78,14 +78,14 @@ class Authority:
         self._key = key
 
     @classmethod
-    def new(cls, name: str, *, now_ms: int, days: int) -> Self:
+    def generate(cls, name: str, *, now_ms: int, days: int) -> Self:
         """Generate an authority that is valid for `days` days."""
         key = ec.generate_private_key(ec.SECP256R1())
-        subject = _subject(name)
+        subject = _build_subject(name)
         certificate = (
-            _builder(subject, subject, key, now_ms, days)
+            _certificate_builder(subject, subject, key, now_ms, days)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_usage(signs_certificates=True), critical=True)
+            .add_extension(_build_key_usage(signs_certificates=True), critical=True)
             .sign(key, hashes.SHA256())
         )
         return cls(certificate, key)
@@ -97,54 +97,54 @@ class Authority:
         Raises:
             ValueError: The certificate or the key is invalid.
         """
-        read(certificate, key)
+        parse_certificate(certificate, key)
         private = load_pem_private_key(key, None)
         if not isinstance(private, ec.EllipticCurvePrivateKey):
             raise ValueError("the key is not one that this command made")  # noqa: TRY004 - the file is wrong, no type
-        return cls(_certificates(certificate)[0], private)
+        return cls(_load_certificates(certificate)[0], private)
 
     @property
-    def pem(self) -> Issued:
+    def pem(self) -> PemKeyPair:
         """Its certificate and key."""
-        return Issued(self._certificate.public_bytes(Encoding.PEM), _pem_of(self._key))
+        return PemKeyPair(self._certificate.public_bytes(Encoding.PEM), _encode_private_key(self._key))
 
-    def issue(self, name: str, *, now_ms: int, days: int) -> Issued:
+    def issue(self, name: str, *, now_ms: int, days: int) -> PemKeyPair:
         """Return a certificate for the host `name`, with which it can listen and connect."""
         key = ec.generate_private_key(ec.SECP256R1())
         authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         purposes = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
         certificate = (
-            _builder(_subject(name), self._certificate.subject, key, now_ms, days)
+            _certificate_builder(_build_subject(name), self._certificate.subject, key, now_ms, days)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(_usage(signs_certificates=False), critical=True)
+            .add_extension(_build_key_usage(signs_certificates=False), critical=True)
             .add_extension(purposes, critical=False)
             .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
             .add_extension(authority, critical=False)
             .sign(self._key, hashes.SHA256())
         )
-        return Issued(certificate.public_bytes(Encoding.PEM), _pem_of(key))
+        return PemKeyPair(certificate.public_bytes(Encoding.PEM), _encode_private_key(key))
 
 
-def _certificates(data: bytes) -> Sequence[x509.Certificate]:
+def _load_certificates(data: bytes) -> Sequence[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError:
         raise ValueError("the certificate is not one in PEM, or not a whole one") from None
 
 
-def _names(certificate: x509.Certificate) -> frozenset[str]:
+def _dns_names(certificate: x509.Certificate) -> frozenset[str]:
     try:
-        found = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
+        extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
     except x509.ExtensionNotFound:
         return frozenset()
-    return frozenset(found.value.get_values_for_type(x509.DNSName))
+    return frozenset(extension.value.get_values_for_type(x509.DNSName))
 
 
-def _subject(name: str) -> x509.Name:
+def _build_subject(name: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
 
 
-def _builder(
+def _certificate_builder(
     subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, now_ms: int, days: int
 ) -> x509.CertificateBuilder:
     now = datetime.fromtimestamp(now_ms // 1000, UTC)
@@ -154,13 +154,13 @@ def _builder(
         .issuer_name(issuer)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - SLOW_CLOCKS)
+        .not_valid_before(now - CLOCK_SKEW_ALLOWANCE)
         .not_valid_after(now + timedelta(days=days))
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
 
 
-def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
+def _build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not signs_certificates,
         key_cert_sign=signs_certificates,
@@ -174,5 +174,5 @@ def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _pem_of(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _encode_private_key(key: ec.EllipticCurvePrivateKey) -> bytes:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())

@@ -20,31 +20,31 @@ TRIM_BYTES = 4 * 1024 * 1024
 """Free memory at the end of a heap is returned when it is more than this. A search in 20 000 messages allocates and frees 3 MB: with
 1 MB here, hundreds of new pages each time would be a quarter of its cost."""
 
-ALLOCATIONS = 20_000
+GC_THRESHOLD = 20_000
 """New objects that start a garbage collection. A batch of messages makes some thousands, which are freed without one;
 with Python's default of 700, collections take a tenth of an ingest, or of a rebuild, measured."""
 
 
-def bound_memory() -> None:
+def configure_malloc() -> None:
     """Set these limits for the whole process. Call it before threads are started, as they would have heaps already."""
-    _call("mallopt", M_ARENA_MAX, ARENAS_MAX)
-    _call("mallopt", M_MMAP_THRESHOLD, MMAP_BYTES_MIN)
-    _call("mallopt", M_TRIM_THRESHOLD, TRIM_BYTES)
+    _call_libc("mallopt", M_ARENA_MAX, ARENAS_MAX)
+    _call_libc("mallopt", M_MMAP_THRESHOLD, MMAP_BYTES_MIN)
+    _call_libc("mallopt", M_TRIM_THRESHOLD, TRIM_BYTES)
 
 
 def trim_memory() -> None:
     """Return freed memory to the system now; for use after work that needed much of it for a moment."""
-    _call("malloc_trim", 0)
+    _call_libc("malloc_trim", 0)
 
 
-def spare_collections() -> None:
+def tune_garbage_collector() -> None:
     """Exclude all present objects from garbage collection, as they stay, and collect less often; for the whole process."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(ALLOCATIONS, 20, 50)
+    gc.set_threshold(GC_THRESHOLD, 20, 50)
 
 
-def _call(name: str, *arguments: int) -> None:
+def _call_libc(name: str, *arguments: int) -> None:
     try:
         function = getattr(ctypes.CDLL(None), name)
     except (OSError, AttributeError):

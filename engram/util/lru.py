@@ -17,7 +17,7 @@ class LRU(Generic[Key, Value]):
     def __init__(self, size_max: int) -> None:
         self._size_max = size_max
         self._entries: OrderedDict[Key, tuple[Value, int, str]] = OrderedDict()
-        self._owned: Counter[str] = Counter()
+        self._size_by_owner: Counter[str] = Counter()
         """Sums of the sizes by owner."""
         self.size = 0
         """Sum of the sizes that were given with the values."""
@@ -40,19 +40,19 @@ class LRU(Generic[Key, Value]):
         """
         self.drop(key)
         self._entries[key] = (value, size, owner)
-        self._owned[owner] += size
+        self._size_by_owner[owner] += size
         self.size += size
-        self._make_room()
+        self._evict_to_fit()
 
-    def limit(self, size_max: int) -> None:
+    def resize(self, size_max: int) -> None:
         """Keep up to `size_max` in all from now on."""
         self._size_max = size_max
-        self._make_room()
+        self._evict_to_fit()
 
     def clear(self) -> None:
         """Drop all values."""
         self._entries.clear()
-        self._owned.clear()
+        self._size_by_owner.clear()
         self.size = 0
 
     def drop(self, key: Key) -> None:
@@ -61,20 +61,20 @@ class LRU(Generic[Key, Value]):
         if entry is not None:
             _, size, owner = entry
             self.size -= size
-            self._owned[owner] -= size
-            if not self._owned[owner]:
-                del self._owned[owner]
+            self._size_by_owner[owner] -= size
+            if not self._size_by_owner[owner]:
+                del self._size_by_owner[owner]
 
-    def _make_room(self) -> None:
+    def _evict_to_fit(self) -> None:
         while self.size > self._size_max and len(self._entries) > 1:
-            self.drop(self._first_to_go())
+            self.drop(self._next_key_to_evict())
 
-    def _first_to_go(self) -> Key:
+    def _next_key_to_evict(self) -> Key:
         """Return the least recently used key: of the owner with more than half, unless it was put just now; else of all."""
-        if len(self._owned) > 1:
-            greedy = next((owner for owner, size in self._owned.items() if 2 * size > self.size), None)
-            if greedy is not None:
-                oldest = next(key for key, (_, _, owner) in self._entries.items() if owner == greedy)
+        if len(self._size_by_owner) > 1:
+            dominant_owner = next((owner for owner, size in self._size_by_owner.items() if 2 * size > self.size), None)
+            if dominant_owner is not None:
+                oldest = next(key for key, (_, _, owner) in self._entries.items() if owner == dominant_owner)
                 if oldest != next(reversed(self._entries)):
                     return oldest
         return next(iter(self._entries))

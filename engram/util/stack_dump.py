@@ -4,7 +4,7 @@ import faulthandler
 import signal
 
 
-def show() -> None:
+def enable() -> None:
     """Turn this on for the whole process."""
     faulthandler.enable()
     if hasattr(signal, "SIGUSR1"):  # Windows has none

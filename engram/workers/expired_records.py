@@ -11,7 +11,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 from engram.util.clock import Clock
 
-BATCH: Final = 32
+BATCH_SIZE: Final = 32
 """Documents deleted between two pauses: each deletion is an entry of its own."""
 
 IDLE_S: Final = 5.0
@@ -23,7 +23,7 @@ PAUSE_S: Final = 0.1
 _log = logging.getLogger(__name__)
 
 
-class ExpiredRecords:
+class RecordExpiryWorker:
     """Deletes expired documents, while this node leads. Run only one instance."""
 
     def __init__(
@@ -44,13 +44,13 @@ class ExpiredRecords:
         while True:
             pause_s = IDLE_S
             try:
-                if await self.delete() == BATCH:
+                if await self.delete_expired() == BATCH_SIZE:
                     pause_s = PAUSE_S
             except (UnavailableError, TimedOutError) as error:
                 _log.info("deleting expired documents pauses", extra={"error": str(error)})
             await self._sleep(pause_s)
 
-    async def delete(self) -> int:
+    async def delete_expired(self) -> int:
         """Delete the documents that expired first, BATCH at most; return how many there were.
 
         Each deletion names the version that expired: what a client has written since stays.
@@ -58,11 +58,11 @@ class ExpiredRecords:
         Raises:
             UnavailableError, TimedOutError: One could not be deleted now.
         """
-        expired = await self._store.expired_records(self._clock.now_ms(), BATCH)
-        for each in expired:
+        expired = await self._store.expired_records(self._clock.now_ms(), BATCH_SIZE)
+        for record in expired:
             at_ms = self._recorder.stamp_ms()
-            names = {each.name: each.log_index}
+            names = {record.name: record.log_index}
             await self._recorder.record(
-                delete_records(tenant=each.tenant, session_id=each.session_id, names=names, at_ms=at_ms)
+                delete_records(tenant=record.tenant, session_id=record.session_id, names=names, at_ms=at_ms)
             )
         return len(expired)

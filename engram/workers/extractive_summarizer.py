@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 
 from engram.inference.extractive import ExtractiveSummarizer
-from engram.recall.text.languages import language_of
-from engram.recall.text.terms import ROW_MARKS_MIN, terms, words
+from engram.recall.text.languages import detect_language
+from engram.recall.text.terms import ROW_MARKERS_MIN, hash_terms, split_words
 
 
-def extractive() -> ExtractiveSummarizer:
+def create_extractive_summarizer() -> ExtractiveSummarizer:
     """Return the extractive summarizer."""
-    return ExtractiveSummarizer(terms_of)
+    return ExtractiveSummarizer(extract_terms)
 
 
-def terms_of(text: str) -> Sequence[int]:
+def extract_terms(text: str) -> Sequence[int]:
     """Return the terms of a sentence, in its own language."""
-    found = words(text)
-    return terms(found, language_of(found, ROW_MARKS_MIN))
+    sentence_words = split_words(text)
+    return hash_terms(sentence_words, detect_language(sentence_words, ROW_MARKERS_MIN))

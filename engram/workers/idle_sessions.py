@@ -11,7 +11,7 @@ from typing import Final
 
 from engram.errors import TimedOutError, UnavailableError
 from engram.events import SessionExpired, optional_digest
-from engram.projections.primary.idle_sessions import UnusedSession, unused
+from engram.projections.primary.idle_sessions import IdleSession, find_idle_sessions
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Recorder
@@ -19,10 +19,10 @@ from engram.util.clock import Clock
 
 DAY_MS: Final = 86_400_000
 
-PASS_S: Final = 3600.0
+PASS_INTERVAL_S: Final = 3600.0
 """Between two scans of all sessions: idle time is measured in days."""
 
-BATCH: Final = 256
+BATCH_SIZE: Final = 256
 """Sessions looked at in one query: some milliseconds."""
 
 BACKLOG_MAX: Final = 256
@@ -34,7 +34,7 @@ PAUSE_S: Final = 0.1
 _log = logging.getLogger(__name__)
 
 
-class UnusedSessions:
+class IdleSessionWorker:
     """Forgets unused sessions, while this node leads. Run only one instance."""
 
     def __init__(
@@ -51,7 +51,7 @@ class UnusedSessions:
         self._store = store
         self._recorder = recorder
         self._clock = clock
-        self._kept_ms = days * DAY_MS
+        self._idle_ms_max = days * DAY_MS
         self._may_record = may_record
         self._sleep = sleep
 
@@ -59,13 +59,13 @@ class UnusedSessions:
         """Forget until cancelled."""
         while True:
             try:
-                if self._may_record() and (forgotten := await self.forget()):
+                if self._may_record() and (forgotten := await self.forget_idle_sessions()):
                     _log.info("unused sessions were forgotten", extra={"sessions": forgotten})
             except (UnavailableError, TimedOutError) as error:
                 _log.info("forgetting unused sessions pauses", extra={"error": str(error)})
-            await self._sleep(PASS_S)
+            await self._sleep(PASS_INTERVAL_S)
 
-    async def forget(self) -> int:
+    async def forget_idle_sessions(self) -> int:
         """Look through all sessions, and forget the unused ones; return how many there were.
 
         Raises:
@@ -73,18 +73,20 @@ class UnusedSessions:
         """
         after: int | None = 0
         forgotten = 0
-        before_ms = self._clock.now_ms() - self._kept_ms
+        before_ms = self._clock.now_ms() - self._idle_ms_max
         while after is not None:
-            looked = await self._store.ask(partial(unused, after=after, before_ms=before_ms, limit=BATCH))
-            for session in looked.unused:
-                forgotten += await self._forget(session)
-            after = looked.after
+            page = await self._store.run_query(
+                partial(find_idle_sessions, after=after, before_ms=before_ms, limit=BATCH_SIZE)
+            )
+            for session in page.sessions:
+                forgotten += await self._forget_session(session)
+            after = page.after
             await self._sleep(PAUSE_S)
-            while len(await self._store.erasures(limit=BACKLOG_MAX, log_is_clean=False)) == BACKLOG_MAX:
+            while len(await self._store.pending_erasures(limit=BACKLOG_MAX, log_is_clean=False)) == BACKLOG_MAX:
                 await self._sleep(PAUSE_S)
         return forgotten
 
-    async def _forget(self, session: UnusedSession) -> bool:
+    async def _forget_session(self, session: IdleSession) -> bool:
         """Forget a session; return False if somebody has written to it since."""
         event = SessionExpired(
             session_id=session.session_id,

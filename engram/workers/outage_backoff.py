@@ -15,42 +15,44 @@ _logger = logging.getLogger(__name__)
 Outage = UnavailableError | TimedOutError
 
 
-class Outages:
+class OutageBackoff:
     """The outages that one worker met."""
 
-    def __init__(self, work: str, rng: random.Random) -> None:
-        """`work` names the worker in log lines."""
-        self._work = work
+    def __init__(self, worker_name: str, rng: random.Random) -> None:
+        """`worker_name` names the worker in log lines."""
+        self._worker_name = worker_name
         self._rng = rng
-        self._passes = 0
+        self._failed_passes = 0
         self.current: Outage | None = None
         """Why the current pass, or else the last one, had to stop."""
         self.latest: Outage | None = None
         """Why the last finished pass had to stop."""
 
-    def begin(self) -> None:
+    def begin_pass(self) -> None:
         """Note that a new pass begins."""
         self.current = None
 
-    def note(self, outage: Outage) -> None:
+    def record_outage(self, outage: Outage) -> None:
         """Note an outage."""
         if self.current is None:
-            asked_s: float | None = getattr(outage, "retry_after_s", None)
-            asks = "" if asked_s is None else f"; it asks for a pause of {asked_s:.0f} s"
-            _logger.warning("%s pauses: %s%s", self._work, outage, asks, extra={"outages": self._passes + 1})
+            retry_after_s: float | None = getattr(outage, "retry_after_s", None)
+            hint = "" if retry_after_s is None else f"; it asks for a pause of {retry_after_s:.0f} s"
+            _logger.warning(
+                "%s pauses: %s%s", self._worker_name, outage, hint, extra={"outages": self._failed_passes + 1}
+            )
         self.current = outage
 
-    def end(self) -> None:
+    def end_pass(self) -> None:
         """Note that the pass is over."""
-        self._passes = 0 if self.current is None else self._passes + 1
+        self._failed_passes = 0 if self.current is None else self._failed_passes + 1
         self.latest = self.current
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Reset: this node no longer does the work."""
-        self._passes, self.current, self.latest = 0, None, None
+        self._failed_passes, self.current, self.latest = 0, None, None
 
     def wait_s(self) -> float:
         """Return how long to wait before the next pass; at least as long as the server asks for."""
-        wait_s = backoff_s(self._passes, self._rng, first_s=BACKOFF_S, max_s=BACKOFF_MAX_S)
-        asked_s: float | None = getattr(self.current, "retry_after_s", None)
-        return wait_s if asked_s is None else max(wait_s, asked_s)
+        wait_s = backoff_s(self._failed_passes, self._rng, first_s=BACKOFF_S, max_s=BACKOFF_MAX_S)
+        retry_after_s: float | None = getattr(self.current, "retry_after_s", None)
+        return wait_s if retry_after_s is None else max(wait_s, retry_after_s)

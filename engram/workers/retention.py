@@ -14,27 +14,27 @@ from typing import NamedTuple
 from engram.events import RecordPut
 from engram.log.replica import Replica
 from engram.observability.metrics import Metrics
-from engram.projections.entries import decoded
+from engram.projections.entries import decode_entry
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.fold import Decoded
-from engram.projections.state_machine.retention import old_versions, reductions
+from engram.projections.state_machine.fold import DecodedEntry
+from engram.projections.state_machine.retention import prune_entries, prune_old_record_values
 from engram.util.clock import Clock
 
 DAY_MS = 86_400_000
 
-PASS_S = 6 * 3600.0
+PASS_INTERVAL_S = 6 * 3600.0
 """Between passes. History is measured in days, so a quarter of one is often enough."""
 
 STEP_ENTRIES = 128
 """Entries read and rewritten at a time: some milliseconds, in which erasures wait."""
 
-SHARE = 0.05
+DUTY_CYCLE = 0.05
 """Share of the time in which this works: it runs at low priority."""
 
 _logger = logging.getLogger(__name__)
 
 
-class Reduced(NamedTuple):
+class ReductionResult(NamedTuple):
     """The result of a pass."""
 
     horizon_index: int
@@ -43,7 +43,7 @@ class Reduced(NamedTuple):
     bytes_saved: int = 0
 
 
-class Retention:
+class RetentionWorker:
     """Reduces the history. Run only one instance."""
 
     def __init__(
@@ -53,10 +53,10 @@ class Retention:
         clock: Clock,
         *,
         history_days: int,
-        rewriting: asyncio.Lock,
+        rewrite_lock: asyncio.Lock,
         metrics: Metrics,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        is_rehearsal: bool = False,
+        is_dry_run: bool = False,
         only_records: bool = False,
     ) -> None:
         """`rewrite_lock` is held while entries are rewritten from their former payloads; a dry run only counts.
@@ -68,10 +68,10 @@ class Retention:
         self._store = store
         self._clock = clock
         self._history_ms = history_days * DAY_MS
-        self._rewriting = rewriting
+        self._rewrite_lock = rewrite_lock
         self._metrics = metrics
         self._sleep = sleep
-        self._is_rehearsal = is_rehearsal
+        self._is_dry_run = is_dry_run
         self._horizon_index = 0
         """All entries up to this one are old enough."""
 
@@ -85,11 +85,11 @@ class Retention:
         done_index = 0
         while True:
             if await self._is_needed() and await self.find_horizon() > done_index:
-                reduced = await self.reduce()
+                reduced = await self.reduce_history()
                 done_index = reduced.horizon_index
                 if reduced.entries:
                     _logger.info("history was reduced", extra=reduced._asdict())
-            await self._sleep(PASS_S)
+            await self._sleep(PASS_INTERVAL_S)
 
     async def _is_needed(self) -> bool:
         return not self._only_records or (await self._store.counts()).records > 0
@@ -100,7 +100,7 @@ class Retention:
         cutoff_ms = now_ms - self._history_ms
         limit_index = min(self._log.status().base_index, self._store.applied_index)
         after = self._horizon_index
-        while entries := await self._read(after, limit_index):
+        while entries := await self._read_entries(after, limit_index):
             started_s = self._clock.monotonic_s()
             for entry in entries:
                 at_ms = max((event.at_ms for event in entry.events), default=0)
@@ -109,43 +109,45 @@ class Retention:
                 if at_ms <= now_ms:  # else a clock was ahead: the entry is as old as the next one
                     self._horizon_index = entry.log_index
             after = entries[-1].log_index
-            await self._rest(started_s)
+            await self._throttle(started_s)
         return self._horizon_index
 
-    async def reduce(self) -> Reduced:
+    async def reduce_history(self) -> ReductionResult:
         """Reduce the history up to the last horizon."""
-        total = Reduced(self._horizon_index)
+        total = ReductionResult(self._horizon_index)
         after = 0
         while after < total.horizon_index:
             started_s = self._clock.monotonic_s()
-            async with self._rewriting:
-                after, step = await self._step(after, total.horizon_index)
-            self._metrics.history_reduced(step.entries, step.bytes_saved)
-            total = Reduced(step.horizon_index, total.entries + step.entries, total.bytes_saved + step.bytes_saved)
-            await self._rest(started_s)
+            async with self._rewrite_lock:
+                after, step = await self._reduce_next_entries(after, total.horizon_index)
+            self._metrics.count_history_reduction(step.entries, step.bytes_saved)
+            total = ReductionResult(
+                step.horizon_index, total.entries + step.entries, total.bytes_saved + step.bytes_saved
+            )
+            await self._throttle(started_s)
         return total
 
-    async def _step(self, after: int, horizon_index: int) -> tuple[int, Reduced]:
+    async def _reduce_next_entries(self, after: int, horizon_index: int) -> tuple[int, ReductionResult]:
         """Reduce the next entries; return the last one's index, and the result."""
-        there = [entry for entry in await self._log.read(after, STEP_ENTRIES) if entry.index <= horizon_index]
-        if not there:
-            return horizon_index, Reduced(horizon_index)
-        entries = [decoded(entry) for entry in there]
+        raw_entries = [entry for entry in await self._log.read(after, STEP_ENTRIES) if entry.index <= horizon_index]
+        if not raw_entries:
+            return horizon_index, ReductionResult(horizon_index)
+        entries = [decode_entry(entry) for entry in raw_entries]
         if self._only_records:
             entries = [entry for entry in entries if any(isinstance(event, RecordPut) for event in entry.events)]
-        reduce = old_versions if self._only_records else reductions
-        changed = reduce(entries, await self._store.standing(entries), horizon_index) if entries else {}
-        if changed and not self._is_rehearsal:
+        reduce = prune_old_record_values if self._only_records else prune_entries
+        changed = reduce(entries, await self._store.current_effects(entries), horizon_index) if entries else {}
+        if changed and not self._is_dry_run:
             await self._log.rewrite(changed)
-        saved = sum(len(entry.data) - len(changed[entry.index]) for entry in there if entry.index in changed)
-        return there[-1].index, Reduced(horizon_index, len(changed), saved)
+        saved = sum(len(entry.data) - len(changed[entry.index]) for entry in raw_entries if entry.index in changed)
+        return raw_entries[-1].index, ReductionResult(horizon_index, len(changed), saved)
 
-    async def _read(self, after: int, limit_index: int) -> list[Decoded]:
+    async def _read_entries(self, after: int, limit_index: int) -> list[DecodedEntry]:
         if after >= limit_index:
             return []
         entries = await self._log.read(after, STEP_ENTRIES)
-        return [decoded(entry) for entry in entries if entry.index <= limit_index]
+        return [decode_entry(entry) for entry in entries if entry.index <= limit_index]
 
-    async def _rest(self, started_s: float) -> None:
+    async def _throttle(self, started_s: float) -> None:
         """Pause, so that this takes SHARE of the time."""
-        await self._sleep((self._clock.monotonic_s() - started_s) * (1 / SHARE - 1))
+        await self._sleep((self._clock.monotonic_s() - started_s) * (1 / DUTY_CYCLE - 1))

@@ -11,11 +11,11 @@ from typing import Final
 
 from engram.commands import delete_session
 from engram.errors import TimedOutError, UnavailableError
-from engram.projections.primary.keyring import some_sessions
+from engram.projections.primary.keyring import sample_session_ids
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 
-BATCH: Final = 32
+BATCH_SIZE: Final = 32
 """Sessions deleted between two checks whether the eraser keeps up."""
 
 IDLE_S: Final = 1.0
@@ -27,7 +27,7 @@ PAUSE_S: Final = 0.1
 _log = logging.getLogger(__name__)
 
 
-class TenantRemoval:
+class TenantRemovalWorker:
     """Deletes the sessions of deleted tenants, while this node leads. Run only one instance."""
 
     def __init__(
@@ -41,27 +41,27 @@ class TenantRemoval:
         """Delete until cancelled."""
         while True:
             try:
-                for tenant in self.waiting():
-                    await self.remove(tenant)
+                for tenant in self.pending_tenants():
+                    await self.delete_sessions(tenant)
             except (UnavailableError, TimedOutError) as error:
                 _log.info("deleting a tenant pauses", extra={"error": str(error)})
             await self._sleep(IDLE_S)
 
-    def waiting(self) -> Collection[str]:
+    def pending_tenants(self) -> Collection[str]:
         """Return the tenants that were deleted and still have sessions."""
         keyring = self._store.keyring
-        return [name for name in keyring.held if keyring.is_deleted(name)]
+        return [name for name in keyring.usage if keyring.is_deleted(name)]
 
-    async def remove(self, tenant: str) -> None:
+    async def delete_sessions(self, tenant: str) -> None:
         """Delete all sessions of a tenant.
 
         Raises:
             UnavailableError, TimedOutError: One could not be deleted now.
         """
-        while session_ids := await self._store.ask(partial(some_sessions, tenant=tenant, limit=BATCH)):
+        while session_ids := await self._store.run_query(partial(sample_session_ids, tenant=tenant, limit=BATCH_SIZE)):
             for session_id in session_ids:
                 at_ms = self._recorder.stamp_ms()
                 await self._recorder.record(delete_session(tenant=tenant, session_id=session_id, at_ms=at_ms))
-            while len(await self._store.erasures(limit=BATCH, log_is_clean=False)) == BATCH:
+            while len(await self._store.pending_erasures(limit=BATCH_SIZE, log_is_clean=False)) == BATCH_SIZE:
                 await self._sleep(PAUSE_S)
         _log.info("all sessions of a deleted tenant are deleted", extra={"tenant": tenant})

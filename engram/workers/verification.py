@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from engram.disk import files as disk
-from engram.disk.free_space import usual_reserve_bytes
+from engram.disk.free_space import default_reserve_bytes
 from engram.errors import ConflictError
 from engram.observability.metrics import Metrics
 from engram.projections.maintenance.runner import MaintenanceRunner
@@ -20,17 +20,19 @@ DAY_S: Final = 24 * HOUR_S
 _log = logging.getLogger(__name__)
 
 
-async def run_upkeep(upkeep: MaintenanceRunner, path: Path, clock: Clock, metrics: Metrics, hour: int | None) -> None:
+async def run_maintenance(
+    maintenance: MaintenanceRunner, path: Path, clock: Clock, metrics: Metrics, hour: int | None
+) -> None:
     """Carry out jobs until cancelled, and begin a verification of the read models at `path` at `hour` each day; None: never."""
-    metrics.verify_findings.set_function(lambda: _findings(upkeep))
+    metrics.verify_findings.set_function(lambda: _count_findings(maintenance))
     async with asyncio.TaskGroup() as group:
-        group.create_task(upkeep.run())
+        group.create_task(maintenance.run())
         if hour is not None:
-            group.create_task(verify_daily(upkeep, path, clock, hour))
+            group.create_task(verify_daily(maintenance, path, clock, hour))
 
 
 async def verify_daily(
-    upkeep: MaintenanceRunner,
+    maintenance: MaintenanceRunner,
     path: Path,
     clock: Clock,
     hour: int,
@@ -38,24 +40,24 @@ async def verify_daily(
 ) -> None:
     """Begin a verification when it is `hour`, 0 to 23 in UTC, until cancelled. One that is under way counts."""
     while True:
-        await sleep(left_s(clock.now_ms(), hour))
-        if await asyncio.to_thread(_has_room, path):
+        await sleep(seconds_until_hour(clock.now_ms(), hour))
+        if await asyncio.to_thread(_has_space_for_copy, path):
             with suppress(ConflictError):
-                upkeep.start("verify")
-            await upkeep.wait_ended()
+                maintenance.start_job("verify")
+            await maintenance.wait_ended()
         else:
             _log.warning("the read models are not verified today: the disk has no room for a copy of them")
 
 
-def left_s(now_ms: int, hour: int) -> float:
+def seconds_until_hour(now_ms: int, hour: int) -> float:
     """Return the seconds until the next time that it is `hour` in UTC: more than 0, and a day at most."""
     return (hour * HOUR_S - now_ms / 1000) % DAY_S or DAY_S
 
 
-def _has_room(path: Path) -> bool:
+def _has_space_for_copy(path: Path) -> bool:
     """Return whether a verification, which folds the log into a file of the same size, leaves room for writes."""
-    return disk.free_bytes(path.parent) > disk.size_bytes(path) + usual_reserve_bytes(path.parent)
+    return disk.free_bytes(path.parent) > disk.file_size_bytes(path) + default_reserve_bytes(path.parent)
 
 
-def _findings(upkeep: MaintenanceRunner) -> int:
-    return 0 if upkeep.last_verify is None else len(upkeep.last_verify.findings)
+def _count_findings(maintenance: MaintenanceRunner) -> int:
+    return 0 if maintenance.last_verify is None else len(maintenance.last_verify.findings)

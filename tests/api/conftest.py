@@ -6,7 +6,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, running_node
@@ -39,7 +39,7 @@ def hasty(node: Node) -> None:
 
 @pytest.fixture
 async def server(node: Node) -> AsyncIterator[HttpServer]:
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     yield server
     await server.stop()

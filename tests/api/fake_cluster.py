@@ -36,7 +36,7 @@ class FakeCluster(Cluster):
     def is_leader(self) -> bool:
         return self.leader_id == self.node_id
 
-    def leader_http(self) -> str | None:
+    def leader_http_address(self) -> str | None:
         return self.http.get(self.leader_id) or None
 
     def status(self) -> ClusterStatus:
@@ -66,7 +66,7 @@ class FakeCluster(Cluster):
             refusals=self.refusals,
             trouble=self.trouble,
             elections=self.elections,
-            folded=self.folded,
+            state_digests=self.folded,
         )
 
     async def initialize(self) -> None:
@@ -82,21 +82,21 @@ class FakeCluster(Cluster):
         self._do("transfer_leadership", node_id)
         return node_id or 2
 
-    async def snapshot(self) -> int:
+    async def take_snapshot(self) -> int:
         self._do("snapshot")
         return 7
 
-    def below_level(self, level: int) -> Sequence[int]:
-        return [node_id for node_id, known in self.levels.items() if known < level]
+    def find_members_below_level(self, level: int) -> Sequence[int]:
+        return [node_id for node_id, member_level in self.levels.items() if member_level < level]
 
-    async def behind(self, index: int, timeout_s: float) -> Sequence[int]:
+    async def find_lagging_members(self, index: int, timeout_s: float) -> Sequence[int]:
         return self.away
 
     async def read_index(self) -> int:
         self._do("read_index")
         return self.readable_at
 
-    async def ask_leader(self, request: bytes, timeout_s: float) -> bytes:
+    async def forward_to_leader(self, request: bytes, timeout_s: float) -> bytes:
         if self.leader is None:
             raise NoLeaderError(f"nobody answers, in {timeout_s} s or ever")
         return await self.leader(request)

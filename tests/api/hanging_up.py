@@ -22,7 +22,7 @@ class HangUp(NamedTuple):
 
     name: str
     sent: bytes
-    is_answered: bool = True
+    expects_response: bool = True
 
 
 HANG_UPS = (
@@ -32,7 +32,7 @@ HANG_UPS = (
     HangUp(
         "half a body",
         request("POST", "/sessions/s1/messages", msgspec.json.encode({"role": "user", "content": LONG}))[:-1],
-        is_answered=False,
+        expects_response=False,
     ),
 )
 
@@ -46,7 +46,7 @@ async def connected_to_nobody(server: HttpServer) -> tuple[asyncio.StreamReader,
     return await asyncio.open_connection(sock=receiver, limit=1)
 
 
-async def tell(server: HttpServer) -> None:
+async def write_large_session(server: HttpServer) -> None:
     """Write 4 MB into one session."""
     for _ in range(2):
         messages = [{"role": "user", "content": LONG} for _ in range(8)]
@@ -64,7 +64,7 @@ async def hang_up(server: HttpServer, how: HangUp) -> None:
     earlier = requests()  # other tests of this process may keep some
     reader, writer = await connected_to_nobody(server)
     writer.write(how.sent)
-    if how.is_answered:
+    if how.expects_response:
         await reader.read(1)
     else:
         await exchange(server, request("GET", "/health"))  # by now the server has it

@@ -9,15 +9,15 @@ from typing import Any
 import aiohttp
 import pytest
 
-from engram.api.audit import Audit
-from engram.api.auth.rights import OPEN
-from tests.api.auth.keyed import Keyed
+from engram.api.audit import AuditLog
+from engram.api.auth.rights import OPEN_ACCESS
+from tests.api.auth.keyed import KeyedClient
 from tests.api.node import Node, StoppedClock
 
 MESSAGE = {"role": "user", "content": "a secret of ann"}
 
 
-def lines(folder: Path) -> Sequence[Any]:
+def read_audit_lines(folder: Path) -> Sequence[Any]:
     return [json.loads(line) for path in sorted(folder.glob("*.jsonl")) for line in path.read_text().splitlines()]
 
 
@@ -25,7 +25,7 @@ def names(folder: Path) -> Sequence[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-async def written(audit: Audit) -> None:
+async def written(audit: AuditLog) -> None:
     """Let the audit run until it has written everything."""
     task = asyncio.get_running_loop().create_task(audit.run())
     await asyncio.sleep(0)
@@ -34,39 +34,41 @@ async def written(audit: Audit) -> None:
 
 
 @pytest.fixture
-def audit(node: Node) -> Audit:
+def audit(node: Node) -> AuditLog:
     """Let the node write down what is read; ask for it before `http`."""
-    node.audit = Audit(node.folder / "audit", StoppedClock())
+    node.audit = AuditLog(node.folder / "audit", StoppedClock())
     return node.audit
 
 
-async def test_each_read_is_a_line_without_ids_and_texts(audit: Audit, http: aiohttp.ClientSession, node: Node) -> None:
-    client = Keyed(http, {})
-    _, admin = await client.make(None, rights=["operator"])
-    _, made = await client.make(admin["key"], rights=["read", "write"])
-    key = made["key"]
-    await client.ask("POST", "/sessions/of-ann/messages", key, json=MESSAGE)
-    asked = {"X-Request-ID": "r-1"}
+async def test_each_read_is_a_line_without_ids_and_texts(
+    audit: AuditLog, http: aiohttp.ClientSession, node: Node
+) -> None:
+    client = KeyedClient(http, {})
+    _, admin = await client.create_key(None, rights=["operator"])
+    _, created = await client.create_key(admin["key"], rights=["read", "write"])
+    key = created["key"]
+    await client.request("POST", "/sessions/of-ann/messages", key, json=MESSAGE)
+    headers = {"X-Request-ID": "r-1"}
 
-    await client.ask("GET", "/sessions/of-ann/context?query=secret", key, headers=asked)
-    await client.ask("POST", "/search", key, json={"query": "secret", "user_id": "ann"}, headers=asked)
-    await client.ask("GET", "/sessions/unknown", key, headers=asked)
-    await client.ask("GET", "/backup", key, headers=asked)
-    await client.ask("GET", "/events", headers=asked)
-    await client.ask("GET", "/health", key)
+    await client.request("GET", "/sessions/of-ann/context?query=secret", key, headers=headers)
+    await client.request("POST", "/search", key, json={"query": "secret", "user_id": "ann"}, headers=headers)
+    await client.request("GET", "/sessions/unknown", key, headers=headers)
+    await client.request("GET", "/backup", key, headers=headers)
+    await client.request("GET", "/events", headers=headers)
+    await client.request("GET", "/health", key)
     await written(audit)
 
-    said = lines(node.folder / "audit")
-    assert [(each["route"], each["key"], each["session"], each["status"]) for each in said] == [
-        ("GET /sessions/{session_id}/context", made["id"], 3, 200),
-        ("POST /search", made["id"], None, 200),
-        ("GET /sessions/{session_id}", made["id"], None, 404),
-        ("GET /backup", made["id"], None, 403),
+    records = read_audit_lines(node.folder / "audit")
+    assert [(each["route"], each["key"], each["session"], each["status"]) for each in records] == [
+        ("GET /sessions/{session_id}/context", created["id"], 3, 200),
+        ("POST /search", created["id"], None, 200),
+        ("GET /sessions/{session_id}", created["id"], None, 404),
+        ("GET /backup", created["id"], None, 403),
         ("GET /events", None, None, 401),
     ]
-    assert [each["tenant"] for each in said] == ["default"] * 4 + [None]
-    assert said[0] == {
-        "at": "2026-05-01T00:00:00.000Z", "key": made["id"], "tenant": "default",
+    assert [each["tenant"] for each in records] == ["default"] * 4 + [None]
+    assert records[0] == {
+        "at": "2026-05-01T00:00:00.000Z", "key": created["id"], "tenant": "default",
         "route": "GET /sessions/{session_id}/context", "session": 3, "status": 200, "index": 3, "request_id": "r-1",
     }  # fmt: skip
     [path] = (node.folder / "audit").iterdir()
@@ -75,12 +77,12 @@ async def test_each_read_is_a_line_without_ids_and_texts(audit: Audit, http: aio
 
 
 async def test_a_batch_of_documents_is_recorded_since_it_may_read(
-    audit: Audit, http: aiohttp.ClientSession, node: Node
+    audit: AuditLog, http: aiohttp.ClientSession, node: Node
 ) -> None:
     await http.post("/documents/batch", json={"ops": [{"get": {"namespace": ["notes"], "key": "home"}}]})
     await written(audit)
 
-    assert [(each["route"], each["status"]) for each in lines(node.folder / "audit")] == [
+    assert [(each["route"], each["status"]) for each in read_audit_lines(node.folder / "audit")] == [
         ("POST /documents/batch", 200)
     ]
 
@@ -89,20 +91,20 @@ async def test_files_are_kept_for_90_days(tmp_path: Path) -> None:
     for name in ("2026-01-30.jsonl", "2026-01-31.jsonl", "notes.txt"):
         (tmp_path / name).touch()
 
-    await written(Audit(tmp_path, StoppedClock()))
+    await written(AuditLog(tmp_path, StoppedClock()))
 
     assert names(tmp_path) == ["2026-01-31.jsonl", "notes.txt"]
 
 
-async def test_what_the_disk_refuses_is_written_later(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+async def test_lines_are_written_later_after_a_disk_error(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     folder = tmp_path / "audit"
     folder.touch()
-    audit = Audit(folder, StoppedClock())
-    audit.note(OPEN, "GET /sessions", None, 200, 1, "r")
+    audit = AuditLog(folder, StoppedClock())
+    audit.record_read(OPEN_ACCESS, "GET /sessions", None, 200, 1, "r")
 
     await written(audit)
     assert "cannot be written" in caplog.text
     folder.unlink()
     await written(audit)
 
-    assert len(lines(folder)) == 1
+    assert len(read_audit_lines(folder)) == 1

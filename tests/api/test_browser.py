@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession, web
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.auth.origin_guard import OriginGuard
 from engram.api.server import HttpServer
 from tests.api.node import Node
@@ -74,19 +74,19 @@ class Page:
 @pytest.fixture
 async def page() -> AsyncIterator[Page]:
     async def show(_: web.Request) -> web.Response:
-        return web.Response(text=PAGE.replace("NODE", shown.node_url), content_type="text/html")
+        return web.Response(text=PAGE.replace("NODE", served_page.node_url), content_type="text/html")
 
     site = web.Application()
     site.router.add_get("/", show)
     runner = web.AppRunner(site)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()
-    shown = Page(f"http://127.0.0.1:{runner.addresses[0][1]}")
-    yield shown
+    served_page = Page(f"http://127.0.0.1:{runner.addresses[0][1]}")
+    yield served_page
     await runner.cleanup()
 
 
-async def look_at(url: str, profile: Path) -> str:
+async def load_page(url: str, profile: Path) -> str:
     """Return what a page looks like once its scripts have run."""
     assert CHROMIUM is not None
     process = await asyncio.create_subprocess_exec(
@@ -95,15 +95,15 @@ async def look_at(url: str, profile: Path) -> str:
     )  # fmt: skip
     try:
         async with asyncio.timeout(90):
-            shown, _ = await process.communicate()
+            stdout, _ = await process.communicate()
     finally:
         if process.returncode is None:
             process.kill()
-    return shown.decode()
+    return stdout.decode()
 
 
-async def answers(url: str, profile: Path) -> Any:
-    match = re.search("<pre>(.*?)</pre>", await look_at(url, profile), re.DOTALL)
+async def read_page_results(url: str, profile: Path) -> Any:
+    match = re.search("<pre>(.*?)</pre>", await load_page(url, profile), re.DOTALL)
     assert match is not None
     return json.loads(unescape(match[1]))
 
@@ -113,11 +113,11 @@ async def test_a_page_reads_and_writes_only_if_a_setting_names_it(
     node: Node, page: Page, tmp_path: Path, *, is_named: bool
 ) -> None:
     node.guard = OriginGuard(cors_origins=[page.url] if is_named else [])
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     page.node_url = server.url
     try:
-        read, _, written, streamed, by_form, _ = await answers(page.url, tmp_path / "profile")
+        read, _, written, streamed, by_form, _ = await read_page_results(page.url, tmp_path / "profile")
     finally:
         await server.stop()
 
@@ -133,9 +133,9 @@ async def test_a_page_reads_and_writes_only_if_a_setting_names_it(
 
 
 async def test_the_nodes_own_page_works(server: HttpServer, tmp_path: Path) -> None:
-    shown = await look_at(f"{server.url}/swagger-ui/", tmp_path / "profile")
+    html = await load_page(f"{server.url}/swagger-ui/", tmp_path / "profile")
 
-    assert "/sessions/{session_id}/context" in re.sub("<[^>]*>|\u200b", "", shown)
+    assert "/sessions/{session_id}/context" in re.sub("<[^>]*>|\u200b", "", html)
 
 
 ATTACK = """<!doctype html><pre></pre><script>
@@ -184,11 +184,11 @@ class Rebinding:
             writer.close()
 
     async def _pass_on(self, head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        answers, requests = await asyncio.open_connection(self._host, self._port)
+        responses, requests = await asyncio.open_connection(self._host, self._port)
         requests.write(head)
         passing = asyncio.get_running_loop().create_task(copy(reader, requests))
         try:
-            await copy(answers, writer)
+            await copy(responses, writer)
         finally:
             passing.cancel()
             requests.close()
@@ -206,7 +206,7 @@ async def test_a_page_whose_name_leads_to_the_node_reads_and_changes_nothing(
 ) -> None:
     await http.post("/sessions/s1/messages", json={"role": "user", "content": "I am allergic to nuts"})
     async with Rebinding(server.url).listening() as port:
-        read = await answers(f"http://{REBOUND}:{port}/attack", tmp_path / "profile")
+        read = await read_page_results(f"http://{REBOUND}:{port}/attack", tmp_path / "profile")
 
-    assert [json.loads(answer)["code"] for answer in read] == ["unknown_host"] * 9
+    assert [json.loads(response)["code"] for response in read] == ["unknown_host"] * 9
     assert len(node.entries) == 1

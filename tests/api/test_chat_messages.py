@@ -7,7 +7,7 @@ from aiohttp import ClientSession
 
 from engram.events import MessageAppended
 from tests.api.node import Node
-from tests.chat_formats.chats import ALL, CALL, Message, answered
+from tests.chat_formats.chats import ALL, CALL, Message, assistant_response
 
 URL = "/sessions/s1/messages"
 SEARCH = "/sessions/s1/search"
@@ -28,9 +28,9 @@ async def test_a_batch_of_all_kinds_comes_back_as_it_was_sent(http: ClientSessio
     plain = {"role": "user", "content": "hello"}
     sent = [plain, *({key: value for key, value in each.items() if key != "id"} for each, _ in ALL.values())]
 
-    answer = await http.post(URL, json={"messages": sent})
+    response = await http.post(URL, json={"messages": sent})
 
-    assert answer.status == 200, await answer.text()
+    assert response.status == 200, await response.text()
     views = await stored(http)
     assert [view["content"] for view in views] == ["hello", *(text for _, text in ALL.values())]
     assert [rebuilt(view) | named(view) for view in views] == [
@@ -43,13 +43,13 @@ def named(view: Message) -> Message:
 
 
 async def test_a_message_without_a_text_is_listed_and_never_found(http: ClientSession, node: Node) -> None:
-    await http.post(URL, json=answered(tool_calls=[CALL]) | {"id": "m1"})
+    await http.post(URL, json=assistant_response(tool_calls=[CALL]) | {"id": "m1"})
     await http.post(URL, json={"role": "user", "content": "a table for four", "id": "m2"})
     await http.post(URL, json={"role": "tool", "tool_call_id": "call_7", "content": "", "id": "m3"})
 
-    found = (await (await http.post(SEARCH, json={"query": "book a table", "top_k": 9})).json())["results"]
+    hits = (await (await http.post(SEARCH, json={"query": "book a table", "top_k": 9})).json())["results"]
 
-    assert [hit["id"] for hit in found] == ["m2"]
+    assert [hit["id"] for hit in hits] == ["m2"]
     assert [(view["id"], view["embedding"], view["tokens"]) for view in await stored(http)] == [
         ("m1", "done", 0),
         ("m2", "done", 4),
@@ -80,14 +80,14 @@ async def test_data_alone_makes_a_message(http: ClientSession) -> None:
 
 
 async def test_another_call_under_the_same_id_is_a_conflict(http: ClientSession) -> None:
-    message = answered(content="I book it.", tool_calls=[CALL]) | {"id": "m1"}
+    message = assistant_response(content="I book it.", tool_calls=[CALL]) | {"id": "m1"}
 
     assert (await http.post(URL, json=message)).status == 204
     assert (await http.post(URL, json=message | {"usage": {"total_tokens": 9}})).status == 204
     assert (await http.post(URL, json=message | {"tool_calls": [CALL | {"id": "call_9"}]})).status == 409
 
 
-async def test_what_came_with_a_message_is_in_its_history(http: ClientSession) -> None:
+async def test_the_original_message_is_in_the_history(http: ClientSession) -> None:
     await http.post(URL, json={"role": "user", "content": "hi", "seen": True, "data": 7})
 
     [event] = (await (await http.get("/sessions/s1/history")).json())["events"][:1]
@@ -112,13 +112,13 @@ async def test_what_came_with_a_message_is_in_its_history(http: ClientSession) -
 async def test_the_reason_for_a_refusal_is_named(
     http: ClientSession, message: Message, status: int, detail: str
 ) -> None:
-    answer = await http.post(URL, json=message)
+    response = await http.post(URL, json=message)
 
-    assert answer.status == status
-    assert detail in await answer.text()
+    assert response.status == status
+    assert detail in await response.text()
 
 
-async def test_what_came_with_a_message_travels_in_the_log(http: ClientSession, node: Node) -> None:
+async def test_the_original_message_is_stored_in_the_log(http: ClientSession, node: Node) -> None:
     await http.post(URL, json={"role": "tool", "tool_call_id": "c1", "content": "42", "id": "m1"})
 
     [appended, _] = node.entries[0]
@@ -126,16 +126,16 @@ async def test_what_came_with_a_message_travels_in_the_log(http: ClientSession, 
     assert appended.original == '{"role":"tool","tool_call_id":"c1","content":{}}'
 
 
-async def test_an_answer_without_a_word_keeps_its_batch_and_is_sent_to_no_model(http: ClientSession) -> None:
-    said = [
+async def test_an_empty_assistant_message_is_accepted_and_sent_to_no_model(http: ClientSession) -> None:
+    messages = [
         {"role": "user", "content": "hello?"},
         {"role": "assistant", "content": ""},
         {"role": "assistant", "content": " \n"},
     ]
 
-    answer = await http.post("/sessions/s/messages", json={"messages": said})
+    response = await http.post("/sessions/s/messages", json={"messages": messages})
 
-    assert answer.status == 200
+    assert response.status == 200
     listed = await (await http.get("/sessions/s/messages")).json()
     assert [message.get("original", {}).get("content") for message in listed["messages"]] == [None, "", " \n"]
     for form in ("openai", "anthropic"):

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.app import build
-from engram.api.handler_services import Dependency
-from engram.api.http.errors import MediaTypeError, MethodError, UnreadyError
+from engram.api.app import build_application
+from engram.api.handler_services import DependencyStatus
+from engram.api.http.errors import DependenciesNotReadyError, MediaTypeError, MethodNotAllowedError
 from engram.api.http.responses import PROBLEMS
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
@@ -40,30 +40,30 @@ REFUSALS: list[tuple[EngramError, int, str | None]] = [
 
 
 @pytest.mark.parametrize(("error", "status", "retry_after"), REFUSALS, ids=str)
-async def test_an_error_below_becomes_its_problem(
+async def test_an_error_of_a_lower_layer_becomes_a_problem_response(
     http: ClientSession, node: Node, error: EngramError, status: int, retry_after: str | None
 ) -> None:
     node.log.refuse_with = error
 
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE)
+    response = await http.post("/sessions/s1/messages", json=MESSAGE)
 
-    problem = await answer.json()
-    assert (answer.status, problem["code"], problem["detail"]) == (status, error.code, str(error))
+    problem = await response.json()
+    assert (response.status, problem["code"], problem["detail"]) == (status, error.code, str(error))
     assert problem["type"] == f"urn:engram:problem:{error.code}"
-    assert answer.headers.get("Retry-After") == retry_after
+    assert response.headers.get("Retry-After") == retry_after
 
 
 @pytest.mark.parametrize("error", [CorruptionError("entry 7: secret"), RuntimeError("secret"), KeyError("secret")])
-async def test_a_failure_of_ours_is_500_and_keeps_its_reason_to_itself(
+async def test_an_internal_error_is_500_and_hides_its_reason(
     http: ClientSession, node: Node, caplog: pytest.LogCaptureFixture, error: Exception
 ) -> None:
     node.log.refuse_with = error
 
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE, headers={"X-Request-ID": "r1"})
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, headers={"X-Request-ID": "r1"})
 
-    assert (answer.status, (await answer.json())["code"]) == (500, "internal")
-    assert "secret" not in await answer.text()
-    assert "Traceback" not in await answer.text()
+    assert (response.status, (await response.json())["code"]) == (500, "internal")
+    assert "secret" not in await response.text()
+    assert "Traceback" not in await response.text()
     [record] = [record for record in caplog.records if record.levelname == "ERROR"]
     assert record.__dict__["request_id"] == "r1"
 
@@ -77,26 +77,28 @@ async def test_a_standalone_node_says_so_before_it_looks_at_anything_else(http: 
         ("POST", "/cluster/transfer-leadership"),
         ("POST", "/cluster/snapshot"),
     ):
-        answer = await http.request(method, path, data=b"not json")
-        assert (answer.status, (await answer.json())["code"]) == (503, "not_clustered")
-        assert "Retry-After" not in answer.headers
+        response = await http.request(method, path, data=b"not json")
+        assert (response.status, (await response.json())["code"]) == (503, "not_clustered")
+        assert "Retry-After" not in response.headers
 
 
-def errors_of(base: type[EngramError]) -> Iterator[type[EngramError]]:
+def list_error_classes(base: type[EngramError]) -> Iterator[type[EngramError]]:
     for kind in base.__subclasses__():
         yield kind
-        yield from errors_of(kind)
+        yield from list_error_classes(kind)
 
 
 def test_every_code_of_an_error_that_a_client_can_cause_is_published() -> None:
     unpublished = {
         kind.code
-        for kind in errors_of(EngramError)
+        for kind in list_error_classes(EngramError)
         if not issubclass(kind, FatalError) and kind is not RequestError and kind.code not in PROBLEMS
     }
 
     assert unpublished <= {"invalid_request"}
-    assert {NotClusteredError, MethodError, MediaTypeError, UnreadyError} <= set(errors_of(EngramError))
+    assert {NotClusteredError, MethodNotAllowedError, MediaTypeError, DependenciesNotReadyError} <= set(
+        list_error_classes(EngramError)
+    )
 
 
 @pytest.mark.parametrize("sent", ["r1", "x" * 128, "a b/c:d"])
@@ -107,25 +109,27 @@ async def test_a_request_id_is_echoed(http: ClientSession, sent: str) -> None:
 
 @pytest.mark.parametrize("sent", ["", "x" * 129, "é"])
 async def test_a_useless_request_id_is_replaced(http: ClientSession, sent: str) -> None:
-    made = [(await http.get("/health", headers={"X-Request-ID": sent})).headers["X-Request-ID"] for _ in range(2)]
+    generated_ids = [
+        (await http.get("/health", headers={"X-Request-ID": sent})).headers["X-Request-ID"] for _ in range(2)
+    ]
 
-    assert sent not in made
-    assert made[0] != made[1]
+    assert sent not in generated_ids
+    assert generated_ids[0] != generated_ids[1]
 
 
-async def test_every_answer_carries_the_index_it_was_given_at(http: ClientSession) -> None:
+async def test_every_response_has_the_log_index(http: ClientSession) -> None:
     await http.post("/sessions/s1/messages", json=MESSAGE)
 
     for path in ("/health", "/metrics", "/sessions/s1", "/nowhere", "/cluster", "/swagger-ui/"):
         assert (await http.get(path)).headers["Engram-Index"] == "1"
 
 
-async def test_a_read_does_not_promise_what_was_written_while_it_ran(http: ClientSession, node: Node) -> None:
-    asked, go_on = asyncio.Event(), asyncio.Event()
+async def test_a_read_does_not_report_the_index_of_a_concurrent_write(http: ClientSession, node: Node) -> None:
+    started, go_on = asyncio.Event(), asyncio.Event()
     read = node.store.session
 
     async def slow(session_id: str, tenant: str) -> object:
-        asked.set()
+        started.set()
         await go_on.wait()
         return await read(session_id, tenant)
 
@@ -133,7 +137,7 @@ async def test_a_read_does_not_promise_what_was_written_while_it_ran(http: Clien
     node.store.session = slow  # type: ignore[method-assign,assignment]
     async with asyncio.TaskGroup() as group:
         reading = group.create_task(http.get("/sessions/s1"))
-        await asked.wait()
+        await started.wait()
         await http.post("/sessions/s1/messages", json=MESSAGE)
         go_on.set()
 
@@ -151,9 +155,9 @@ async def test_a_read_waits_for_the_index_it_needs(http: ClientSession, path: st
 
 
 @pytest.mark.usefixtures("impatient")
-async def test_nothing_is_denied_or_taken_while_what_was_acknowledged_is_still_being_folded(node: Node) -> None:
+async def test_requests_get_503_while_acknowledged_writes_are_being_folded(node: Node) -> None:
     node.floor_index = 2
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     async with ClientSession(server.url) as http:
         early = [
@@ -171,7 +175,9 @@ async def test_nothing_is_denied_or_taken_while_what_was_acknowledged_is_still_b
         later = waiting.result()
     await server.stop()
 
-    assert [(answer.status, (await answer.json())["code"]) for answer in early] == [(503, "not_ready")] * len(early)
+    assert [(response.status, (await response.json())["code"]) for response in early] == [(503, "not_ready")] * len(
+        early
+    )
     assert (alive.status, later.status, later.headers["Engram-Index"]) == (200, 200, "2")
 
 
@@ -191,7 +197,7 @@ async def test_requests_are_counted_by_template_and_never_by_path(http: ClientSe
     await http.request("PROPFIND", "/sessions")
     await http.patch("/sessions/secret-3")
 
-    shown = await (await http.get("/metrics")).text()
+    metrics = await (await http.get("/metrics")).text()
     for labels in (
         'method="POST",route="/sessions/{session_id}/messages",status="204"',
         'method="GET",route="/sessions/{session_id}",status="200"',
@@ -199,39 +205,39 @@ async def test_requests_are_counted_by_template_and_never_by_path(http: ClientSe
         'method="other",route="/sessions",status="405"',
         'method="other",route="/sessions/{session_id}",status="405"',
     ):
-        assert f"engram_http_requests_total{{{labels}}} 1" in shown
-    assert 'engram_http_request_duration_seconds_count{method="GET",route="unmatched"} 1' in shown
-    assert "secret" not in shown
+        assert f"engram_http_requests_total{{{labels}}} 1" in metrics
+    assert 'engram_http_request_duration_seconds_count{method="GET",route="unmatched"} 1' in metrics
+    assert "secret" not in metrics
 
 
-async def test_what_is_no_request_is_counted_too(server: HttpServer, http: ClientSession) -> None:
+async def test_malformed_requests_are_counted(server: HttpServer, http: ClientSession) -> None:
     await exchange(server, b"\x16\x03\x01\r\n\r\n")
 
-    shown = await (await http.get("/metrics")).text()
-    assert 'engram_http_requests_total{method="other",route="unmatched",status="400"} 1' in shown
+    metrics = await (await http.get("/metrics")).text()
+    assert 'engram_http_requests_total{method="other",route="unmatched",status="400"} 1' in metrics
 
 
 async def test_metrics_come_in_openmetrics_when_asked_for(http: ClientSession) -> None:
     plain = await http.get("/metrics")
-    asked = await http.get("/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"})
+    response = await http.get("/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"})
 
     assert plain.headers["Content-Type"].startswith("text/plain; version=")
-    assert asked.headers["Content-Type"].startswith("application/openmetrics-text; version=1.0.0")
-    assert (await asked.text()).endswith("# EOF\n")
+    assert response.headers["Content-Type"].startswith("application/openmetrics-text; version=1.0.0")
+    assert (await response.text()).endswith("# EOF\n")
 
 
-async def test_a_node_that_lacks_what_it_needs_is_not_ready_and_says_what(http: ClientSession, node: Node) -> None:
+async def test_a_node_that_is_not_ready_names_the_missing_dependency(http: ClientSession, node: Node) -> None:
     node.dependencies = [
-        Dependency("log", ready=True, detail="index 7"),
-        Dependency("lancedb", ready=False, detail="away", required=False),
+        DependencyStatus("log", ready=True, detail="index 7"),
+        DependencyStatus("lancedb", ready=False, detail="away", required=False),
     ]
     assert (await http.get("/ready")).status == 200
 
-    node.dependencies.append(Dependency("projections", ready=False, detail="9 entries behind"))
-    answer = await http.get("/ready")
+    node.dependencies.append(DependencyStatus("projections", ready=False, detail="9 entries behind"))
+    response = await http.get("/ready")
 
-    problem = await answer.json()
-    assert (answer.status, problem["code"], problem["detail"]) == (503, "not_ready", "not ready: projections")
+    problem = await response.json()
+    assert (response.status, problem["code"], problem["detail"]) == (503, "not_ready", "not ready: projections")
     assert [(each["name"], each["ready"]) for each in problem["dependencies"]] == [
         ("log", True),
         ("lancedb", False),

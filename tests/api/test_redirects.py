@@ -9,24 +9,24 @@ from pathlib import Path
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.auth.authenticator import Authenticator
-from engram.api.forwarding import LocalHttp
+from engram.api.forwarding import ForwardedRequestHandler
 from engram.api.leader_routing import redirect_to_leader
 from engram.api.route import Route
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 from engram.errors import NoLeaderError, NotLeaderError, TimedOutError
 from engram.events import MessageAppended
-from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter
 from tests.api import targets
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock, running_node
-from tests.api.wire import exchange, read_answer, request
+from tests.api.wire import exchange, read_response, request
 
 WRITES = [route for route in ROUTES if route.writes]
 APART = {"/cluster/init", "/console/login", "/console/logout"}
-READS = [route for route in ROUTES if not (route.writes or route.begins or route.path in APART)]
+READS = [route for route in ROUTES if not (route.writes or route.runs_in_background or route.path in APART)]
 MESSAGE = {"role": "user", "content": "hello"}
 MEBIBYTE = 1024 * 1024
 NDJSON = {"Content-Type": "application/x-ndjson"}
@@ -42,8 +42,8 @@ def target(route: Route) -> str:
     return targets.target(route.path, session_id="s%2F1")
 
 
-def test_what_writes_is_every_method_but_get_save_for_search_and_the_forming_of_the_cluster() -> None:
-    assert {route.name for route in WRITES} == {
+def test_all_non_get_routes_are_writes_except_search_and_cluster_init() -> None:
+    assert {route.operation_id for route in WRITES} == {
         "create_session",
         "delete_session",
         "put_visibility",
@@ -81,46 +81,46 @@ async def test_a_write_is_sent_to_the_leader(
     subtests: pytest.Subtests, follower: FakeCluster, server: HttpServer, node: Node
 ) -> None:
     for route in WRITES:
-        with subtests.test(route=route.name):
-            answer = await exchange(server, request(route.method, target(route), headers="X-Request-ID: r1\r\n"))
+        with subtests.test(route=route.operation_id):
+            response = await exchange(server, request(route.method, target(route), headers="X-Request-ID: r1\r\n"))
 
-            assert (answer.status, answer.json()["code"]) == (307, "not_leader")
-            assert answer.headers["location"] == f"http://127.0.0.1:3002{target(route)}"
-            assert answer.headers["engram-leader"] == "2"
-            assert answer.headers["engram-index"] == "0"
-            assert answer.headers["x-request-id"] == "r1"
-            assert "retry-after" not in answer.headers
+            assert (response.status, response.json()["code"]) == (307, "not_leader")
+            assert response.headers["location"] == f"http://127.0.0.1:3002{target(route)}"
+            assert response.headers["engram-leader"] == "2"
+            assert response.headers["engram-index"] == "0"
+            assert response.headers["x-request-id"] == "r1"
+            assert "retry-after" not in response.headers
             assert (node.entries, follower.done) == ([], [])
 
 
 async def test_a_node_verifies_itself_whoever_leads(follower: FakeCluster, http: ClientSession) -> None:
-    answer = await http.post("/admin/verify", allow_redirects=False)
+    response = await http.post("/admin/verify", allow_redirects=False)
 
-    assert answer.status == 202
-    assert (await answer.json())["what"] == "verify"
+    assert response.status == 202
+    assert (await response.json())["what"] == "verify"
 
 
 async def test_a_node_rebuilds_its_own_whoever_leads(follower: FakeCluster, http: ClientSession) -> None:
-    answer = await http.post("/admin/rebuild", json={"what": "lancedb"}, allow_redirects=False)
+    response = await http.post("/admin/rebuild", json={"what": "lancedb"}, allow_redirects=False)
 
-    assert (answer.status, (await answer.json())["state"]) == (202, "running")
+    assert (response.status, (await response.json())["state"]) == (202, "running")
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
-async def test_a_read_is_answered_where_it_is_asked(
+async def test_a_read_is_served_locally(
     subtests: pytest.Subtests, follower: FakeCluster, http: ClientSession, method: str
 ) -> None:
     for route in READS:
-        with subtests.test(route=route.name):
+        with subtests.test(route=route.operation_id):
             if route.method == "GET":
                 query = {"user_id": "ann"} if route.path == "/context" else {}
                 query = {"from": "Ann", "to": "Bob"} if route.path.endswith("/path") else query
-                answer = await http.request(method, target(route), params=query, allow_redirects=False)
+                response = await http.request(method, target(route), params=query, allow_redirects=False)
             else:
-                answer = await http.post(target(route), json=route.example, allow_redirects=False)
+                response = await http.post(target(route), json=route.example, allow_redirects=False)
 
-            assert answer.status in {200, 404}
-            assert "Location" not in answer.headers
+            assert response.status in {200, 404}
+            assert "Location" not in response.headers
 
 
 @pytest.mark.parametrize(
@@ -135,13 +135,13 @@ async def test_a_read_is_answered_where_it_is_asked(
 async def test_the_location_has_path_and_query_as_they_came(
     follower: FakeCluster, server: HttpServer, sent: str, location: str
 ) -> None:
-    answer = await exchange(server, request("POST", sent))
+    response = await exchange(server, request("POST", sent))
 
-    assert answer.status == 307
-    assert answer.headers["location"] == f"http://127.0.0.1:3002{location}"
+    assert response.status == 307
+    assert response.headers["location"] == f"http://127.0.0.1:3002{location}"
 
 
-def test_what_no_url_may_have_in_it_is_escaped_in_the_location(follower: FakeCluster) -> None:
+def test_invalid_url_characters_are_escaped_in_the_location(follower: FakeCluster) -> None:
     error = redirect_to_leader(follower, "/sessions/é\udcff%61/messages")
 
     assert getattr(error, "location", None) == "http://127.0.0.1:3002/sessions/%C3%A9%FF%61/messages"
@@ -180,7 +180,7 @@ def no_cluster_yet(cluster: FakeCluster) -> None:
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
-async def test_a_write_without_a_leader_to_go_to_is_to_be_tried_again(
+async def test_a_write_without_a_reachable_leader_gets_retry_after(
     subtests: pytest.Subtests,
     cluster: FakeCluster,
     server: HttpServer,
@@ -191,12 +191,16 @@ async def test_a_write_without_a_leader_to_go_to_is_to_be_tried_again(
     how(cluster)
 
     for route in WRITES:
-        with subtests.test(route=route.name):
-            answer = await exchange(server, request(route.method, target(route)))
+        with subtests.test(route=route.operation_id):
+            response = await exchange(server, request(route.method, target(route)))
 
-            assert (answer.status, answer.json()["code"], answer.headers["retry-after"]) == (503, "no_leader", "1")
-            assert detail in answer.json()["detail"]
-            assert "location" not in answer.headers
+            assert (response.status, response.json()["code"], response.headers["retry-after"]) == (
+                503,
+                "no_leader",
+                "1",
+            )
+            assert detail in response.json()["detail"]
+            assert "location" not in response.headers
             assert node.entries == []
 
 
@@ -207,20 +211,20 @@ async def behind_a_balancer(cluster: FakeCluster, tmp_path: Path) -> AsyncIterat
     folder = tmp_path / "leader"
     folder.mkdir()
     async with running_node(folder) as leading:
-        server = HttpServer(build(leading.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(leading.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
-        cluster.leader = LocalHttp(server.url)
+        cluster.leader = ForwardedRequestHandler(server.url)
         yield leading
         await server.stop()
 
 
-async def test_a_write_that_no_redirect_would_bring_to_the_leader_is_passed_on(
+async def test_a_write_that_cannot_be_redirected_is_forwarded(
     behind_a_balancer: Node, node: Node, http: ClientSession
 ) -> None:
-    said = {"role": "user", "content": "hello", "id": "m1"}
+    message = {"role": "user", "content": "hello", "id": "m1"}
 
     headers = {"Prefer": "return=representation", "X-Request-ID": "r7"}
-    done = await http.post("/sessions/a%20b/messages", json=said, headers=headers)
+    done = await http.post("/sessions/a%20b/messages", json=message, headers=headers)
     refused = await http.post("/sessions/a%20b/messages", json={"role": "nobody"})
     deleted = await http.delete("/sessions/a%20b")
 
@@ -231,65 +235,63 @@ async def test_a_write_that_no_redirect_would_bring_to_the_leader_is_passed_on(
     assert (len(behind_a_balancer.entries), node.entries) == (2, [])
 
 
-def export_of(lines: int) -> bytes:
+def build_export(lines: int) -> bytes:
     """Return an export with a message a line, of 3 KB each."""
     writer = ExportWriter()
-    head = ExportHead(engram="0.1.0", created_at_ms=1, store_id="s", cluster_id="", after=0, session_id=None)
-    data = [writer.begin(head)]
+    head = ExportHeader(engram="0.1.0", created_at_ms=1, store_id="s", cluster_id="", after=0, session_id=None)
+    data = [writer.encode_header(head)]
     for number in range(1, lines + 1):
-        said = MessageAppended(
+        event = MessageAppended(
             session_id="s1", at_ms=number, message_id=f"m{number}", role="user", text=f"{number} " * 700, tokens=700
         )
-        data.append(writer.add(number, [said]))
-    return b"".join([*data, writer.end(lines)])
+        data.append(writer.encode_entry(number, [event]))
+    return b"".join([*data, writer.encode_trailer(lines)])
 
 
-async def test_an_import_is_passed_on_in_parts_whatever_its_length(
+async def test_an_import_of_any_length_is_forwarded_in_parts(
     behind_a_balancer: Node, node: Node, http: ClientSession
 ) -> None:
-    taken = await http.post("/import", data=BytesIO(export_of(1200)), headers=NDJSON)
-    again = await http.post("/import?on_conflict=skip", data=BytesIO(export_of(1201)), headers=NDJSON)
+    imported = await http.post("/import", data=BytesIO(build_export(1200)), headers=NDJSON)
+    repeated = await http.post("/import?on_conflict=skip", data=BytesIO(build_export(1201)), headers=NDJSON)
 
-    first, second = await taken.json(), await again.json()
-    assert (taken.status, first["entries"], first["recorded"], first["last_line"]) == (200, 1200, 1200, 1202)
-    assert (again.status, second["there"], second["recorded"]) == (200, 1200, 1)
+    first, second = await imported.json(), await repeated.json()
+    assert (imported.status, first["entries"], first["recorded"], first["last_line"]) == (200, 1200, 1200, 1202)
+    assert (repeated.status, second["there"], second["recorded"]) == (200, 1200, 1)
     assert (behind_a_balancer.store.applied_index, node.entries) == (second["index"], [])
 
 
-async def test_an_import_that_is_passed_on_names_the_line_that_is_wrong(
-    behind_a_balancer: Node, http: ClientSession
-) -> None:
-    lines = export_of(1200).splitlines(keepends=True)
+async def test_a_forwarded_import_names_the_invalid_line(behind_a_balancer: Node, http: ClientSession) -> None:
+    lines = build_export(1200).splitlines(keepends=True)
     damaged = b"".join([*lines[:1100], b'{"index": 0}\n', *lines[1101:]])
     other = b"".join(lines).replace(b'"text":"1150 ', b'"text":"other ')
 
     stopped = await http.post("/import", data=BytesIO(damaged), headers=NDJSON)
-    there = await http.get("/sessions/s1")
+    session_response = await http.get("/sessions/s1")
     cut = await http.post("/import", data=BytesIO(b"".join(lines[:-1])), headers=NDJSON)
     conflict = await http.post("/import", data=BytesIO(other), headers=NDJSON)
     unknown = await http.post("/import?what=1", data=b"", headers=NDJSON)
 
     assert (stopped.status, (await stopped.json())["detail"][:10]) == (400, "line 1101 ")
-    assert there.status == 404, "a follower has what the leader replicates"
+    assert session_response.status == 404, "a follower has what the leader replicates"
     assert len([event for entry in behind_a_balancer.entries for event in entry if event.at_ms]) >= 1099
     assert (cut.status, "ends too early, after line 1201" in (await cut.json())["detail"]) == (400, True)
     assert (conflict.status, (await conflict.json())["detail"][:11]) == (409, "line 1151: ")
     assert (unknown.status, (await unknown.json())["code"]) == (400, "unknown_parameter")
 
 
-async def test_an_import_whose_leader_goes_says_how_far_it_came(
+async def test_an_import_that_loses_its_leader_reports_its_progress(
     behind_a_balancer: Node, cluster: FakeCluster, http: ClientSession
 ) -> None:
-    answering, asked = cluster.leader, count()
+    answering, counter = cluster.leader, count()
 
-    async def answer(data: bytes) -> bytes:
+    async def respond(data: bytes) -> bytes:
         assert answering is not None
-        if next(asked) == 2:
+        if next(counter) == 2:
             raise TimedOutError("it is gone")
         return await answering(data)
 
-    cluster.leader = answer
-    stopped = await http.post("/import", data=BytesIO(export_of(1200)), headers=NDJSON)
+    cluster.leader = respond
+    stopped = await http.post("/import", data=BytesIO(build_export(1200)), headers=NDJSON)
 
     assert (stopped.status, (await stopped.json())["code"]) == (504, "outcome_unknown")
     assert "the lines before it are imported: send the same export again" in (await stopped.json())["detail"]
@@ -301,17 +303,17 @@ async def keyed_leader(cluster: FakeCluster, node: Node, tmp_path: Path) -> Asyn
     folder = tmp_path / "leader"
     folder.mkdir()
     async with running_node(folder) as leading:
-        server = HttpServer(build(leading.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(leading.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         async with ClientSession(server.url) as client:
-            made = await (await client.post("/keys", json={"name": "a test", "rights": ["operator"]})).json()
-        cluster.leader_id, cluster.leader = 2, LocalHttp(server.url)
-        node.entrance = Authenticator(lambda: leading.store.keyring, clock=StoppedClock())
-        yield leading, made["key"]
+            created = await (await client.post("/keys", json={"name": "a test", "rights": ["operator"]})).json()
+        cluster.leader_id, cluster.leader = 2, ForwardedRequestHandler(server.url)
+        node.authenticator = Authenticator(lambda: leading.store.keyring, clock=StoppedClock())
+        yield leading, created["key"]
         await server.stop()
 
 
-async def test_a_write_with_a_key_is_passed_on_and_judged_by_the_leader(
+async def test_a_write_with_a_key_is_forwarded_and_authorized_by_the_leader(
     keyed_leader: tuple[Node, str], http: ClientSession
 ) -> None:
     leading, key = keyed_leader
@@ -329,42 +331,43 @@ async def test_a_write_with_a_key_is_passed_on_and_judged_by_the_leader(
     assert (keyless.status, (await keyless.json())["code"]) == (401, "unauthenticated")
 
 
-async def test_what_was_passed_on_is_not_passed_on_again(
+async def test_a_forwarded_write_is_not_forwarded_again(
     cluster: FakeCluster, server: HttpServer, http: ClientSession
 ) -> None:
     leader_with_our_address(cluster)
-    cluster.leader = LocalHttp(server.url)  # which follows as well, by now
+    cluster.leader = ForwardedRequestHandler(server.url)  # which follows as well, by now
 
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE)
+    response = await http.post("/sessions/s1/messages", json=MESSAGE)
 
-    assert (answer.status, answer.headers["Retry-After"]) == (503, "1")
-    assert "forwarded the request to this one" in (await answer.json())["detail"]
+    assert (response.status, response.headers["Retry-After"]) == (503, "1")
+    assert "forwarded the request to this one" in (await response.json())["detail"]
 
 
-async def test_of_a_leader_that_does_not_answer_nobody_knows_what_it_did(
-    cluster: FakeCluster, http: ClientSession
-) -> None:
+async def test_a_silent_leader_makes_the_outcome_unknown(cluster: FakeCluster, http: ClientSession) -> None:
     leader_with_our_address(cluster)
-    cluster.leader = LocalHttp("http://127.0.0.1:1")
+    cluster.leader = ForwardedRequestHandler("http://127.0.0.1:1")
 
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE)
+    response = await http.post("/sessions/s1/messages", json=MESSAGE)
 
-    assert (answer.status, (await answer.json())["code"]) == (504, "outcome_unknown")
+    assert (response.status, (await response.json())["code"]) == (504, "outcome_unknown")
 
 
-async def test_a_write_to_a_node_in_no_cluster_says_what_comes_first(
+async def test_a_write_to_an_uninitialized_node_points_to_cluster_init(
     subtests: pytest.Subtests, cluster: FakeCluster, server: HttpServer
 ) -> None:
     no_cluster_yet(cluster)
 
     for route in WRITES:
-        with subtests.test(route=route.name):
-            answer = await exchange(server, request(route.method, target(route)))
+        with subtests.test(route=route.operation_id):
+            response = await exchange(server, request(route.method, target(route)))
 
             changes_cluster = route.path.startswith("/cluster/")
-            assert (answer.status, answer.json()["code"]) == (503, "not_clustered" if changes_cluster else "no_leader")
-            assert "belongs to no cluster yet" in answer.json()["detail"]
-            assert "/cluster/init" in answer.json()["detail"]
+            assert (response.status, response.json()["code"]) == (
+                503,
+                "not_clustered" if changes_cluster else "no_leader",
+            )
+            assert "belongs to no cluster yet" in response.json()["detail"]
+            assert "/cluster/init" in response.json()["detail"]
 
 
 async def test_the_leader_writes_itself(cluster: FakeCluster, http: ClientSession, node: Node) -> None:
@@ -372,7 +375,7 @@ async def test_the_leader_writes_itself(cluster: FakeCluster, http: ClientSessio
     assert len(node.entries) == 1
 
 
-async def test_leadership_lost_under_way_sends_the_write_on(
+async def test_losing_leadership_during_a_write_redirects_it(
     cluster: FakeCluster, http: ClientSession, node: Node
 ) -> None:
     def lose(data: bytes) -> None:
@@ -380,28 +383,32 @@ async def test_leadership_lost_under_way_sends_the_write_on(
         raise NotLeaderError(3)
 
     node.log.propose = lose  # type: ignore[method-assign,assignment]
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
 
-    assert (answer.status, answer.headers["Engram-Leader"]) == (307, "3")
-    assert answer.headers["Location"] == "http://[fd00::3]:3003/sessions/s1/messages"
+    assert (response.status, response.headers["Engram-Leader"]) == (307, "3")
+    assert response.headers["Location"] == "http://[fd00::3]:3003/sessions/s1/messages"
 
 
-async def test_leadership_lost_and_won_again_under_way_sends_nobody_in_a_circle(
+async def test_losing_and_regaining_leadership_causes_no_redirect_loop(
     cluster: FakeCluster, http: ClientSession, node: Node
 ) -> None:
     node.log.refuse_with = NotLeaderError(2)
 
-    answer = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
+    response = await http.post("/sessions/s1/messages", json=MESSAGE, allow_redirects=False)
 
-    assert (answer.status, (await answer.json())["code"]) == (503, "no_leader")
+    assert (response.status, (await response.json())["code"]) == (503, "no_leader")
 
 
 async def test_a_read_that_needs_a_leader_is_not_sent_to_it(follower: FakeCluster, http: ClientSession) -> None:
     follower.refuse_with = NotLeaderError(2)
 
-    answer = await http.get("/sessions", params={"consistency": "linearizable"}, allow_redirects=False)
+    response = await http.get("/sessions", params={"consistency": "linearizable"}, allow_redirects=False)
 
-    assert (answer.status, (await answer.json())["code"], answer.headers["Retry-After"]) == (503, "no_leader", "1")
+    assert (response.status, (await response.json())["code"], response.headers["Retry-After"]) == (
+        503,
+        "no_leader",
+        "1",
+    )
 
 
 def head(length: int, extra: str = "") -> bytes:
@@ -409,42 +416,42 @@ def head(length: int, extra: str = "") -> bytes:
     return f"{lines}Content-Length: {length}\r\n\r\n".encode()
 
 
-async def test_a_write_is_sent_on_before_its_body_comes(follower: FakeCluster, server: HttpServer) -> None:
+async def test_a_write_is_redirected_before_its_body_arrives(follower: FakeCluster, server: HttpServer) -> None:
     assert (await exchange(server, head(MEBIBYTE))).status == 307
 
 
-async def test_a_connection_goes_on_behind_the_body_of_a_write_that_was_sent_on(
-    follower: FakeCluster, server: HttpServer
-) -> None:
+async def test_a_connection_is_reusable_after_a_redirected_write(follower: FakeCluster, server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(head(MEBIBYTE))
-    first = await read_answer(reader)
+    first = await read_response(reader)
     writer.write(b" " * MEBIBYTE + request("GET", "/health"))
-    second = await read_answer(reader)
+    second = await read_response(reader)
     writer.close()
 
     assert (first.status, second.status) == (307, 200)
     assert "connection" not in first.headers
 
 
-async def test_pipelined_writes_are_sent_on_one_by_one(follower: FakeCluster, server: HttpServer) -> None:
+async def test_pipelined_writes_are_redirected_one_by_one(follower: FakeCluster, server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     body = b'{"role":"user","content":"' + b"a" * 100_000 + b'"}'
     targets = [f"/sessions/s{number}/messages" for number in range(5)]
     writer.write(b"".join(request("POST", target, body) for target in targets) + request("GET", "/health"))
-    answers = [await read_answer(reader) for _ in range(6)]
+    responses = [await read_response(reader) for _ in range(6)]
     writer.close()
 
-    assert [answer.status for answer in answers] == [307] * 5 + [200]
-    assert [answer.headers["location"] for answer in answers[:5]] == [f"http://127.0.0.1:3002{at}" for at in targets]
+    assert [response.status for response in responses] == [307] * 5 + [200]
+    assert [response.headers["location"] for response in responses[:5]] == [
+        f"http://127.0.0.1:3002{at}" for at in targets
+    ]
 
 
-async def test_a_client_that_waits_to_continue_is_sent_on_at_once_and_the_connection_ends(
+async def test_expect_continue_is_redirected_at_once_and_closes_the_connection(
     follower: FakeCluster, server: HttpServer
 ) -> None:
-    answer = await exchange(server, head(MEBIBYTE, "Expect: 100-continue\r\n"))
+    response = await exchange(server, head(MEBIBYTE, "Expect: 100-continue\r\n"))
 
-    assert (answer.status, answer.headers["connection"]) == (307, "close")
+    assert (response.status, response.headers["connection"]) == (307, "close")
 
 
 @pytest.mark.thorough
@@ -453,7 +460,7 @@ async def test_a_body_that_goes_on_for_ever_does_not_hold_the_connection(
 ) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(head(MEBIBYTE))
-    assert (await read_answer(reader)).status == 307
+    assert (await read_response(reader)).status == 307
 
     assert await reader.read() == b""
     writer.close()
@@ -465,7 +472,7 @@ async def leader(follower: FakeCluster, tmp_path: Path) -> AsyncIterator[Node]:
     (tmp_path / "leader").mkdir()
     async with running_node(tmp_path / "leader") as node:
         node.cluster = FakeCluster()
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         follower.http[2] = f"127.0.0.1:{server.port}"
         yield node
@@ -488,20 +495,20 @@ async def test_a_write_that_asks_to_continue_and_is_wrong_ends_the_connection_to
     cluster: FakeCluster, server: HttpServer
 ) -> None:
     lines = "POST /nowhere HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
-    answer = await exchange(server, lines.encode())
+    response = await exchange(server, lines.encode())
 
-    assert (answer.status, answer.headers["connection"]) == (404, "close")
+    assert (response.status, response.headers["connection"]) == (404, "close")
 
 
 def test_without_a_cluster_there_is_no_leader_to_go_to() -> None:
     assert isinstance(redirect_to_leader(None, "/sessions"), NoLeaderError)
 
 
-async def test_a_node_alone_sends_nobody_anywhere(node: Node) -> None:
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+async def test_a_standalone_node_never_redirects(node: Node) -> None:
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     node.log.refuse_with = NotLeaderError(2)
-    answer = await exchange(server, request("DELETE", "/sessions/s1"))
+    response = await exchange(server, request("DELETE", "/sessions/s1"))
     await server.stop()
 
-    assert (answer.status, answer.json()["code"]) == (503, "no_leader")
+    assert (response.status, response.json()["code"]) == (503, "no_leader")

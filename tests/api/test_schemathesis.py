@@ -23,7 +23,7 @@ ARGUMENTS = [
 
 
 @pytest.mark.timeout(600)
-async def test_whatever_the_document_allows_or_forbids_is_answered_as_it_says(tmp_path: Path, free_port: int) -> None:
+async def test_generated_requests_get_the_documented_responses(tmp_path: Path, free_port: int) -> None:
     command = [str(Path(sys.executable).with_name("schemathesis")), f"--config-file={CONFIG}", "run"]
     server = ServerProcess(tmp_path / "node", free_port)
     await asyncio.to_thread(server.start)

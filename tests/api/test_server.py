@@ -4,14 +4,14 @@ import socket
 import pytest
 from aiohttp import ClientConnectionError, ClientSession
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.node import Node
-from tests.api.wire import read_answer, request
+from tests.api.wire import read_response, request
 
 
 def served(node: Node, host: str, *, stop_s: float = 1) -> HttpServer:
-    return HttpServer(build(node.services()), host=host, port=0, stop_s=stop_s)
+    return HttpServer(build_application(node.services()), host=host, port=0, stop_s=stop_s)
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "::1", "[::1]"])
@@ -30,7 +30,7 @@ async def test_it_listens_on_names_and_on_addresses_of_both_families(node: Node,
 async def test_a_taken_port_is_an_error_of_the_start(node: Node) -> None:
     first = served(node, "127.0.0.1")
     await first.start()
-    second = HttpServer(build(node.services()), host="127.0.0.1", port=first.port)
+    second = HttpServer(build_application(node.services()), host="127.0.0.1", port=first.port)
 
     with pytest.raises(OSError, match="address already in use"):
         await second.start()
@@ -56,7 +56,7 @@ async def test_stopping_finishes_what_is_in_flight_and_accepts_nothing_more(node
         assert not stopping.done()
         node.may_erase.set()
 
-    assert (await read_answer(reader)).status == 204
+    assert (await read_response(reader)).status == 204
     assert await reader.read() == b""
     writer.close()
 
@@ -66,7 +66,7 @@ async def test_stopping_does_not_wait_for_idle_connections(node: Node) -> None:
     await server.start()
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request("GET", "/health"))
-    assert (await read_answer(reader)).status == 200
+    assert (await read_response(reader)).status == 200
 
     async with asyncio.timeout(5):
         await server.stop()
@@ -75,18 +75,18 @@ async def test_stopping_does_not_wait_for_idle_connections(node: Node) -> None:
     writer.close()
 
 
-async def test_a_server_that_takes_leave_answers_once_more_and_says_that_the_connection_ends(node: Node) -> None:
+async def test_a_draining_server_responds_once_more_with_connection_close(node: Node) -> None:
     server = served(node, "127.0.0.1")
     await server.start()
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request("GET", "/health"))
-    before = await read_answer(reader)
+    before = await read_response(reader)
 
     async with asyncio.TaskGroup() as group:
         leaving = group.create_task(server.drain(60))
         await asyncio.sleep(0)
         writer.write(request("GET", "/health"))
-        last = await read_answer(reader)
+        last = await read_response(reader)
         rest = await reader.read()
         leaving.cancel()
 
@@ -96,7 +96,7 @@ async def test_a_server_that_takes_leave_answers_once_more_and_says_that_the_con
     await server.stop()
 
 
-async def test_a_server_without_connections_takes_no_leave(node: Node) -> None:
+async def test_a_server_without_connections_does_not_drain(node: Node) -> None:
     server = served(node, "127.0.0.1")
     await server.start()
 

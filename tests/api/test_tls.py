@@ -10,14 +10,14 @@ import aiohttp
 import pytest
 import uvloop
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.auth.origin_guard import OriginGuard
-from engram.api.forwarding import LocalHttp
+from engram.api.forwarding import ForwardedRequestHandler
 from engram.api.http import tls as listener
 from engram.api.http.tls import TlsAddress
 from engram.api.server import HttpServer
 from engram.tls.http import HttpTls
-from engram.tls.x509 import Issued
+from engram.tls.x509 import PemKeyPair
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, running_node
 from tests.api.wire import request
@@ -43,14 +43,18 @@ def tls(pair: Pair) -> HttpTls:
 @pytest.fixture
 async def server(node: Node, tls: HttpTls) -> AsyncIterator[HttpServer]:
     server = HttpServer(
-        build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=TlsAddress("127.0.0.1", 0, tls.context)
+        build_application(node.services()),
+        host="127.0.0.1",
+        port=0,
+        stop_s=1,
+        tls=TlsAddress("127.0.0.1", 0, tls.context),
     )
     await server.start()
     yield server
     await server.stop()
 
 
-def port_of(server: HttpServer) -> int:
+def get_tls_port(server: HttpServer) -> int:
     assert server.tls_url is not None
     return int(server.tls_url.rpartition(":")[2])
 
@@ -59,26 +63,26 @@ async def get(server: HttpServer, path: str, trusted: ssl.SSLContext | None = No
     """Ask over TLS, on a connection of its own."""
     async with (
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusted or trusting(AUTHORITY))) as client,
-        client.get(f"https://{HOST}:{port_of(server)}{path}") as answer,
+        client.get(f"https://{HOST}:{get_tls_port(server)}{path}") as response,
     ):
-        await answer.read()
-        return answer
+        await response.read()
+        return response
 
 
-async def shown(server: HttpServer) -> bytes:
+async def get_served_certificate(server: HttpServer) -> bytes:
     """Return the certificate that a new connection is shown."""
     _, writer = await asyncio.open_connection(
-        "127.0.0.1", port_of(server), ssl=trusting(AUTHORITY), server_hostname=HOST
+        "127.0.0.1", get_tls_port(server), ssl=trusting(AUTHORITY), server_hostname=HOST
     )
     connection: ssl.SSLObject = writer.get_extra_info("ssl_object")
-    found = connection.getpeercert(binary_form=True)
+    certificate = connection.getpeercert(binary_form=True)
     writer.close()
     await writer.wait_closed()
-    assert found is not None
-    return found
+    assert certificate is not None
+    return certificate
 
 
-def binary(issued: Issued) -> bytes:
+def binary(issued: PemKeyPair) -> bytes:
     return ssl.PEM_cert_to_DER_cert(issued.certificate.decode())
 
 
@@ -94,10 +98,10 @@ async def test_a_client_that_trusts_another_authority_does_not_connect(server: H
         await get(server, "/health", trusting(new_authority()))
 
 
-async def test_plain_text_at_the_port_of_tls_is_answered_by_nobody(server: HttpServer) -> None:
+async def test_plain_text_at_the_tls_port_gets_no_response(server: HttpServer) -> None:
     async with aiohttp.ClientSession() as client:
         with pytest.raises(aiohttp.ClientError):
-            await client.get(f"http://127.0.0.1:{port_of(server)}/health")
+            await client.get(f"http://127.0.0.1:{get_tls_port(server)}/health")
 
 
 async def test_versions_before_1_2_are_refused(server: HttpServer) -> None:
@@ -111,11 +115,11 @@ async def test_versions_before_1_2_are_refused(server: HttpServer) -> None:
 
 
 async def test_a_new_certificate_is_shown_to_new_connections(server: HttpServer, tls: HttpTls, pair: Pair) -> None:
-    before = await shown(server)
+    before = await get_served_certificate(server)
     await asyncio.to_thread(pair.write, SECOND)
-    await asyncio.to_thread(tls.certificate.look)
+    await asyncio.to_thread(tls.certificate.reload_if_changed)
 
-    assert (before, await shown(server)) == (binary(FIRST), binary(SECOND))
+    assert (before, await get_served_certificate(server)) == (binary(FIRST), binary(SECOND))
 
 
 async def test_no_connection_fails_while_files_are_exchanged(server: HttpServer, tls: HttpTls, pair: Pair) -> None:
@@ -132,9 +136,9 @@ async def test_no_connection_fails_while_files_are_exchanged(server: HttpServer,
                     pair.certificate.write_bytes(certificate)
                 if key is not None:
                     pair.key.write_bytes(key)
-                tls.certificate.look()
+                tls.certificate.reload_if_changed()
 
-    async def connect_again_and_again() -> int:
+    async def connect_repeatedly() -> int:
         count = 0
         while not exchanged.done():
             assert (await get(server, "/health")).status == 200
@@ -143,38 +147,38 @@ async def test_no_connection_fails_while_files_are_exchanged(server: HttpServer,
 
     async with asyncio.TaskGroup() as group:
         exchanged = group.create_task(asyncio.to_thread(exchange))
-        clients = [group.create_task(connect_again_and_again()) for _ in range(4)]
+        clients = [group.create_task(connect_repeatedly()) for _ in range(4)]
 
     assert all(client.result() for client in clients)
-    assert tls.certificate.trouble == ""
-    assert await shown(server) == binary(FIRST)
+    assert tls.certificate.reload_error == ""
+    assert await get_served_certificate(server) == binary(FIRST)
 
 
-async def test_a_client_that_leaves_before_its_answer_is_nothing_to_warn_of(
+async def test_a_client_that_disconnects_early_causes_no_warning(
     server: HttpServer, node: Node, caplog: pytest.LogCaptureFixture
 ) -> None:
     node.may_erase.clear()
     trusted = trusting(AUTHORITY)
-    _, writer = await asyncio.open_connection("127.0.0.1", port_of(server), ssl=trusted, server_hostname=HOST)
+    _, writer = await asyncio.open_connection("127.0.0.1", get_tls_port(server), ssl=trusted, server_hostname=HOST)
     writer.write(request("DELETE", "/sessions/s1"))
     await node.waited_on.wait()
     writer.close()
     await writer.wait_closed()
     node.may_erase.set()
-    await until(lambda: server.connections == 0)
+    await until(lambda: server.connection_count == 0)
 
     assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
 
 
-async def test_who_begins_no_handshake_loses_the_connection(
+async def test_a_client_without_a_handshake_is_disconnected(
     node: Node, tls: HttpTls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listener, "HANDSHAKE_S", 0.05)
     address = TlsAddress("127.0.0.1", 0, tls.context)
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
     await server.start()
 
-    reader, writer = await asyncio.open_connection("127.0.0.1", port_of(server))
+    reader, writer = await asyncio.open_connection("127.0.0.1", get_tls_port(server))
 
     assert await reader.read() == b""
     writer.close()
@@ -187,17 +191,17 @@ async def leader(cluster: FakeCluster, tmp_path: Path) -> AsyncIterator[Node]:
     cluster.leader_id = 2
     (tmp_path / "leader").mkdir()
     async with running_node(tmp_path / "leader") as leading:
-        server = HttpServer(build(leading.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(leading.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
-        cluster.leader = LocalHttp(server.url)
+        cluster.leader = ForwardedRequestHandler(server.url)
         yield leading
         await server.stop()
 
 
 async def test_a_write_to_a_follower_is_never_sent_on_to_a_plain_port(leader: Node, server: HttpServer) -> None:
-    url, said = f"https://{HOST}:{port_of(server)}", {"role": "user", "content": "hello"}
+    url, message = f"https://{HOST}:{get_tls_port(server)}", {"role": "user", "content": "hello"}
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusting(AUTHORITY))) as client:
-        written = await client.post(f"{url}/sessions/s1/messages", json=said, allow_redirects=False)
+        written = await client.post(f"{url}/sessions/s1/messages", json=message, allow_redirects=False)
         exported = await client.get(f"{url}/export")
         headers = {"Content-Type": "application/x-ndjson"}
         imported = await client.post(
@@ -217,31 +221,31 @@ async def test_browsers_keep_to_tls_where_nothing_else_is_offered(
 ) -> None:
     node.guard = OriginGuard(is_tls_only=is_tls_only)
     address = TlsAddress("127.0.0.1", 0, tls.context)
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
     await server.start()
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusting(AUTHORITY))) as client:
-        asked = {"Host": host}
-        secure = await client.get(f"https://{HOST}:{port_of(server)}/sessions", headers=asked)
-        plain = await client.get(f"{server.url}/sessions", headers=asked)
+        headers = {"Host": host}
+        secure = await client.get(f"https://{HOST}:{get_tls_port(server)}/sessions", headers=headers)
+        plain = await client.get(f"{server.url}/sessions", headers=headers)
     await server.stop()
 
     assert secure.headers.get("Strict-Transport-Security") == header
     assert "Strict-Transport-Security" not in plain.headers
 
 
-def test_it_is_served_on_uvloop(tls: HttpTls, pair: Pair, tmp_path: Path) -> None:
+def test_tls_works_on_uvloop(tls: HttpTls, pair: Pair, tmp_path: Path) -> None:
     """It has a TLS of its own."""
 
-    async def ask() -> tuple[int, bytes]:
+    async def probe() -> tuple[int, bytes]:
         async with running_node(tmp_path) as node:
             address = TlsAddress("127.0.0.1", 0, tls.context)
-            server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
+            server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
             await server.start()
             await asyncio.to_thread(pair.write, SECOND)
-            await asyncio.to_thread(tls.certificate.look)
-            answer = await get(server, "/health")
-            found = await shown(server)
+            await asyncio.to_thread(tls.certificate.reload_if_changed)
+            response = await get(server, "/health")
+            certificate = await get_served_certificate(server)
             await server.stop()
-            return answer.status, found
+            return response.status, certificate
 
-    assert uvloop.run(ask()) == (200, binary(SECOND))
+    assert uvloop.run(probe()) == (200, binary(SECOND))

@@ -14,50 +14,58 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTrace
 from opentelemetry.sdk.trace.export import SpanExportResult
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.errors import ConfigError
 from engram.inference.remote.embedder import OpenAIEmbedder
-from engram.node.tracing import traced
-from engram.observability.tracing import QUEUE_SPANS, Collector, Tracer, asking, collector_of, go_on, headers
+from engram.node.tracing import add_tracing
+from engram.observability.tracing import (
+    QUEUE_SPANS,
+    CollectorConfig,
+    Tracer,
+    parse_collector_config,
+    propagation_headers,
+    trace_model_request,
+)
+from engram.observability.tracing import continue_trace as continue_remote_trace
 from engram.util.clock import SystemClock
 from tests.api.node import Node
 from tests.fake_openai import FakeOpenAI
 
-TO = Collector("http://127.0.0.1:1", {}, "engram", 1.0, 7)
+TO = CollectorConfig("http://127.0.0.1:1", {}, "engram", 1.0, 7)
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 CALLER = {"traceparent": f"00-{TRACE}-b7ad6b7169203331-01", "X-Request-ID": "r1"}
 SECRET = "the blue door"
 
 
-class Scene:
+class TracedClient:
     """A node whose spans are kept here."""
 
-    def __init__(self, http: aiohttp.ClientSession, tracer: Tracer, kept: InMemorySpanExporter) -> None:
+    def __init__(self, http: aiohttp.ClientSession, tracer: Tracer, exporter: InMemorySpanExporter) -> None:
         self.http = http
         self.tracer = tracer
-        self._kept = kept
+        self._exporter = exporter
 
-    async def ask(self, method: str, path: str, **how: Any) -> None:
-        async with self.http.request(method, path, headers=CALLER, **how) as answer:
-            await answer.read()
+    async def request(self, method: str, path: str, **how: Any) -> None:
+        async with self.http.request(method, path, headers=CALLER, **how) as response:
+            await response.read()
 
     async def spans(self) -> Sequence[Any]:
         """Return all spans; there are no more after that."""
         await asyncio.to_thread(self.tracer.close)
-        return self._kept.get_finished_spans()
+        return self._exporter.get_finished_spans()
 
 
 @pytest.fixture
-async def scene(node: Node, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scene]:
-    kept = InMemorySpanExporter()
-    monkeypatch.setattr("engram.observability.tracing._exporter", lambda _: kept)
-    services = traced(replace(node.services(), clock=SystemClock()), TO)
+async def traced_client(node: Node, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[TracedClient]:
+    exporter = InMemorySpanExporter()
+    monkeypatch.setattr("engram.observability.tracing._create_exporter", lambda _: exporter)
+    services = add_tracing(replace(node.services(), clock=SystemClock()), TO)
     assert services.tracer is not None
-    server = HttpServer(build(services), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(services), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     async with aiohttp.ClientSession(server.url) as client:
-        yield Scene(client, services.tracer, kept)
+        yield TracedClient(client, services.tracer, exporter)
     await server.stop()
 
 
@@ -74,13 +82,13 @@ def _within(spans: Sequence[Any], around: Any) -> Iterator[tuple[str, str]]:
             yield from _within(spans, span)
 
 
-async def test_a_request_has_its_stages_within_the_callers_trace(scene: Scene) -> None:
-    await scene.ask("POST", "/sessions/s/messages", json={"role": "user", "content": SECRET, "id": "m"})
-    await scene.ask("GET", f"/sessions/s/context?query={SECRET}")
-    await scene.ask("DELETE", "/sessions/s/messages/m")
-    await scene.ask("GET", "/sessions/nobody")
+async def test_a_request_has_its_stages_within_the_callers_trace(traced_client: TracedClient) -> None:
+    await traced_client.request("POST", "/sessions/s/messages", json={"role": "user", "content": SECRET, "id": "m"})
+    await traced_client.request("GET", f"/sessions/s/context?query={SECRET}")
+    await traced_client.request("DELETE", "/sessions/s/messages/m")
+    await traced_client.request("GET", "/sessions/nobody")
 
-    spans = await scene.spans()
+    spans = await traced_client.spans()
 
     write, context = "POST /sessions/{session_id}/messages", "GET /sessions/{session_id}/context"
     delete = "DELETE /sessions/{session_id}/messages/{message_id}"
@@ -98,7 +106,7 @@ async def test_a_request_has_its_stages_within_the_callers_trace(scene: Scene) -
     assert SECRET not in "".join(span.to_json() for span in spans)
 
 
-async def test_a_models_server_can_go_on_with_the_trace(scene: Scene) -> None:
+async def test_the_trace_is_propagated_to_a_model_server(traced_client: TracedClient) -> None:
     async with FakeOpenAI() as openai:
         embedder = OpenAIEmbedder(
             model="m", dimension=openai.dimension, sends_dimension=False, base_url=openai.url, api_key=None,
@@ -108,56 +116,58 @@ async def test_a_models_server_can_go_on_with_the_trace(scene: Scene) -> None:
         await embedder.close()
         [sent] = openai.requests
 
-    [span] = await scene.spans()
+    [span] = await traced_client.spans()
     assert sent.headers["traceparent"].startswith(f"00-{span.context.trace_id:032x}-{span.context.span_id:016x}-")
     assert (span.name, span.attributes["engram.texts"]) == ("embeddings m", 1)
     assert SECRET not in span.to_json()
 
 
-async def test_another_process_goes_on_with_the_trace_of_a_request(scene: Scene) -> None:
-    told: dict[str, str] = {}
+async def test_the_trace_is_propagated_to_another_process(traced_client: TracedClient) -> None:
+    trace_headers: dict[str, str] = {}
 
-    async def be_asked() -> None:
-        scene.tracer.begin(CALLER)
-        told.update(headers())
+    async def capture_headers() -> None:
+        traced_client.tracer.start_request(CALLER)
+        trace_headers.update(propagation_headers())
 
-    async def ask_for_it() -> None:
-        go_on(told)
-        with asking("embeddings", "m", 1):
+    async def continue_trace() -> None:
+        continue_remote_trace(trace_headers)
+        with trace_model_request("embeddings", "m", 1):
             pass
 
     async with asyncio.TaskGroup() as tasks:  # each has a context of its own, as in two processes
-        await tasks.create_task(be_asked())
-        await tasks.create_task(ask_for_it())
+        await tasks.create_task(capture_headers())
+        await tasks.create_task(continue_trace())
 
-    [span] = await scene.spans()
+    [span] = await traced_client.spans()
     assert f"{span.context.trace_id:032x}" == TRACE
-    assert f"{span.parent.span_id:016x}" == told["traceparent"].split("-")[2]
+    assert f"{span.parent.span_id:016x}" == trace_headers["traceparent"].split("-")[2]
 
 
-async def test_a_recall_names_its_trace(scene: Scene) -> None:
-    await scene.ask("POST", "/sessions/s/messages", json={"role": "user", "content": SECRET})
-    await scene.ask("GET", "/sessions/s/context")
+async def test_a_recall_names_its_trace(traced_client: TracedClient) -> None:
+    await traced_client.request("POST", "/sessions/s/messages", json={"role": "user", "content": SECRET})
+    await traced_client.request("GET", "/sessions/s/context")
 
-    async with scene.http.get("/recalls") as answer:
-        [recall] = (await answer.json())["recalls"]
+    async with traced_client.http.get("/recalls") as response:
+        [recall] = (await response.json())["recalls"]
 
     assert recall["trace_id"] == TRACE
 
 
-async def test_a_time_that_a_request_took_names_its_trace(scene: Scene) -> None:
-    await scene.ask("GET", "/sessions")
+async def test_a_request_duration_exemplar_names_its_trace(traced_client: TracedClient) -> None:
+    await traced_client.request("GET", "/sessions")
 
-    async with scene.http.get("/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"}) as answer:
-        lines = (await answer.text()).splitlines()
+    async with traced_client.http.get(
+        "/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"}
+    ) as response:
+        lines = (await response.text()).splitlines()
 
     [named] = [line for line in lines if TRACE in line]
     assert named.startswith('engram_http_request_duration_seconds_bucket{le="')
     assert 'route="/sessions"' in named
 
 
-async def test_off_means_not_there(node: Node) -> None:
-    assert traced(node.services(), None).tracer is None
+async def test_there_is_no_tracer_if_tracing_is_off(node: Node) -> None:
+    assert add_tracing(node.services(), None).tracer is None
 
 
 @pytest.mark.parametrize(
@@ -170,30 +180,30 @@ async def test_off_means_not_there(node: Node) -> None:
     ],
 )
 def test_a_sampler_has_its_name_from_opentelemetry(sampler: str, share: float, heeds_sender: bool) -> None:  # noqa: FBT001
-    read = collector_of("http://c:4318/", "", "memory", "0.5", 3, sampler)
+    read = parse_collector_config("http://c:4318/", "", "memory", "0.5", 3, sampler)
 
     assert (read.share, read.heeds_sender) == (share, heeds_sender)
     with pytest.raises(ConfigError, match="OTEL_TRACES_SAMPLER"):
-        collector_of("http://c:4318/", "", "memory", "0.5", 3, "sometimes")
+        parse_collector_config("http://c:4318/", "", "memory", "0.5", 3, "sometimes")
 
 
-def test_what_the_variables_say_is_read_and_what_is_wrong_is_named() -> None:
-    read = collector_of("http://c:4318/", "Authorization=Basic%20x, a=b", "memory", "0.5", 3)
+def test_tracing_variables_are_parsed_and_invalid_ones_named() -> None:
+    read = parse_collector_config("http://c:4318/", "Authorization=Basic%20x, a=b", "memory", "0.5", 3)
 
-    assert read == Collector("http://c:4318/", {"authorization": "Basic x", "a": "b"}, "memory", 0.5, 3)
+    assert read == CollectorConfig("http://c:4318/", {"authorization": "Basic x", "a": "b"}, "memory", 0.5, 3)
     for wrong in (("c:4318", "", "1"), ("http://c", "abc", "1"), ("http://c", "", "2"), ("http://c", "", "always")):
         with pytest.raises(ConfigError, match="OTEL_"):
-            collector_of(wrong[0], wrong[1], "s", wrong[2], 1)
+            parse_collector_config(wrong[0], wrong[1], "s", wrong[2], 1)
 
 
-class _Taking(BaseHTTPRequestHandler):
+class _CollectorHandler(BaseHTTPRequestHandler):
     """A collector that is a list."""
 
-    taken: list[tuple[str, str | None, ExportTraceServiceRequest]] = []  # noqa: RUF012 - it is what all requests share
+    received: list[tuple[str, str | None, ExportTraceServiceRequest]] = []  # noqa: RUF012 - it is what all requests share
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        self.taken.append((self.path, self.headers["Authorization"], ExportTraceServiceRequest.FromString(body)))
+        self.received.append((self.path, self.headers["Authorization"], ExportTraceServiceRequest.FromString(body)))
         self.send_response(200)
         self.end_headers()
 
@@ -203,19 +213,21 @@ class _Taking(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def collector() -> Iterator[str]:
-    server = HTTPServer(("127.0.0.1", 0), _Taking)
+    server = HTTPServer(("127.0.0.1", 0), _CollectorHandler)
     Thread(target=server.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{server.server_port}"
     server.shutdown()
     server.server_close()
 
 
-def test_a_collector_gets_them_with_its_headers(collector: str) -> None:
-    tracer = Tracer(collector_of(collector, "authorization=key", "memory", "1", 3), SystemClock(), lambda _: None)
-    tracer.end(tracer.begin({}), "GET", "/search", 500, "r", [])
+def test_a_collector_gets_the_spans_with_its_headers(collector: str) -> None:
+    tracer = Tracer(
+        parse_collector_config(collector, "authorization=key", "memory", "1", 3), SystemClock(), lambda _: None
+    )
+    tracer.end_request(tracer.start_request({}), "GET", "/search", 500, "r", [])
     tracer.close()
 
-    [(path, key, request)] = _Taking.taken
+    [(path, key, request)] = _CollectorHandler.received
     [resource] = request.resource_spans
     [span] = resource.scope_spans[0].spans
     assert (path, key, span.name) == ("/v1/traces", "key", "GET /search")
@@ -223,7 +235,7 @@ def test_a_collector_gets_them_with_its_headers(collector: str) -> None:
     assert "error.type" in str(span)
 
 
-def test_what_a_collector_does_not_take_is_counted_and_delays_nobody() -> None:
+def test_spans_that_a_collector_rejects_are_counted_and_delay_nothing() -> None:
     class Refusing(InMemorySpanExporter):
         def export(self, spans: Sequence[Any]) -> SpanExportResult:
             return SpanExportResult.FAILURE
@@ -231,7 +243,7 @@ def test_what_a_collector_does_not_take_is_counted_and_delays_nobody() -> None:
     dropped: list[int] = []
     tracer = Tracer(TO, SystemClock(), dropped.append, Refusing())
     for _ in range(QUEUE_SPANS // 8):
-        tracer.end(tracer.begin({}), "GET", "/search", 200, "r", [])
+        tracer.end_request(tracer.start_request({}), "GET", "/search", 200, "r", [])
     tracer.close()
 
     assert sum(dropped) == QUEUE_SPANS // 8

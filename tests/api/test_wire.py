@@ -6,7 +6,7 @@ import pytest
 
 from engram.api.server import HttpServer
 from tests.api.node import Node
-from tests.api.wire import exchange, read_answer, request
+from tests.api.wire import exchange, read_response, request
 
 MESSAGE = b'{"role":"user","content":"hello"}'
 
@@ -42,52 +42,54 @@ UNREADABLE = [
 
 
 async def test_a_token_may_name_two_hundred_groups(server: HttpServer) -> None:
-    answer = await exchange(server, b"GET /health HTTP/1.1\r\nHost: x\r\nAuthorization: " + b"a" * 16_000 + b"\r\n\r\n")
+    response = await exchange(
+        server, b"GET /health HTTP/1.1\r\nHost: x\r\nAuthorization: " + b"a" * 16_000 + b"\r\n\r\n"
+    )
 
-    assert answer.status == 200
+    assert response.status == 200
 
 
 @pytest.mark.parametrize(("data", "status", "code"), UNREADABLE)
-async def test_what_is_no_request_gets_a_problem_and_stores_nothing(
+async def test_a_malformed_request_gets_a_problem_and_stores_nothing(
     server: HttpServer, node: Node, data: bytes, status: int, code: str
 ) -> None:
-    answer = await exchange(server, data)
+    response = await exchange(server, data)
 
-    assert (answer.status, answer.json()["code"]) == (status, code)
-    assert answer.headers["content-type"] == "application/problem+json"
-    assert answer.headers["x-request-id"] == answer.json()["request_id"]
-    assert "aiohttp" not in repr(answer)
+    assert (response.status, response.json()["code"]) == (status, code)
+    assert response.headers["content-type"] == "application/problem+json"
+    assert response.headers["x-request-id"] == response.json()["request_id"]
+    assert "aiohttp" not in repr(response)
     assert node.entries == []
 
 
 async def test_a_body_that_does_not_arrive_in_time_is_408(hasty: None, server: HttpServer, node: Node) -> None:
-    answer = await exchange(server, head(1000) + b'{"role":')
+    response = await exchange(server, head(1000) + b'{"role":')
 
-    assert (answer.status, answer.json()["code"]) == (408, "request_timeout")
-    assert answer.headers["connection"] == "close"
+    assert (response.status, response.json()["code"]) == (408, "request_timeout")
+    assert response.headers["connection"] == "close"
     assert node.entries == []
 
 
 async def test_a_body_cut_off_by_a_half_close_is_400(server: HttpServer, node: Node) -> None:
-    answer = await exchange(server, head(1000) + MESSAGE, half_close=True)
+    response = await exchange(server, head(1000) + MESSAGE, half_close=True)
 
-    assert (answer.status, answer.json()["code"]) == (400, "malformed_request")
+    assert (response.status, response.json()["code"]) == (400, "malformed_request")
     assert node.entries == []
 
 
 async def test_a_chunked_body_cut_off_by_a_half_close_is_400(server: HttpServer, node: Node) -> None:
     cut = head(None, "Transfer-Encoding: chunked\r\n") + b"21\r\n" + MESSAGE + b"\r\n"
 
-    answer = await exchange(server, cut, half_close=True)
+    response = await exchange(server, cut, half_close=True)
 
-    assert (answer.status, answer.json()["code"]) == (400, "malformed_request")
+    assert (response.status, response.json()["code"]) == (400, "malformed_request")
     assert node.entries == []
 
 
 async def test_a_complete_request_is_answered_after_a_half_close(server: HttpServer, node: Node) -> None:
-    answer = await exchange(server, head(len(MESSAGE)) + MESSAGE, half_close=True)
+    response = await exchange(server, head(len(MESSAGE)) + MESSAGE, half_close=True)
 
-    assert answer.status == 204
+    assert response.status == 204
     assert len(node.entries) == 1
 
 
@@ -97,10 +99,10 @@ async def test_all_pipelined_requests_are_answered_after_a_half_close(server: Ht
     writer.write(request("GET", "/health") + whole + whole[:-1])
     writer.write_eof()
 
-    answers = [await read_answer(reader) for _ in range(3)]
+    responses = [await read_response(reader) for _ in range(3)]
 
-    assert [answer.status for answer in answers] == [200, 204, 400]
-    assert [answer.headers.get("connection") for answer in answers] == [None, None, "close"]
+    assert [response.status for response in responses] == [200, 204, 400]
+    assert [response.headers.get("connection") for response in responses] == [None, None, "close"]
     assert await reader.read() == b""
     assert len(node.entries) == 1
     writer.close()
@@ -120,39 +122,39 @@ async def test_a_connection_reset_in_the_middle_of_a_body_stores_nothing(server:
 async def test_a_body_that_announces_too_much_is_413_before_it_is_sent(
     server: HttpServer, node: Node, size: int
 ) -> None:
-    answer = await exchange(server, head(size))
+    response = await exchange(server, head(size))
 
-    assert (answer.status, answer.json()["code"]) == (413, "too_large")
-    assert answer.json()["detail"] == f"the body has {size} bytes; the limit is 8388608 bytes"
+    assert (response.status, response.json()["code"]) == (413, "too_large")
+    assert response.json()["detail"] == f"the body has {size} bytes; the limit is 8388608 bytes"
     assert node.entries == []
 
 
 async def test_a_chunked_body_that_grows_too_large_is_413(server: HttpServer, node: Node) -> None:
     chunk = b"10000\r\n" + b" " * 0x10000 + b"\r\n"
 
-    answer = await exchange(server, head(None, "Transfer-Encoding: chunked\r\n") + chunk * 129)
+    response = await exchange(server, head(None, "Transfer-Encoding: chunked\r\n") + chunk * 129)
 
-    assert (answer.status, answer.json()["code"]) == (413, "too_large")
+    assert (response.status, response.json()["code"]) == (413, "too_large")
     assert node.entries == []
 
 
-async def test_a_chunked_body_is_as_good_as_any(server: HttpServer, node: Node) -> None:
+async def test_a_chunked_body_is_accepted(server: HttpServer, node: Node) -> None:
     chunked = b"".join(b"1\r\n%c\r\n" % byte for byte in MESSAGE) + b"0\r\n\r\n"
 
-    answer = await exchange(server, head(None, "Transfer-Encoding: chunked\r\n") + chunked)
+    response = await exchange(server, head(None, "Transfer-Encoding: chunked\r\n") + chunked)
 
-    assert answer.status == 204
+    assert response.status == 204
     assert len(node.entries) == 1
 
 
-async def test_a_client_that_waits_to_continue_is_told_to(server: HttpServer) -> None:
+async def test_expect_continue_gets_100_continue(server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(head(len(MESSAGE), "Expect: 100-continue\r\n"))
 
     assert await reader.readuntil(b"\r\n\r\n") == b"HTTP/1.1 100 Continue\r\n\r\n"
 
     writer.write(MESSAGE)
-    assert (await read_answer(reader)).status == 204
+    assert (await read_response(reader)).status == 204
     writer.close()
 
 
@@ -166,27 +168,27 @@ async def test_a_client_of_http_1_0_gets_no_interim_answer(server: HttpServer) -
     writer.close()
 
 
-async def test_a_connection_goes_on_when_what_was_asked_to_continue_came_and_was_wrong(server: HttpServer) -> None:
+async def test_a_connection_is_reusable_after_an_invalid_expect_continue_body(server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(head(2, "Expect: 100-continue\r\n"))
     await reader.readuntil(b"\r\n\r\n")
     writer.write(b"[]" + request("GET", "/health"))
 
-    assert [(await read_answer(reader)).status for _ in range(2)] == [400, 200]
+    assert [(await read_response(reader)).status for _ in range(2)] == [400, 200]
     writer.close()
 
 
 async def test_a_client_that_announces_too_much_is_not_told_to_continue(server: HttpServer) -> None:
-    answer = await exchange(server, head(30_000_000, "Expect: 100-continue\r\n"))
+    response = await exchange(server, head(30_000_000, "Expect: 100-continue\r\n"))
 
-    assert answer.status == 413
+    assert response.status == 413
 
 
 async def test_pipelined_requests_are_answered_in_order(server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request("GET", "/health") + request("GET", "/nowhere") + request("GET", "/ready"))
 
-    assert [(await read_answer(reader)).status for _ in range(3)] == [200, 404, 200]
+    assert [(await read_response(reader)).status for _ in range(3)] == [200, 404, 200]
     writer.close()
 
 
@@ -197,8 +199,8 @@ async def test_a_full_url_as_the_target_is_its_path(server: HttpServer) -> None:
 async def test_a_connection_goes_on_after_a_refusal(server: HttpServer) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request("POST", "/sessions/s1/messages", b"[]"))
-    assert (await read_answer(reader)).status == 400
+    assert (await read_response(reader)).status == 400
 
     writer.write(request("GET", "/health"))
-    assert (await read_answer(reader)).status == 200
+    assert (await read_response(reader)).status == 200
     writer.close()

@@ -14,7 +14,7 @@ def encode_segment(text: str) -> str:
     return quote(text, safe="-._~!$&'()*+,;=:@")
 
 
-class Answer(NamedTuple):
+class RawResponse(NamedTuple):
     """What came back."""
 
     status: int
@@ -25,7 +25,7 @@ class Answer(NamedTuple):
         return msgspec.json.decode(self.body)
 
 
-async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False) -> Answer:
+async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False) -> RawResponse:
     """Send `data` and return the first answer."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     try:
@@ -33,20 +33,20 @@ async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False)
         if half_close:
             writer.write_eof()
         async with asyncio.timeout(5):
-            return await read_answer(reader)
+            return await read_response(reader)
     finally:
         writer.close()
 
 
-async def read_answer(reader: asyncio.StreamReader) -> Answer:
+async def read_response(reader: asyncio.StreamReader) -> RawResponse:
     """Return the next answer, interim ones skipped."""
     head = await reader.readuntil(b"\r\n\r\n")
     status_line, *lines = head.decode("latin-1").split("\r\n")[:-2]
     status = int(status_line.split()[1])
     if status < 200:
-        return await read_answer(reader)
+        return await read_response(reader)
     headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
-    return Answer(status, headers, await reader.readexactly(int(headers.get("content-length", 0))))
+    return RawResponse(status, headers, await reader.readexactly(int(headers.get("content-length", 0))))
 
 
 def request(method: str, target: str, body: bytes = b"", *, headers: str = "") -> bytes:

@@ -14,7 +14,7 @@ FILLER = (
 )
 
 
-def write(path: Path, data: Json) -> Path:
+def write_json(path: Path, data: Json) -> Path:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(json.dumps(data))
     return path
@@ -26,8 +26,8 @@ def longmemeval(questions: int = 2) -> list[Json]:
 
 
 def _longmemeval(number: int, *, is_abstention: bool) -> Json:
-    said = [[_user(text), _assistant("I see.")] for text in FILLER]
-    said[2] = [{**_user(f"My violin teacher number {number} is called Ottoline."), "has_answer": True}, _user(" ")]
+    sessions = [[_user(text), _assistant("I see.")] for text in FILLER]
+    sessions[2] = [{**_user(f"My violin teacher number {number} is called Ottoline."), "has_answer": True}, _user(" ")]
     return {
         "question_id": f"q{number}{'_abs' * is_abstention}",
         "question_type": "single-session-user" if number % 2 else "multi-session",
@@ -35,8 +35,8 @@ def _longmemeval(number: int, *, is_abstention: bool) -> Json:
         "answer": "Ottoline",
         "question_date": "2023/06/06 (Tue) 08:19",
         "haystack_dates": [f"2023/05/0{day} (Mon) 10:00" for day in range(1, 5)],
-        "haystack_session_ids": [f"s{number}-{place}" for place in range(1, 5)],
-        "haystack_sessions": said,
+        "haystack_session_ids": [f"s{number}-{position}" for position in range(1, 5)],
+        "haystack_sessions": sessions,
         "answer_session_ids": [f"s{number}-3"],
     }
 
@@ -93,8 +93,8 @@ def beam_probing() -> Json:
 def beam_folder(folder: Path, tier: str = "100K", chats: tuple[str, ...] = ("1",)) -> Path:
     """Write chats as BEAM's repository has them, and return the folder above them."""
     for chat in chats:
-        write(folder / "chats" / tier / chat / "chat.json", beam_chat())
-        write(folder / "chats" / tier / chat / "probing_questions" / "probing_questions.json", beam_probing())
+        write_json(folder / "chats" / tier / chat / "chat.json", beam_chat())
+        write_json(folder / "chats" / tier / chat / "probing_questions" / "probing_questions.json", beam_probing())
     return folder
 
 

@@ -7,30 +7,30 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from benchmarks.cluster.engram_cluster import Engram
-from benchmarks.cluster.etcd import Etcd
+from benchmarks.cluster.engram_cluster import EngramSystem
+from benchmarks.cluster.etcd import EtcdSystem
 from benchmarks.cluster.workload import (
     CASES,
     LeaderMovedError,
-    Pair,
-    Texts,
-    WrongAnswerError,
+    UnexpectedResponseError,
+    WorkloadMessages,
+    WriteReadClient,
     measure_idle,
     resident_mb,
-    write_for,
+    time_writes,
 )
 from benchmarks.measurement.http_connection import build_request
 
 STORED = b"HTTP/1.1 204 No Content\r\nEngram-Index: 7\r\n\r\n"
-FOUND = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
+OK_RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 MISSING = b"HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\n{}"
 MOVED = b"HTTP/1.1 307 Temporary Redirect\r\nContent-Length: 2\r\n\r\n{}"
 
 
-class Node:
+class FakeNode:
     """Answers writes with one thing and reads with another, and keeps what it was asked."""
 
-    def __init__(self, to_write: bytes = STORED, to_read: bytes = FOUND) -> None:
+    def __init__(self, to_write: bytes = STORED, to_read: bytes = OK_RESPONSE) -> None:
         self.heads: list[bytes] = []
         self.to_read = to_read
         self._to_write = to_write
@@ -60,38 +60,38 @@ def raised(errors: BaseExceptionGroup[Exception]) -> Sequence[type[BaseException
 
 
 def test_every_system_gets_as_many_requests_of_every_case() -> None:
-    texts = Texts(1, seconds=0.05)
+    texts = WorkloadMessages(1, seconds=0.05)
 
     for case in CASES:
-        ours, theirs = texts.requests(case, Engram()), texts.requests(case, Etcd())
+        ours, theirs = texts.build_requests(case, EngramSystem()), texts.build_requests(case, EtcdSystem())
         assert len(ours) == case.connections
         assert [len(own) for own in ours] == [len(other) for other in theirs]
         assert all(ours)
 
 
-async def test_each_answer_is_a_latency() -> None:
-    node = Node()
+async def test_each_response_adds_one_latency() -> None:
+    node = FakeNode()
 
     async with node.listening() as port:
-        timing = await write_for(port, [[build_request("POST", "/", {})]] * 3, seconds=0.02)
+        timing = await time_writes(port, [[build_request("POST", "/", {})]] * 3, seconds=0.02)
 
     assert len(timing.latencies_s) == len(node.heads) >= 3
     assert timing.run_s >= 0.02
 
 
-@pytest.mark.parametrize(("answer", "error"), [(MOVED, LeaderMovedError), (MISSING, WrongAnswerError)])
-async def test_a_write_that_was_not_stored_is_not_measured(answer: bytes, error: type[Exception]) -> None:
-    async with Node(to_write=answer).listening() as port:
+@pytest.mark.parametrize(("response", "error"), [(MOVED, LeaderMovedError), (MISSING, UnexpectedResponseError)])
+async def test_a_write_that_was_not_stored_is_not_measured(response: bytes, error: type[Exception]) -> None:
+    async with FakeNode(to_write=response).listening() as port:
         with pytest.raises(BaseExceptionGroup) as caught:
-            await write_for(port, [[build_request("POST", "/", {})]], seconds=0.02)
+            await time_writes(port, [[build_request("POST", "/", {})]], seconds=0.02)
 
     assert raised(caught.value) == [error]
 
 
 async def test_a_read_by_index_names_the_index_of_its_write() -> None:
-    node = Node()
+    node = FakeNode()
 
-    async with node.listening() as port, Pair.connected(port, port, Engram(), iter(turns(9))) as pair:
+    async with node.listening() as port, WriteReadClient.connected(port, port, EngramSystem(), iter(turns(9))) as pair:
         timing = await pair.time_after_writes(2)
 
     reads = [head for head in node.heads if head.startswith(b"GET")]
@@ -100,24 +100,24 @@ async def test_a_read_by_index_names_the_index_of_its_write() -> None:
 
 
 async def test_plain_reads_that_find_nothing_are_counted() -> None:
-    node = Node()
+    node = FakeNode()
 
-    async with node.listening() as port, Pair.connected(port, port, Engram(), iter(turns(9))) as pair:
-        assert await pair.count_missed(2) == 0
+    async with node.listening() as port, WriteReadClient.connected(port, port, EngramSystem(), iter(turns(9))) as pair:
+        assert await pair.count_stale_reads(2) == 0
         node.to_read = MISSING
-        assert await pair.count_missed(3) == 3
+        assert await pair.count_stale_reads(3) == 3
 
 
 async def test_a_read_that_must_not_miss_is_an_error_if_it_does() -> None:
-    node = Node()
+    node = FakeNode()
 
-    async with node.listening() as port, Pair.connected(port, port, Engram(), iter(turns(9))) as pair:
+    async with node.listening() as port, WriteReadClient.connected(port, port, EngramSystem(), iter(turns(9))) as pair:
         node.to_read = MISSING
-        with pytest.raises(WrongAnswerError, match="missed"):
+        with pytest.raises(UnexpectedResponseError, match="missed"):
             await pair.time_linearizable(1)
 
 
-async def test_a_process_that_works_is_not_idle() -> None:
+async def test_idle_measurement_detects_a_busy_process() -> None:
     async def work() -> None:
         while True:
             sum(range(10_000))

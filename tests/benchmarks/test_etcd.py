@@ -4,8 +4,8 @@ import base64
 
 import msgspec
 
-from benchmarks.cluster.etcd import Etcd
-from benchmarks.measurement.http_connection import Answer
+from benchmarks.cluster.etcd import EtcdSystem
+from benchmarks.measurement.http_connection import HttpResponse
 
 TURN = {"role": "user", "content": "héllo"}
 
@@ -20,18 +20,20 @@ def text(data: bytes) -> str:
 
 
 def test_a_value_is_the_body_that_engram_gets() -> None:
-    put = body(Etcd().write("s", 7, TURN))
+    put = body(EtcdSystem().build_write_request("s", 7, TURN))
 
     assert put == {"key": text(b"s/00000007"), "value": text(msgspec.json.encode(TURN))}
 
 
 def test_a_batch_is_one_transaction_of_puts() -> None:
-    single = [body(Etcd().write("s", number, TURN)) for number in (7, 8)]
+    single = [body(EtcdSystem().build_write_request("s", number, TURN)) for number in (7, 8)]
 
-    assert body(Etcd().write_batch("s", 7, [TURN, TURN])) == {"success": [{"requestPut": put} for put in single]}
+    assert body(EtcdSystem().build_batch_request("s", 7, [TURN, TURN])) == {
+        "success": [{"requestPut": put} for put in single]
+    }
 
 
-def test_a_read_without_a_key_found_is_a_miss() -> None:
-    found, empty = (Answer(200, b"", content) for content in (b'{"header":{},"kvs":[{}]}', b'{"header":{}}'))
+def test_response_without_keys_counts_as_missing() -> None:
+    with_key, empty = (HttpResponse(200, b"", content) for content in (b'{"header":{},"kvs":[{}]}', b'{"header":{}}'))
 
-    assert (Etcd().is_missing(found), Etcd().is_missing(empty)) == (False, True)
+    assert (EtcdSystem().is_missing(with_key), EtcdSystem().is_missing(empty)) == (False, True)

@@ -12,12 +12,12 @@ from tests.server_process import PROJECT
 pytestmark = pytest.mark.thorough
 
 
-def test_what_needs_redis_is_skipped_loudly(tmp_path: Path) -> None:
+def test_benchmarks_that_need_redis_report_the_skip(tmp_path: Path) -> None:
     """The rest is measured all the same."""
     assert "SKIP: there is no redis-server here" in _run("bench_redis", path=tmp_path)
-    told = _run("bench_rebuild", "--only", "redis", path=tmp_path)
-    assert "SKIP: rebuild redis" in told
-    assert "rebuild projections" in told
+    output = _run("bench_rebuild", "--only", "redis", path=tmp_path)
+    assert "SKIP: rebuild redis" in output
+    assert "rebuild projections" in output
 
 
 def _run(name: str, *arguments: str, path: Path) -> str:

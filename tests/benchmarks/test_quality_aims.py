@@ -2,18 +2,25 @@
 
 import pytest
 
-from benchmarks.quality.aims import CONTEXT, NARROW, WIDE, judge, judge_speed, name_of
-from benchmarks.quality.contexts import Survival
-from benchmarks.quality.metrics import Metrics, Spread, spread
-from benchmarks.quality.report import Server, summarize
-from benchmarks.quality.results import Evidence, Packed, Retrieved, marks
+from benchmarks.quality.aims import (
+    CONTEXT,
+    SCOPE_SEARCH,
+    SESSION_SEARCH,
+    check_speed_targets,
+    check_targets,
+    format_run_name,
+)
+from benchmarks.quality.contexts import EvidenceCoverage
+from benchmarks.quality.metrics import Percentiles, RetrievalMetrics, compute_percentiles
+from benchmarks.quality.report import ServerInfo, aggregate_metrics
+from benchmarks.quality.results import ContextResult, Evidence, RetrievalResult, score_ranking
 
 
-def retrieved(*, rank: int = 1, ingest_s: float = 1.0, context_ms: float = 5.0) -> Retrieved:
+def make_retrieval_result(*, rank: int = 1, ingest_s: float = 1.0, context_ms: float = 5.0) -> RetrievalResult:
     """Return a question whose only answer stands at a rank."""
-    ranked = [f"t{place}" for place in range(1, 11) if place != rank]
+    ranked = [f"t{position}" for position in range(1, 11) if position != rank]
     ranked.insert(rank - 1, "right")
-    return Retrieved(
+    return RetrievalResult(
         question_id="q",
         question_type="kind",
         question="",
@@ -25,29 +32,33 @@ def retrieved(*, rank: int = 1, ingest_s: float = 1.0, context_ms: float = 5.0) 
         ranked_session_ids=ranked,
         ranked_turn_ids=ranked,
         ranked_items=[],
-        metrics=marks(ranked, ranked, (frozenset({"right"}), frozenset({"right"}))),
+        metrics=score_ranking(ranked, ranked, (frozenset({"right"}), frozenset({"right"}))),
         search_ms=1.0,
         first_search_ms=1.0,
         ingest_s=ingest_s,
         messages=1,
         evidence=Evidence(turn_ids=["right"], found_ids=["right"]),
         contexts=[
-            Packed(max_tokens=2_000, tokens=9, context_ms=context_ms, shown_turn_ids=["right"], whole_turn_ids=[])
+            ContextResult(
+                max_tokens=2_000, tokens=9, context_ms=context_ms, shown_turn_ids=["right"], whole_turn_ids=[]
+            )
         ],
         baselines={},
     )
 
 
-def metrics(dataset: str, *rows: Retrieved, embedder: str = "wordllama", rss_mb: float | None = None) -> Metrics:
-    return summarize(dataset, "file", rows, {}, Server(embedder, rss_mb))
+def metrics(
+    dataset: str, *rows: RetrievalResult, embedder: str = "wordllama", rss_mb: float | None = None
+) -> RetrievalMetrics:
+    return aggregate_metrics(dataset, "file", rows, {}, ServerInfo(embedder, rss_mb))
 
 
-def verdicts(run: Metrics) -> dict[str, bool]:
+def verdicts(run: RetrievalMetrics) -> dict[str, bool]:
     return {one.aim: one.is_met for one in run.aims}
 
 
 def test_a_run_that_reaches_everything_meets_every_aim() -> None:
-    run = metrics("LongMemEval", retrieved(), rss_mb=500.0)
+    run = metrics("LongMemEval", make_retrieval_result(), rss_mb=500.0)
 
     assert verdicts(run) == {
         "session recall_any@5 >= 0.96": True,
@@ -61,7 +72,7 @@ def test_a_run_that_reaches_everything_meets_every_aim() -> None:
 
 
 def test_a_run_that_reaches_nothing_misses_every_aim() -> None:
-    row = retrieved(rank=11, ingest_s=2.0, context_ms=6.1)
+    row = make_retrieval_result(rank=11, ingest_s=2.0, context_ms=6.1)
     row.contexts[0].shown_turn_ids = []
 
     run = metrics("LongMemEval", row, rss_mb=500.1)
@@ -71,14 +82,19 @@ def test_a_run_that_reaches_nothing_misses_every_aim() -> None:
 
 
 def test_with_minilm_locomo_has_an_aim_of_its_own() -> None:
-    rows = [retrieved(), retrieved(rank=11), retrieved(), retrieved(rank=3)]  # (1 + 0 + 1 + .5) / 4 = .625
+    rows = [
+        make_retrieval_result(),
+        make_retrieval_result(rank=11),
+        make_retrieval_result(),
+        make_retrieval_result(rank=3),
+    ]  # (1 + 0 + 1 + .5) / 4 = .625
     builtin = verdicts(metrics("LoCoMo", *rows))
     minilm = verdicts(metrics("LoCoMo", *rows, embedder="all-MiniLM-L6-v2-int8"))
 
     assert builtin["turn ndcg@10 >= 0.69"] is False
     assert minilm["turn ndcg@10 >= 0.68"] is False
     assert "turn ndcg@10 >= 0.69" not in minilm
-    assert metrics("LoCoMo", retrieved(), embedder="all-MiniLM-L6-v2-int8").aims[0].is_met
+    assert metrics("LoCoMo", make_retrieval_result(), embedder="all-MiniLM-L6-v2-int8").aims[0].is_met
 
 
 @pytest.mark.parametrize(
@@ -92,21 +108,21 @@ def test_with_minilm_locomo_has_an_aim_of_its_own() -> None:
 def test_longer_chats_and_the_reranker_have_aims_of_their_own(
     file: str, settings: dict[str, str], name: str, aim: str
 ) -> None:
-    run = summarize("BEAM", file, [retrieved()], settings, Server("wordllama", None))
+    run = aggregate_metrics("BEAM", file, [make_retrieval_result()], settings, ServerInfo("wordllama", None))
 
-    assert name_of(run) == name
+    assert format_run_name(run) == name
     assert f"turn ndcg@10 >= {aim}" in verdicts(run)
 
 
-def test_what_nothing_was_found_of_and_what_was_not_asked_for_is_not_judged() -> None:
-    row = retrieved()
+def test_targets_without_a_measurement_are_not_checked() -> None:
+    row = make_retrieval_result()
     row.contexts = []
 
     run = metrics("BEAM", row)
 
     assert [aim for aim in verdicts(run) if "context" in aim or "memory" in aim] == []
     run.contexts = [
-        Survival(
+        EvidenceCoverage(
             max_tokens=2_000,
             questions=1,
             evidence=1,
@@ -119,15 +135,16 @@ def test_what_nothing_was_found_of_and_what_was_not_asked_for_is_not_judged() ->
             p99_ms=1.0,
         )
     ]
-    assert judge(run) == run.aims
+    assert check_targets(run) == run.aims
 
 
 @pytest.mark.parametrize(("times", "is_met"), [((4.0, 12.0, 6.0), True), ((4.1, 12.1, 6.1), False)])
 def test_times_are_judged_by_their_medians(times: tuple[float, float, float], *, is_met: bool) -> None:
-    took: dict[str, Spread] = {
-        name: spread([1.0, time, 1_000.0]) for name, time in zip((NARROW, WIDE, CONTEXT), times, strict=True)
+    took: dict[str, Percentiles] = {
+        name: compute_percentiles([1.0, time, 1_000.0])
+        for name, time in zip((SESSION_SEARCH, SCOPE_SEARCH, CONTEXT), times, strict=True)
     }
 
-    judged = judge_speed({**took, "search, the first in a session": spread([99.0])}, None)
+    judged = check_speed_targets({**took, "search, the first in a session": compute_percentiles([99.0])}, None)
 
     assert [(one.measured, one.is_met) for one in judged] == [(time, is_met) for time in times]

@@ -5,35 +5,35 @@ from dataclasses import dataclass
 import pytest
 
 from benchmarks.quality.client import Context
-from benchmarks.quality.contexts import ask, evidence, survivals
-from benchmarks.quality.data import Asked, Turn
-from benchmarks.quality.results import Evidence, Packed
+from benchmarks.quality.contexts import coverage_by_budget, measure_context, select_evidence
+from benchmarks.quality.data import BenchmarkQuestion, Turn
+from benchmarks.quality.results import ContextResult, Evidence
 
 TURNS = [Turn(f"t{place}", "user", f"text {place}", None, f"s{place // 2}") for place in range(6)]
 
 
-def asked(*, turns: set[str] | None = None, sessions: set[str] | None = None) -> Asked:
-    return Asked("q", "kind", "What?", "", None, frozenset(turns or ()), frozenset(sessions or ()))
+def make_question(*, turns: set[str] | None = None, sessions: set[str] | None = None) -> BenchmarkQuestion:
+    return BenchmarkQuestion("q", "kind", "What?", "", None, frozenset(turns or ()), frozenset(sessions or ()))
 
 
 @dataclass
-class Gives:
+class FixedContextSource:
     """A memory that has one context."""
 
-    given: Context
+    fixed_context: Context
 
     def context(self, session_id: str, query: str, max_tokens: int, now: str | None) -> Context:
-        return self.given
+        return self.fixed_context
 
 
-def packed(
-    *, tokens: int = 2_000, shown: list[str], whole: list[str] | None = None, ms: float = 1.0, memories: int = 0
-) -> Packed:
-    return Packed(
+def make_context_result(
+    *, tokens: int = 2_000, included: list[str], whole: list[str] | None = None, ms: float = 1.0, memories: int = 0
+) -> ContextResult:
+    return ContextResult(
         max_tokens=tokens,
         tokens=9,
         context_ms=ms,
-        shown_turn_ids=shown,
+        shown_turn_ids=included,
         whole_turn_ids=whole or [],
         memories_tokens=memories,
     )
@@ -42,61 +42,70 @@ def packed(
 def test_evidence_is_found_when_it_is_among_the_first_ten_hits() -> None:
     hits = [[0], *[[]] * 8, [3], [5]]
 
-    found = evidence(asked(turns={"t0", "t3", "t5"}), TURNS, hits)
+    result = select_evidence(make_question(turns={"t0", "t3", "t5"}), TURNS, hits)
 
-    assert (found.turn_ids, found.found_ids) == (["t0", "t3", "t5"], ["t0", "t3"])
+    assert (result.turn_ids, result.found_ids) == (["t0", "t3", "t5"], ["t0", "t3"])
 
 
 def test_where_only_sessions_are_named_evidence_is_the_best_hit_in_each() -> None:
     hits = [[4], [1], [0], [5]]
 
-    found = evidence(asked(sessions={"s0", "s1", "s2"}), TURNS, hits)
+    result = select_evidence(make_question(sessions={"s0", "s1", "s2"}), TURNS, hits)
 
-    assert (found.turn_ids, found.found_ids) == (["t1", "t4"], ["t1", "t4"])
+    assert (result.turn_ids, result.found_ids) == (["t1", "t4"], ["t1", "t4"])
 
 
 def test_a_question_without_an_answer_has_no_evidence() -> None:
-    found = evidence(asked(turns={"t0"})._replace(is_abstention=True), TURNS, [[0]])
+    result = select_evidence(make_question(turns={"t0"})._replace(is_abstention=True), TURNS, [[0]])
 
-    assert (found.turn_ids, found.found_ids) == ([], [])
+    assert (result.turn_ids, result.found_ids) == ([], [])
 
 
 @pytest.mark.parametrize(
-    ("ids", "shown"),
+    ("ids", "included"),
     [(frozenset({"m1-2"}), ["t1"]), (frozenset({"m2-1", "m9"}), ["t2"]), (frozenset[str](), []), (None, ["t1", "t2"])],
     ids=["one part", "other", "none", "no ids"],
 )
 def test_a_turn_is_shown_by_the_ids_of_its_messages_or_by_their_texts(
-    ids: frozenset[str] | None, shown: list[str]
+    ids: frozenset[str] | None, included: list[str]
 ) -> None:
-    memory = Gives(Context("- user: first\n- user: all of it", ids, 7))
+    memory = FixedContextSource(Context("- user: first\n- user: all of it", ids, 7))
     parts = {"t1": {"m1-1": "first", "m1-2": "second"}, "t2": {"m2-1": "all of it"}, "t3": {"m3-1": "else"}}
 
-    found = ask(memory, "s", "What?", None, 2_000, parts)
+    result = measure_context(memory, "s", "What?", None, 2_000, parts)
 
-    assert (found.max_tokens, found.tokens, found.shown_turn_ids, found.whole_turn_ids) == (2_000, 7, shown, ["t2"])
+    assert (result.max_tokens, result.tokens, result.shown_turn_ids, result.whole_turn_ids) == (
+        2_000,
+        7,
+        included,
+        ["t2"],
+    )
 
 
 def test_a_text_of_several_lines_is_whole_where_its_lines_are_indented() -> None:
-    memory = Gives(Context("- user: a list:\n    1. tea\n    2. rum", frozenset({"m1"}), 9))
+    memory = FixedContextSource(Context("- user: a list:\n    1. tea\n    2. rum", frozenset({"m1"}), 9))
 
-    found = ask(memory, "s", "What?", None, 2_000, {"t1": {"m1": "a list:\n1. tea\n2. rum"}})
+    result = measure_context(memory, "s", "What?", None, 2_000, {"t1": {"m1": "a list:\n1. tea\n2. rum"}})
 
-    assert found.whole_turn_ids == ["t1"]
+    assert result.whole_turn_ids == ["t1"]
 
 
 def test_shares_are_of_the_turns_of_all_questions_by_budget() -> None:
     two = Evidence(turn_ids=["a", "b"], found_ids=["a"])
     one = Evidence(turn_ids=["c", "d"], found_ids=["c", "d"])
     nothing = Evidence(turn_ids=[], found_ids=[])
-    small = [packed(tokens=1_000, shown=["b"]), packed(tokens=1_000, shown=[], ms=5.0), packed(tokens=1_000, shown=[])]
+    small = [
+        make_context_result(tokens=1_000, included=["b"]),
+        make_context_result(tokens=1_000, included=[], ms=5.0),
+        make_context_result(tokens=1_000, included=[]),
+    ]
     large = [
-        packed(shown=["a", "b"], whole=["a"]),
-        packed(shown=["d"], whole=["d"]),
-        packed(shown=[], ms=8.0, memories=70),
+        make_context_result(included=["a", "b"], whole=["a"]),
+        make_context_result(included=["d"], whole=["d"]),
+        make_context_result(included=[], ms=8.0, memories=70),
     ]
 
-    first, second = survivals(list(zip((two, one, nothing), zip(small, large, strict=True), strict=True)))
+    first, second = coverage_by_budget(list(zip((two, one, nothing), zip(small, large, strict=True), strict=True)))
 
     assert (first.max_tokens, first.shown, first.found_shown, first.p50_ms, first.p99_ms) == (
         1_000,

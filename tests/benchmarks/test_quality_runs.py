@@ -18,7 +18,7 @@ from benchmarks import beam_engram, locomo_engram, longmemeval_engram
 from benchmarks.quality import speed as quality_speed
 from benchmarks.quality import summary
 from tests.benchmarks import quality_sets
-from tests.benchmarks.quality_sets import write
+from tests.benchmarks.quality_sets import write_json
 from tests.fake_openai import FakeOpenAI
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
@@ -46,11 +46,11 @@ def rows_of(out: Path) -> list[Any]:
 
 
 def sessions(url: str) -> list[Any]:
-    with urllib.request.urlopen(f"{url}/sessions", timeout=60) as answer:
-        return list(json.load(answer)["sessions"])
+    with urllib.request.urlopen(f"{url}/sessions", timeout=60) as response:
+        return list(json.load(response)["sessions"])
 
 
-def forget(url: str, session_id: str) -> None:
+def delete_session(url: str, session_id: str) -> None:
     urllib.request.urlopen(urllib.request.Request(f"{url}/sessions/{session_id}", method="DELETE"), timeout=60).close()
 
 
@@ -60,17 +60,17 @@ def arguments(url: str, dataset: Path, out: Path, *others: str) -> list[str]:
 
 @pytest.mark.thorough
 def test_longmemeval_starts_a_node_and_writes_its_results(tmp_path: Path) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval())
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval())
     url = f"http://127.0.0.1:{find_free_port()}"
     out = tmp_path / "out"
 
     code = longmemeval_engram.main(arguments(url, dataset, out, "--start-engram", "--plot"))
 
     metrics = read(out / "retrieval_metrics.json")
-    found, without_answer = read(out / "retrieval_results.json")
+    row, without_answer = read(out / "retrieval_results.json")
     assert code == 0
-    assert found["ranked_session_ids"][0] == "s1-3"
-    assert found["metrics"]["turn_recall_all@5"] == found["baselines"]["plain BM25"]["metrics"]["turn_mrr"] == 1
+    assert row["ranked_session_ids"][0] == "s1-3"
+    assert row["metrics"]["turn_recall_all@5"] == row["baselines"]["plain BM25"]["metrics"]["turn_mrr"] == 1
     assert without_answer["metrics"] == {}
     assert {name: metrics[name] for name in ("questions_total", "questions_evaluated", "session_recall_any@5")} == {
         "questions_total": 2,
@@ -83,7 +83,7 @@ def test_longmemeval_starts_a_node_and_writes_its_results(tmp_path: Path) -> Non
 
 
 def test_a_marker_is_never_found(url: str, tmp_path: Path) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval(1))
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval(1))
     out = tmp_path / "out"
 
     longmemeval_engram.main(arguments(url, dataset, out, "--top-k", "200"))
@@ -97,21 +97,21 @@ def test_a_marker_is_never_found(url: str, tmp_path: Path) -> None:
 
 
 def test_locomo_and_beam_are_scored_by_turns_and_leave_no_session(url: str, tmp_path: Path) -> None:
-    locomo = write(tmp_path / "locomo.json", quality_sets.locomo())
+    locomo = write_json(tmp_path / "locomo.json", quality_sets.locomo())
     beam = quality_sets.beam_folder(tmp_path / "beam")
-    kept = tmp_path / "kept"
+    keep_folder = tmp_path / "kept"
 
     codes = [
         locomo_engram.main(arguments(url, locomo, tmp_path / "locomo")),
         beam_engram.main(arguments(url, beam, tmp_path / "out", "--max-message-chars", "20")),
-        summary.main([str(tmp_path / "locomo"), str(tmp_path / "out"), "--keep", str(kept), "--no-plot"]),
+        summary.main([str(tmp_path / "locomo"), str(tmp_path / "out"), "--keep", str(keep_folder), "--no-plot"]),
     ]
 
     assert codes == [0, 0, 0]
     assert read(tmp_path / "locomo" / "locomo_retrieval_metrics.json")["turn_recall_any@5"] == 1
     assert read(tmp_path / "out" / "beam_retrieval_metrics.json")["turn_recall_any@5"] == 1
     assert "## Evidence in contexts" in (tmp_path / "out" / "beam_retrieval_summary.md").read_text()
-    assert read(kept / "beam.json")["aims"][0]["is_met"]
+    assert read(keep_folder / "beam.json")["aims"][0]["is_met"]
     assert sessions(url) == []
 
 
@@ -120,7 +120,7 @@ def test_a_retrieval_run_looks_for_the_evidence_in_contexts_and_says_what_the_se
 ) -> None:
     data = quality_sets.longmemeval(2)
     data[0]["haystack_sessions"][3] *= 40  # the answer is not in the conversation any more: only among the memories
-    dataset = write(tmp_path / "lme.json", data)
+    dataset = write_json(tmp_path / "lme.json", data)
     out = tmp_path / "out"
 
     longmemeval_engram.main(arguments(url, dataset, out, "--context-tokens", "2000,20", "--max-tokens", "1"))
@@ -142,20 +142,20 @@ def test_a_retrieval_run_looks_for_the_evidence_in_contexts_and_says_what_the_se
     assert 0 < metrics["context_ms"]["p50"] <= metrics["context_ms"]["p99"]
 
 
-def test_speed_is_measured_over_what_all_data_says_and_shown_with_the_runs(
+def test_speed_run_uses_all_datasets_and_appears_in_the_summary(
     url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     files = [
-        write(tmp_path / "lme.json", quality_sets.longmemeval()),
-        write(tmp_path / "locomo.json", quality_sets.locomo()),
+        write_json(tmp_path / "lme.json", quality_sets.longmemeval()),
+        write_json(tmp_path / "locomo.json", quality_sets.locomo()),
         quality_sets.beam_folder(tmp_path / "beam"),
     ]
-    asked = [part for file in files for part in ("--data", str(file))]
+    argv = [part for file in files for part in ("--data", str(file))]
     out = tmp_path / "out"
     small = ("--messages", "1000", "--requests", "20")
 
     codes = [
-        quality_speed.main([*asked, "--output-dir", str(out), "--engram-url", url, *small]),
+        quality_speed.main([*argv, "--output-dir", str(out), "--engram-url", url, *small]),
         summary.main([str(out), "--keep", str(tmp_path / "kept"), "--no-plot"]),
     ]
 
@@ -171,7 +171,7 @@ def test_speed_is_measured_over_what_all_data_says_and_shown_with_the_runs(
 async def test_qa_asks_with_the_contexts_of_the_questions(url: str, tmp_path: Path) -> None:
     data = quality_sets.longmemeval(1)
     data[0]["haystack_sessions"][3] *= 40  # more than the conversation shows, and nearer to what was said last
-    dataset = write(tmp_path / "lme.json", data)
+    dataset = write_json(tmp_path / "lme.json", data)
     out = tmp_path / "out"
     async with FakeOpenAI() as llm:
         llm.refused_chats = 1
@@ -194,20 +194,20 @@ async def test_beams_evaluator_gets_its_own_files_with_the_answers(url: str, tmp
         code = await asyncio.to_thread(beam_engram.main, arguments(url, folder, out, *others))
 
     assert code == 0
-    assert [asked["llm_response"] for group in read(out / "2" / "engram_answers.json").values() for asked in group] == (
-        ["An answer."] * 3
-    )
+    assert [
+        question["llm_response"] for group in read(out / "2" / "engram_answers.json").values() for question in group
+    ] == (["An answer."] * 3)
     assert read(out / "1" / "probing_questions" / "probing_questions.json") == quality_sets.beam_probing()
     assert len((out / "beam_hypothesis.jsonl").read_text().splitlines()) == 6
 
 
 @pytest.mark.thorough
-def test_a_run_that_was_killed_goes_on_where_it_was(url: str, tmp_path: Path) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval(8))
+def test_killed_run_resumes_where_it_stopped(url: str, tmp_path: Path) -> None:
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval(8))
     out = tmp_path / "out"
-    asked = arguments(url, dataset, out, "--no-baselines")
+    argv = arguments(url, dataset, out, "--no-baselines")
     script = PROJECT / "benchmarks" / "longmemeval_engram.py"
-    slow = [sys.executable, str(script), *asked, "--sleep-between-messages", "0.03"]
+    slow = [sys.executable, str(script), *argv, "--sleep-between-messages", "0.03"]
     run = subprocess.Popen(slow, cwd=PROJECT, env={**os.environ, "PYTHONPATH": str(PROJECT)})
     while run.poll() is None and not rows_of(out):
         with suppress(subprocess.TimeoutExpired):
@@ -216,7 +216,7 @@ def test_a_run_that_was_killed_goes_on_where_it_was(url: str, tmp_path: Path) ->
     run.wait()
     before = rows_of(out)
 
-    code = longmemeval_engram.main([*asked, "--resume"])
+    code = longmemeval_engram.main([*argv, "--resume"])
 
     after = read(out / "retrieval_results.json")
     assert code == 0
@@ -226,37 +226,33 @@ def test_a_run_that_was_killed_goes_on_where_it_was(url: str, tmp_path: Path) ->
     assert sessions(url) == []
 
 
-def test_a_run_that_was_killed_before_it_forgot_its_last_conversation_forgets_it_when_it_goes_on(
-    url: str, tmp_path: Path
-) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval())
-    asked = arguments(url, dataset, tmp_path / "out", "--no-baselines")
-    longmemeval_engram.main([*asked, "--keep-sessions"])
+def test_resumed_run_deletes_the_leftover_session(url: str, tmp_path: Path) -> None:
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval())
+    argv = arguments(url, dataset, tmp_path / "out", "--no-baselines")
+    longmemeval_engram.main([*argv, "--keep-sessions"])
     left = sessions(url)
 
-    code = longmemeval_engram.main([*asked, "--resume"])
+    code = longmemeval_engram.main([*argv, "--resume"])
 
     assert code == 0
     assert len(left) == 2
     assert [session["session_id"].rpartition(":")[2] for session in sessions(url)] == ["q1"]
-    forget(url, sessions(url)[0]["session_id"])
+    delete_session(url, sessions(url)[0]["session_id"])
 
 
-def test_a_run_is_not_gone_on_with_by_other_options(
-    url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval())
-    asked = arguments(url, dataset, tmp_path / "out", "--no-baselines")
-    longmemeval_engram.main(asked)
+def test_resume_with_other_options_is_rejected(url: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval())
+    argv = arguments(url, dataset, tmp_path / "out", "--no-baselines")
+    longmemeval_engram.main(argv)
 
-    code = longmemeval_engram.main([*asked, "--resume", "--top-k", "7"])
+    code = longmemeval_engram.main([*argv, "--resume", "--top-k", "7"])
 
     assert code == 2
     assert "was made with top_k 10, this run has 7" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
-    ("main", "others", "told"),
+    ("main", "others", "expected_error"),
     [
         (longmemeval_engram.main, ["--dataset", "none.json"], "cannot read none.json: No such file"),
         (longmemeval_engram.main, ["--health-timeout-secs", "0"], "no healthy server at http://127.0.0.1:9"),
@@ -270,33 +266,33 @@ def test_a_run_is_not_gone_on_with_by_other_options(
     ],
     ids=["no file", "no server", "no key", "no program", "other data", "no folder", "no field", "no start", "no place"],
 )
-def test_what_is_wrong_is_said_in_a_line(
-    main: Main, others: list[str], told: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_bad_input_is_reported_in_one_line(
+    main: Main, others: list[str], expected_error: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    dataset = write(tmp_path / "lme.json", quality_sets.longmemeval())
+    dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval())
 
     code = main([*arguments("http://127.0.0.1:9", dataset, tmp_path / "out"), *others])
 
     assert code == 2
-    assert told in capsys.readouterr().err
+    assert expected_error in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
-    ("data", "told"),
+    ("data", "expected_error"),
     [
         ("none.json", "cannot read none.json: No such file"),
         ("lme.json", "the data has no message, or no question"),
     ],
 )
 def test_without_messages_or_questions_no_speed_is_measured(
-    data: str, told: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    data: str, expected_error: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
     empty = {**quality_sets.longmemeval()[0], "haystack_sessions": [[]] * 4}
-    write(tmp_path / "lme.json", [empty])
+    write_json(tmp_path / "lme.json", [empty])
 
     assert quality_speed.main(["--data", data, "--output-dir", "out"]) == 2
-    assert told in capsys.readouterr().err
+    assert expected_error in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -53,8 +53,8 @@ def check_openai(messages: Sequence[Message]) -> None:
     """Raise what Chat Completions says to messages that it refuses."""
     _check(bool(messages), "Invalid 'messages': empty array. Expected an array with minimum length 1.")
     waiting: set[str] = set()
-    for place, message in enumerate(messages):
-        where = f"messages[{place}]"
+    for position, message in enumerate(messages):
+        where = f"messages[{position}]"
         role = message.get("role")
         if role == "tool":
             call_id = message.get("tool_call_id")
@@ -93,8 +93,10 @@ def _check_openai_message(message: Message, where: str) -> None:
         )
     content = message.get("content")
     if content is None:
-        says = any(message.get(key) for key in ("tool_calls", "function_call", "refusal", "audio"))
-        _check(role == "assistant" and says, f"Invalid value for 'content': expected a string, got null. ({where})")
+        has_payload = any(message.get(key) for key in ("tool_calls", "function_call", "refusal", "audio"))
+        _check(
+            role == "assistant" and has_payload, f"Invalid value for 'content': expected a string, got null. ({where})"
+        )
     elif isinstance(content, str):
         may_be_empty = role in {"tool", "function"} or "tool_calls" in message
         _check(bool(content.strip()) or may_be_empty, f"{where}.content is empty, which some servers refuse")
@@ -111,13 +113,14 @@ def check_anthropic(messages: Sequence[Message]) -> None:
     It takes several messages of one role after one another; Bedrock and others that speak its protocol do not.
     """
     _check(bool(messages), "messages: at least one message is required")
-    for place, message in enumerate(messages):
-        _check(message.keys() == {"role", "content"}, f"messages.{place}: Extra inputs are not permitted")
+    for position, message in enumerate(messages):
+        _check(message.keys() == {"role", "content"}, f"messages.{position}: Extra inputs are not permitted")
         _check(
-            message["role"] == ("user", "assistant")[place % 2], "messages: roles must alternate, and begin with 'user'"
+            message["role"] == ("user", "assistant")[position % 2],
+            "messages: roles must alternate, and begin with 'user'",
         )
         for block in _all_blocks(_blocks(message)):
-            _check_block(block, f"messages.{place}.content")
+            _check_block(block, f"messages.{position}.content")
     called = [block["id"] for message in messages for block in _blocks(message) if block["type"] == "tool_use"]
     _check(len(called) == len(set(called)), "`tool_use` ids must be unique")
     none: Message = {"role": "", "content": []}
@@ -130,9 +133,9 @@ def check_anthropic(messages: Sequence[Message]) -> None:
         _check(text == text.rstrip(), "messages: final assistant content cannot end with trailing whitespace")
 
 
-def _check_results(called: Sequence[Message], answered: Sequence[Message]) -> None:
+def _check_results(called: Sequence[Message], following: Sequence[Message]) -> None:
     calls = [block["id"] for block in called if block["type"] == "tool_use"]
-    results = [block["tool_use_id"] for block in answered if block["type"] == "tool_result"]
+    results = [block["tool_use_id"] for block in following if block["type"] == "tool_result"]
     _check(
         set(results) <= set(calls),
         "unexpected `tool_use_id` found in `tool_result` blocks. Each `tool_result` block must have a corresponding "
@@ -144,7 +147,7 @@ def _check_results(called: Sequence[Message], answered: Sequence[Message]) -> No
         "corresponding `tool_result` block in the next message.",
     )
     _check(len(results) == len(set(results)), "each tool_use must have a single result")
-    kinds = [block["type"] for block in answered[: len(results)]]
+    kinds = [block["type"] for block in following[: len(results)]]
     _check(set(kinds) <= {"tool_result"}, "`tool_result` blocks have to come first in the content of a message")
 
 

@@ -49,32 +49,32 @@ def _new_id(kind: str) -> str:
 
 def reply_to(texts: Sequence[str]) -> str:
     """Return the line that has most words of the last text, if it has two of them; a question says nothing."""
-    asked = set(_WORDS.findall(texts[-1].lower()))
+    question_words = set(_WORDS.findall(texts[-1].lower()))
     lines = [_SPEAKER.sub("", line.strip()) for text in texts[:-1] for line in text.splitlines()]
-    told = [line for line in lines if line and not line.endswith("?")]
-    known = max(told, key=lambda line: len(asked & set(_WORDS.findall(line.lower()))), default="")
-    return known if len(asked & set(_WORDS.findall(known.lower()))) > 1 else UNKNOWN
+    statements = [line for line in lines if line and not line.endswith("?")]
+    best_match = max(statements, key=lambda line: len(question_words & set(_WORDS.findall(line.lower()))), default="")
+    return best_match if len(question_words & set(_WORDS.findall(best_match.lower()))) > 1 else UNKNOWN
 
 
-def _texts(value: Any) -> Iterator[str]:
+def _extract_texts(value: Any) -> Iterator[str]:
     """Yield the texts of a message, of a list of them, or of their parts."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, list):
         for each in value:
-            yield from _texts(each)
+            yield from _extract_texts(each)
     elif isinstance(value, dict):
         for key in ("text", "content", "parts", "output"):
-            yield from _texts(value.get(key))
+            yield from _extract_texts(value.get(key))
 
 
-def _chat(body: Json) -> Json:
+def _handle_chat_completions(body: Json) -> Json:
     """Answer as Chat Completions does."""
     _check_fields(body, CompletionCreateParamsBase.__annotations__.keys() | {"stream"}, "Unknown parameter: '{}'.")
     check_openai(body["messages"])
     message: Json = {
         "role": "assistant",
-        "content": reply_to(list(_texts(body["messages"]))),
+        "content": reply_to(list(_extract_texts(body["messages"]))),
         "refusal": None,
         "annotations": [],
     }
@@ -90,7 +90,7 @@ def _chat(body: Json) -> Json:
     }
 
 
-def _respond(body: Json) -> Json:
+def _handle_responses(body: Json) -> Json:
     """Answer as OpenAI's Responses does."""
     _check_fields(body, ResponseCreateParamsBase.__annotations__.keys() | {"stream"}, "Unknown parameter: '{}'.")
     items = [{"role": "user", "content": body["input"]}] if isinstance(body["input"], str) else body["input"]
@@ -98,7 +98,7 @@ def _respond(body: Json) -> Json:
     returned = {item["call_id"] for item in items if item.get("type") == "function_call_output"}
     if called != returned:
         raise RefusedError(f"No tool output found for function call {min(called ^ returned)}.")
-    text = reply_to([*_texts(body.get("instructions")), *_texts(items)])
+    text = reply_to([*_extract_texts(body.get("instructions")), *_extract_texts(items)])
     content = [{"type": "output_text", "text": text, "annotations": []}]
     message = {"id": _new_id("msg"), "type": "message", "role": "assistant", "status": "completed", "content": content}
     return {
@@ -114,7 +114,7 @@ def _respond(body: Json) -> Json:
     }
 
 
-def _messages(body: Json) -> Json:
+def _handle_anthropic_messages(body: Json) -> Json:
     """Answer as Anthropic's Messages does."""
     _check_fields(body, _ANTHROPIC_PARAMETERS, "{}: Extra inputs are not permitted")
     if not isinstance(body.get("system", ""), str) or body.get("system") == "":
@@ -122,7 +122,7 @@ def _messages(body: Json) -> Json:
     check_anthropic(body["messages"])
     if body["messages"][-1]["role"] != "user":
         raise RefusedError("This model does not support assistant message prefill.")
-    text = reply_to([*_texts(body.get("system")), *_texts(body["messages"])])
+    text = reply_to([*_extract_texts(body.get("system")), *_extract_texts(body["messages"])])
     return {
         "id": _new_id("msg"),
         "type": "message",
@@ -135,27 +135,27 @@ def _messages(body: Json) -> Json:
     }
 
 
-def _generate(body: Json) -> Json:
+def _handle_generate_content(body: Json) -> Json:
     """Answer as Google's generateContent does."""
     contents = body["contents"]
     if [each for each in contents if each.get("role") not in {"user", "model"} or not each.get("parts")]:
         raise RefusedError("Please use a valid role: user, model, and parts that are not empty.")
-    text = reply_to([*_texts(body.get("systemInstruction")), *_texts(contents)])
+    text = reply_to([*_extract_texts(body.get("systemInstruction")), *_extract_texts(contents)])
     content = {"role": "model", "parts": [{"text": text}]}
     return {"candidates": [{"content": content, "finishReason": "STOP", "index": 0}], "modelVersion": "1"}
 
 
 ROUTES: Final[Mapping[str, Callable[[Json], Json]]] = {
-    "/v1/chat/completions": _chat,
-    "/v1/responses": _respond,
-    "/v1/messages": _messages,
-    ":generateContent": _generate,
+    "/v1/chat/completions": _handle_chat_completions,
+    "/v1/responses": _handle_responses,
+    "/v1/messages": _handle_anthropic_messages,
+    ":generateContent": _handle_generate_content,
 }
 """By how a path ends."""
 
 
-def _check_fields(body: Json, known: frozenset[str] | set[str], refusal: str) -> None:
-    for name in body.keys() - known:
+def _check_fields(body: Json, allowed: frozenset[str] | set[str], refusal: str) -> None:
+    for name in body.keys() - allowed:
         raise RefusedError(refusal.format(name))
 
 
@@ -165,12 +165,12 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         path = self.path.partition("?")[0]
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        answer = next((answer for end, answer in ROUTES.items() if path.endswith(end)), None)
-        if answer is None:
+        handler = next((handler for end, handler in ROUTES.items() if path.endswith(end)), None)
+        if handler is None:
             self._send(404, {"error": {"message": f"no such route: {path}"}})
             return
         try:
-            said = answer(body)
+            response = handler(body)
         except RefusedError as error:
             refusal = {
                 "type": "invalid_request_error",
@@ -180,7 +180,7 @@ class _Handler(BaseHTTPRequestHandler):
             }
             self._send(400, {"type": "error", "error": refusal})
         else:
-            self._send(200, said)
+            self._send(200, response)
 
     def _send(self, status: int, body: Json) -> None:
         data = json.dumps(body).encode()

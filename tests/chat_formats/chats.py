@@ -15,24 +15,24 @@ CUSTOM_CALL: Message = {"id": "call_8", "type": "custom", "custom": {"name": "sq
 PICTURE = "data:image/png;base64,iVBORw0KGgo="
 
 
-def answered(**fields: Any) -> Message:
+def assistant_response(**fields: Any) -> Message:
     """Return an answer as a client of OpenAI's has it in hand, with every field that the API sends."""
     return ChatCompletionMessage.model_validate({"role": "assistant", "content": None, **fields}).model_dump()
 
 
 OPENAI: dict[str, tuple[Message, str]] = {
-    "calls only": (answered(tool_calls=[CALL, CUSTOM_CALL]), ""),
-    "a text and a call": (answered(content="I book it.", tool_calls=[CALL]), "I book it."),
+    "calls only": (assistant_response(tool_calls=[CALL, CUSTOM_CALL]), ""),
+    "a text and a call": (assistant_response(content="I book it.", tool_calls=[CALL]), "I book it."),
     "a blank text and a call": ({"role": "assistant", "content": "", "tool_calls": [CALL]}, ""),
     "no content": ({"role": "assistant", "tool_calls": [CALL]}, ""),
-    "a refusal": (answered(refusal="I cannot help with that."), "I cannot help with that."),
+    "a refusal": (assistant_response(refusal="I cannot help with that."), "I cannot help with that."),
     "a spoken answer": (
-        answered(
+        assistant_response(
             audio={"id": "audio_1", "data": "UklGRg==", "expires_at": 1_790_000_000, "transcript": "Good morning."}
         ),
         "Good morning.",
     ),
-    "an old function call": (answered(function_call={"name": "now", "arguments": "{}"}), ""),
+    "an old function call": (assistant_response(function_call={"name": "now", "arguments": "{}"}), ""),
     "an old function's result": ({"role": "function", "name": "now", "content": "10:30"}, "10:30"),
     "a result": ({"role": "tool", "tool_call_id": "call_7", "content": "Table 12"}, "Table 12"),
     "an empty result": ({"role": "tool", "tool_call_id": "call_7", "content": ""}, ""),

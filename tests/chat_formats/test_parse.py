@@ -5,35 +5,39 @@ from typing import Any
 import msgspec
 import pytest
 
-from engram.chat_formats.parse import OWN, parse_message
-from engram.chat_formats.render import restore
+from engram.chat_formats.parse import NATIVE_FIELDS, parse_message
+from engram.chat_formats.render import restore_original
 from engram.errors import InvalidError
 from tests.chat_formats.chats import ALL, CALL, Message
 
 TEXT = {"type": "text", "text": "hi"}
 
 
-def sent(message: Message) -> Message:
+def without_native_fields(message: Message) -> Message:
     """Return what has to come back: null stands for a field left out, but for `content`."""
-    return {key: value for key, value in message.items() if key == "content" or (value is not None and key not in OWN)}
+    return {
+        key: value
+        for key, value in message.items()
+        if key == "content" or (value is not None and key not in NATIVE_FIELDS)
+    }
 
 
 @pytest.mark.parametrize("name", ALL)
-def test_a_message_is_found_by_its_texts_and_comes_back_as_it_was(name: str) -> None:
+def test_parse_extracts_the_text_and_restores_the_original(name: str) -> None:
     message, text = ALL[name]
 
-    taken = parse_message(message)
+    parsed = parse_message(message)
 
-    assert taken.text == text
-    assert taken.original is not None
-    assert restore(taken.original, taken.text) == sent(message)
+    assert parsed.text == text
+    assert parsed.original is not None
+    assert restore_original(parsed.original, parsed.text) == without_native_fields(message)
 
 
-def test_a_plain_message_keeps_nothing_beside() -> None:
+def test_plain_message_stores_no_original() -> None:
     assert parse_message({"role": "user", "content": "hi", "refusal": None, "id": "m1"}) == ("user", "hi", None)
 
 
-def test_a_text_in_one_piece_is_kept_once() -> None:
+def test_contiguous_text_is_stored_once() -> None:
     for content in ("a long story", [{"type": "text", "text": "a long story"}, {"type": "image"}]):
         assert "story" not in (parse_message({"role": "user", "content": content, "seen": True}).original or "")
 
@@ -61,7 +65,7 @@ def test_a_text_in_one_piece_is_kept_once() -> None:
         ({"role": "assistant", "tool_calls": None}, "content is missing"),
     ],
 )
-def test_what_no_message_has_is_named(message: dict[str, Any], reason: str) -> None:
+def test_invalid_message_error_names_the_field(message: dict[str, Any], reason: str) -> None:
     with pytest.raises(InvalidError) as caught:
         parse_message(message, "messages[3].")
 
@@ -69,20 +73,20 @@ def test_what_no_message_has_is_named(message: dict[str, Any], reason: str) -> N
 
 
 @pytest.mark.parametrize("content", ["", " \n", None])
-def test_an_assistant_may_say_nothing(content: str | None) -> None:
-    taken = parse_message({"role": "assistant", "content": content})
+def test_assistant_message_may_be_empty(content: str | None) -> None:
+    parsed = parse_message({"role": "assistant", "content": content})
 
-    assert (taken.text, restore(taken.original or "", "")) == ("", {"role": "assistant", "content": content})
+    assert (parsed.text, restore_original(parsed.original or "", "")) == ("", {"role": "assistant", "content": content})
 
 
-def test_an_empty_object_in_a_part_of_another_kind_is_no_text() -> None:
+def test_empty_object_in_a_non_text_part_is_not_the_placeholder() -> None:
     message = {"role": "user", "content": [{"type": "text", "text": "hi"}, {"type": "form", "text": {}}]}
 
-    taken = parse_message(message)
+    parsed = parse_message(message)
 
-    assert restore(taken.original or "", taken.text) == message
-    assert msgspec.json.decode(taken.original or "")["content"][0] == {"type": "text", "text": {}}
+    assert restore_original(parsed.original or "", parsed.text) == message
+    assert msgspec.json.decode(parsed.original or "")["content"][0] == {"type": "text", "text": {}}
 
 
-def test_data_may_stand_for_the_content() -> None:
+def test_data_can_replace_the_content() -> None:
     assert parse_message({"role": "assistant", "data": {"calls": [CALL]}}).text == ""

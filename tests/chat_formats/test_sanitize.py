@@ -11,14 +11,14 @@ from engram.chat_formats.compare import has_same_calls_and_media
 from engram.chat_formats.parse import parse_message
 from engram.chat_formats.sanitize import sanitize_message
 from engram.errors import InvalidError
-from engram.projections.primary.speaker import speaker
-from engram.recall.context.chat_messages import anthropic_messages, openai_messages
+from engram.projections.primary.speaker import speaker_role
+from engram.recall.context.chat_messages import build_anthropic_messages, build_openai_messages
 from engram.recall.context.inputs import ContextCandidates
-from engram.recall.context.tool_calls import sendable, with_calls_as_text
+from engram.recall.context.tool_calls import prepare_for_chat_api, render_calls_as_text
 from tests.chat_formats.chats import ANTHROPIC, OPENAI, RESPONSES
 from tests.recall.rows import TOKENS, message
 
-KNOWN = [each for dialect in (OPENAI, ANTHROPIC, RESPONSES) for each, _ in dialect.values()]
+VALID_MESSAGES = [each for dialect in (OPENAI, ANTHROPIC, RESPONSES) for each, _ in dialect.values()]
 KEYS = st.sampled_from(
     [
         "role",
@@ -80,9 +80,9 @@ json_values = st.recursive(
 
 
 @st.composite
-def spoilt(draw: st.DrawFn) -> Any:
+def corrupted(draw: st.DrawFn) -> Any:
     """Return a message of a chat API in which one value is another one."""
-    whole = msgspec.json.decode(msgspec.json.encode(draw(st.sampled_from(KNOWN))))
+    whole = msgspec.json.decode(msgspec.json.encode(draw(st.sampled_from(VALID_MESSAGES))))
     at: Any = whole
     while True:
         key = draw(st.sampled_from(sorted(at))) if isinstance(at, dict) else draw(st.integers(0, len(at) - 1))
@@ -92,39 +92,39 @@ def spoilt(draw: st.DrawFn) -> Any:
         at = at[key]
 
 
-def read(original: object, text: str) -> None:
-    kept = msgspec.json.encode(original).decode()
+def run_all_readers(original: object, text: str) -> None:
+    stored_json = msgspec.json.encode(original).decode()
     for role in ("user", "assistant", "tool"):
-        row = message(0, text, role)._replace(original=kept)
-        speaker(row)
-        material = ContextCandidates(
-            recent=[row], hits=[], asked=None, memories_max=0, similarity_threshold=None, task=[row]
+        row = message(0, text, role)._replace(original=stored_json)
+        speaker_role(row)
+        candidates = ContextCandidates(
+            recent=[row], hits=[], question_message=None, memories_max=0, similarity_threshold=None, task=[row]
         )
-        with_calls_as_text(material, TOKENS.count)
+        render_calls_as_text(candidates, TOKENS.count)
         for max_tokens in (8000, 1):
-            shown = sendable(material, max_tokens, TOKENS.count).recent
-            for rows in (shown, [row]):
-                msgspec.json.encode([openai_messages("", rows), anthropic_messages(rows)])
-                openai_messages("", rows, left_out_tokens={0: 5})
-    has_same_calls_and_media(kept, '{"role":"user","content":[]}')
+            recent = prepare_for_chat_api(candidates, max_tokens, TOKENS.count).recent
+            for rows in (recent, [row]):
+                msgspec.json.encode([build_openai_messages("", rows), build_anthropic_messages(rows)])
+                build_openai_messages("", rows, left_out_tokens={0: 5})
+    has_same_calls_and_media(stored_json, '{"role":"user","content":[]}')
 
 
-@given(json_values | spoilt(), st.sampled_from(["", "hi"]))
+@given(json_values | corrupted(), st.sampled_from(["", "hi"]))
 @example({"role": "user", "content": [{"type": "search_result", "source": "https://example.org", "content": []}]}, "")
-def test_whatever_is_stored_is_read(original: object, text: str) -> None:
-    read(original, text)
+def test_readers_accept_any_stored_json(original: object, text: str) -> None:
+    run_all_readers(original, text)
 
 
-@given(st.dictionaries(KEYS, json_values) | spoilt())
-def test_whatever_is_sent_is_taken_or_refused(sent: dict[str, Any]) -> None:
+@given(st.dictionaries(KEYS, json_values) | corrupted())
+def test_any_sent_message_is_parsed_or_rejected(sent: dict[str, Any]) -> None:
     try:
-        taken = parse_message(sent)
+        parsed = parse_message(sent)
     except InvalidError:
         return
-    if taken.original is not None:
-        read(msgspec.json.decode(taken.original), taken.text)
+    if parsed.original is not None:
+        run_all_readers(msgspec.json.decode(parsed.original), parsed.text)
 
 
-@pytest.mark.parametrize("sent", KNOWN)
-def test_what_the_apis_have_is_sound(sent: dict[str, Any]) -> None:
+@pytest.mark.parametrize("sent", VALID_MESSAGES)
+def test_sanitize_leaves_valid_messages_unchanged(sent: dict[str, Any]) -> None:
     assert sanitize_message(sent) == sent

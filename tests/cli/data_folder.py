@@ -19,7 +19,7 @@ from engram.events import (
 from engram.inference.builtin import DIMENSION, MODEL
 from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from engram.projections.primary.store import PrimaryStore
 from engram.session_ids import namespace_id
 
@@ -42,11 +42,11 @@ class DataFolder:
         rows = [Entry(term=1, index=1)]
         rows += [Entry(term=1, index=index, data=encode(events)) for index, events in enumerate(entries, 2)]
         log = await SqliteLog.open(self.log_path, store_id="a-store")
-        await log.append([Append(entries=rows, hard_state=HardState(term=1, vote=1, commit=len(rows)))])
+        await log.append([AppendRequest(entries=rows, hard_state=HardState(term=1, vote=1, commit=len(rows)))])
         await log.close()
         store = await PrimaryStore.open(self.projections_path)
-        if wanted := rows[:folded]:
-            await store.apply(wanted)
+        if to_apply := rows[:folded]:
+            await store.apply(to_apply)
         await store.close()
 
     async def digest(self) -> dict[str, str]:

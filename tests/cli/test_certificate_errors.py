@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from engram.cli.node_client import RemoteError, stream_from
+from engram.cli.node_client import RemoteError, stream_get
 from engram_client import AsyncEngram
 from engram_client.errors import StrangerError
 from tests.certificates import HOST, Pair, issue, new_authority
@@ -32,7 +32,9 @@ def server_context(folder: Path, problem: str) -> ssl.SSLContext:
 
 
 @pytest.mark.parametrize("problem", CERTIFICATES)
-async def test_the_reason_is_named(problem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_certificate_error_states_its_reason(
+    problem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     _, of_command, of_client = CERTIFICATES[problem]
     monkeypatch.setenv("ENGRAM_CA_FILE", str(tmp_path / "ca.crt"))
     server = TestServer(web.Application())
@@ -40,7 +42,7 @@ async def test_the_reason_is_named(problem: str, tmp_path: Path, monkeypatch: py
     url = f"https://{HOST}:{server.port}"
     try:
         with pytest.raises(RemoteError, match=of_command):
-            async with stream_from(url, "/export"):
+            async with stream_get(url, "/export"):
                 pass
         async with await asyncio.to_thread(AsyncEngram, url) as client:
             with pytest.raises(StrangerError, match=of_client):

@@ -31,7 +31,7 @@ PACKERS: dict[str, Callable[[bytes], bytes]] = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("suffix", PACKERS)
 @pytest.mark.parametrize(("write", "take"), [("export", "import"), ("backup", "restore")])
-def test_a_compressed_file_is_the_file(
+def test_compressed_file_is_read_like_the_plain_one(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, suffix: str, write: str, take: str
 ) -> None:
     asyncio.run(folder.write(conversation()))
@@ -39,14 +39,14 @@ def test_a_compressed_file_is_the_file(
     assert run(write, str(plain)).code == 0
     packed.write_bytes(PACKERS[suffix](plain.read_bytes()))
 
-    said = run("log", "show", "--text", "--format", "json").out
+    expected = run("log", "show", "--text", "--format", "json").out
     copy = folder.path.parent / "copy"
     monkeypatch.setenv("ENGRAM_DATA_DIR", str(copy))
 
-    taken = run(take, str(packed))
+    loaded = run(take, str(packed))
 
-    assert taken.code == 0, taken.err
-    assert run("log", "show", "--text", "--format", "json").out == said != ""
+    assert loaded.code == 0, loaded.err
+    assert run("log", "show", "--text", "--format", "json").out == expected != ""
 
 
 def damaged(pack: Callable[[bytes], bytes]) -> bytes:
@@ -54,7 +54,7 @@ def damaged(pack: Callable[[bytes], bytes]) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected_message"),
     [
         (damaged(gzip.compress), "ends too early: it was cut off"),
         (damaged(bz2.compress), "ends too early: it was cut off"),
@@ -65,12 +65,14 @@ def damaged(pack: Callable[[bytes], bytes]) -> bytes:
     ],
     ids=["gz", "bz2", "xz", "zip", "checksum", "two files"],  # the archives themselves hold the time
 )
-def test_what_cannot_be_unpacked_is_named(folder: DataFolder, run: Run, content: bytes, said: str) -> None:
+def test_file_that_cannot_be_unpacked_is_reported(
+    folder: DataFolder, run: Run, content: bytes, expected_message: str
+) -> None:
     path = folder.path.parent / "all.jsonl"
     path.write_bytes(content)
 
     result = run("import", str(path))
 
     assert result.code in {1, 2}
-    assert said in result.err
+    assert expected_message in result.err
     assert not folder.log_path.exists()

@@ -8,11 +8,11 @@ import aiohttp
 import pytest
 from rich.console import Console
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.cli import maintenance
 from engram.cli.node_client import RemoteError
-from engram.cli.progress import ShownProgress
+from engram.cli.progress import ProgressReporter
 from engram.disk.database import Database
 from tests.api.node import running_node
 from tests.cli.conftest import Run
@@ -24,7 +24,7 @@ MESSAGE = {"role": "user", "content": "Ann moved to Oslo", "id": "m1"}
 async def url(tmp_path: Path) -> AsyncIterator[str]:
     """Return where a node serves that has one message, with its read models in `tmp_path`."""
     async with running_node(tmp_path) as node:
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         async with aiohttp.ClientSession(server.url) as http, http.post("/sessions/s1/messages", json=MESSAGE):
             pass
@@ -33,55 +33,55 @@ async def url(tmp_path: Path) -> AsyncIterator[str]:
 
 
 @pytest.fixture
-def said() -> io.StringIO:
+def output() -> io.StringIO:
     return io.StringIO()
 
 
 @pytest.fixture
-def progress(said: io.StringIO) -> ShownProgress:
-    return ShownProgress(Console(file=said, soft_wrap=True))
+def progress(output: io.StringIO) -> ProgressReporter:
+    return ProgressReporter(Console(file=output, soft_wrap=True))
 
 
-async def test_a_sound_node_is_said_to_be_sound(url: str, progress: ShownProgress, said: io.StringIO) -> None:
-    code = await maintenance.verify(url, progress)
+async def test_intact_node_is_reported_as_intact(url: str, progress: ProgressReporter, output: io.StringIO) -> None:
+    code = await maintenance.verify_running_node(url, progress)
 
     assert code == 0
-    assert said.getvalue().endswith("everything is as the log says, up to entry 1\n")
+    assert output.getvalue().endswith("everything is as the log says, up to entry 1\n")
 
 
-async def test_what_differs_is_a_line_each(
-    url: str, progress: ShownProgress, said: io.StringIO, tmp_path: Path
+async def test_each_difference_is_printed_on_a_line(
+    url: str, progress: ProgressReporter, output: io.StringIO, tmp_path: Path
 ) -> None:
     database = await Database.open(tmp_path / "projections.db", ())
     await database.run(lambda connection: connection.execute("UPDATE contents SET text = 'Ann moved to Rome'"))
     await database.close()
 
-    code = await maintenance.verify(url, progress)
+    code = await maintenance.verify_running_node(url, progress)
 
     assert code == 1
-    assert said.getvalue().endswith("messages: session s1, message m1, entry 1: text differs\n1 problem\n")
+    assert output.getvalue().endswith("messages: session s1, message m1, entry 1: text differs\n1 problem\n")
 
 
-async def test_a_refusal_is_told_with_its_code(url: str, progress: ShownProgress) -> None:
+async def test_rejection_is_printed_with_its_code(url: str, progress: ProgressReporter) -> None:
     with pytest.raises(RemoteError, match=r"REDIS_URL is not set .* \(invalid_value\)"):
-        await maintenance.rebuild(url, "redis", progress)
+        await maintenance.rebuild_running_node(url, "redis", progress)
 
 
 async def test_the_read_models_are_rebuilt_while_the_node_runs(
-    url: str, progress: ShownProgress, said: io.StringIO, tmp_path: Path
+    url: str, progress: ProgressReporter, output: io.StringIO, tmp_path: Path
 ) -> None:
     database = await Database.open(tmp_path / "projections.db", ())
     await database.run(lambda connection: connection.execute("UPDATE contents SET text = 'Ann moved to Rome'"))
     await database.close()
 
-    assert await maintenance.rebuild(url, "projections", progress) == 0
+    assert await maintenance.rebuild_running_node(url, "projections", progress) == 0
 
-    assert "writes waited" in said.getvalue()
-    assert said.getvalue().endswith("the read models are written again\n")
-    assert await maintenance.verify(url, progress) == 0
+    assert "writes waited" in output.getvalue()
+    assert output.getvalue().endswith("the read models are written again\n")
+    assert await maintenance.verify_running_node(url, progress) == 0
 
 
-def test_where_no_node_is_that_is_said(run: Run, closed_port: int) -> None:
+def test_unreachable_node_is_reported(run: Run, closed_port: int) -> None:
     result = run("verify", "--url", f"127.0.0.1:{closed_port}")
 
     assert result.code == 1

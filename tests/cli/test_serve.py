@@ -57,7 +57,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Served:
         return Served(server, modes, (data / "address").read_text(), server.stop())
 
 
-def test_a_node_says_where_it_serves_and_stops_cleanly(served: Served) -> None:
+def test_node_prints_its_address_and_stops_cleanly(served: Served) -> None:
     assert served.code == 0
     assert f"engram {__version__} serves {served.server.url}" in served.server.log
 
@@ -84,22 +84,22 @@ def test_a_node_outlives_a_hangup_but_not_its_terminal(tmp_path: Path, before: s
     [node] = (int(pid) for pid in subprocess.check_output(["pgrep", "-P", str(terminal.pid)], text=True).split())
 
     os.kill(node, signal.SIGHUP)
-    assert answers(port)
+    assert is_healthy(port)
     terminal.kill()
     terminal.wait()
 
     if before:
-        assert answers(port)
+        assert is_healthy(port)
         os.kill(node, signal.SIGTERM)
     asyncio.run(until(lambda: not address.exists(), 60))  # a node that ends in order takes it away
 
 
-def answers(port: int) -> bool:
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=30) as answer:
-        return bool(answer.status == 200)
+def is_healthy(port: int) -> bool:
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=30) as response:
+        return bool(response.status == 200)
 
 
-def test_what_a_node_writes_is_its_owners_and_a_folder_that_was_there_keeps_its_modes(served: Served) -> None:
+def test_new_files_are_owner_only_and_an_existing_folder_keeps_its_mode(served: Served) -> None:
     data = served.server.data
 
     assert data.stat().st_mode & 0o777 == 0o755
@@ -107,7 +107,7 @@ def test_what_a_node_writes_is_its_owners_and_a_folder_that_was_there_keeps_its_
     assert f"`chmod go-rwx {data}`, or allow it" in served.server.log
 
 
-def test_its_data_folder_has_the_address_while_it_serves(served: Served) -> None:
+def test_data_folder_has_the_address_while_the_node_serves(served: Served) -> None:
     assert served.address == f"{served.server.url}\n"
     assert not (served.server.data / "address").exists()
 
@@ -126,36 +126,36 @@ def test_a_node_ends_with_its_standard_input(tmp_path: Path) -> None:
     ) as node:
         assert node.stdin is not None
         assert node.stdout is not None
-        said = node.stdout.readline()
+        first_line = node.stdout.readline()
         node.stdin.write("what is said to it means nothing\n")
         node.stdin.flush()
-        with urllib.request.urlopen((tmp_path / "data" / "address").read_text().strip() + "/health") as answer:
-            health = answer.status
+        with urllib.request.urlopen((tmp_path / "data" / "address").read_text().strip() + "/health") as response:
+            health = response.status
         node.stdin.close()
         code = node.wait(60)
 
-    assert said.startswith(f"engram {__version__} serves http://127.0.0.1:")
+    assert first_line.startswith(f"engram {__version__} serves http://127.0.0.1:")
     assert (health, code) == (200, 0)
     assert not (tmp_path / "data" / "address").exists()
 
 
-def test_a_node_says_where_its_threads_stand_when_asked_and_when_a_library_ends_it(tmp_path: Path) -> None:
+def test_node_dumps_thread_stacks_on_signal_and_on_abort(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         os.kill(server.pid, signal.SIGUSR1)
-        with urllib.request.urlopen(f"{server.url}/health") as answer:
-            health = answer.status
-        asked = server.log  # the signal came before the request
+        with urllib.request.urlopen(f"{server.url}/health") as response:
+            health = response.status
+        stack_dump = server.log  # the signal came before the request
         os.kill(server.pid, signal.SIGABRT)  # as the C library does when it finds its memory damaged
         code = server.stop()
 
-    assert 'engram/__main__.py", line' in asked
+    assert 'engram/__main__.py", line' in stack_dump
     assert health == 200
     assert code == -signal.SIGABRT
-    assert "Fatal Python error: Aborted" in server.log.removeprefix(asked)
+    assert "Fatal Python error: Aborted" in server.log.removeprefix(stack_dump)
 
 
 @pytest.mark.thorough
-def test_a_node_says_where_it_keeps_its_data_and_whether_that_is_new(tmp_path: Path, free_port: int) -> None:
+def test_node_logs_its_data_folder_and_whether_it_is_new(tmp_path: Path, free_port: int) -> None:
     with ServerProcess(tmp_path, free_port) as server:
         server.stop()
         first = server.log
@@ -192,7 +192,7 @@ def test_the_help_of_serve_names_settings_and_where_all_are(run: Run) -> None:
     assert Path(result.out.split("All settings:")[1].strip()).exists()
 
 
-def test_a_sqlite_that_is_too_old_is_said_in_a_line(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_outdated_sqlite_is_reported_in_one_line(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sqlite3.sqlite_version_info", (3, 34, 1))
     monkeypatch.setattr("sqlite3.sqlite_version", "3.34.1")
 
@@ -214,13 +214,13 @@ def test_a_sqlite_that_is_too_old_is_said_in_a_line(run: Run, monkeypatch: pytes
         (["serve", "--port", "0"], "--data-dir"),
     ],
 )
-def test_beside_a_running_node_a_command_says_what_to_do(
+def test_command_on_a_locked_data_folder_prints_advice(
     run: Run, folder: DataFolder, monkeypatch: pytest.MonkeyPatch, argv: list[str], way_out: str
 ) -> None:
     asyncio.run(folder.write(conversation()))
-    with closing(sqlite3.connect(folder.log_path, isolation_level=None)) as held:
-        held.execute("PRAGMA locking_mode = EXCLUSIVE")
-        held.execute("BEGIN IMMEDIATE")
+    with closing(sqlite3.connect(folder.log_path, isolation_level=None)) as connection:
+        connection.execute("PRAGMA locking_mode = EXCLUSIVE")
+        connection.execute("BEGIN IMMEDIATE")
         result = run(*argv)
 
     assert result.code == 1
@@ -229,7 +229,7 @@ def test_beside_a_running_node_a_command_says_what_to_do(
 
 
 @pytest.mark.thorough
-def test_all_that_is_wrong_with_the_settings_is_said_at_once(tmp_path: Path, free_port: int) -> None:
+def test_all_settings_problems_are_reported_at_once(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port, {"SHORT_TERM_COUNT": "many", "ENGRAM_NONSENSE": "1"})
 
     with pytest.raises(ServerDiedError, match="exit code 2"):
@@ -241,7 +241,7 @@ def test_all_that_is_wrong_with_the_settings_is_said_at_once(tmp_path: Path, fre
 
 
 @pytest.mark.thorough
-def test_a_damaged_log_stops_it_with_code_1(tmp_path: Path, free_port: int) -> None:
+def test_damaged_log_stops_the_node_with_code_1(tmp_path: Path, free_port: int) -> None:
     log_path = tmp_path / "data" / "raft" / "engram.db"
     log_path.parent.mkdir(parents=True)
     log_path.write_bytes(b"this is no database" * 1000)
@@ -255,7 +255,7 @@ def test_a_damaged_log_stops_it_with_code_1(tmp_path: Path, free_port: int) -> N
 
 
 @pytest.mark.thorough
-def test_why_a_node_ended_is_one_more_json_line(tmp_path: Path, free_port: int) -> None:
+def test_fatal_error_is_logged_as_a_json_line(tmp_path: Path, free_port: int) -> None:
     log_path = tmp_path / "data" / "raft" / "engram.db"
     log_path.parent.mkdir(parents=True)
     log_path.write_bytes(b"this is no database" * 1000)
@@ -305,18 +305,18 @@ except FatalError as error:
 
 
 @pytest.mark.thorough
-def test_a_node_that_stops_under_load_answers_whom_it_has_accepted(tmp_path: Path) -> None:
+def test_node_stopping_under_load_finishes_accepted_requests(tmp_path: Path) -> None:
     """Each request comes on a connection of its own, so that some are just being accepted."""
     server = ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": "auto"})
 
     def write(number: int) -> None:
         body = json.dumps({"role": "user", "content": "hello"}).encode()
-        asked = urllib.request.Request(
+        request = urllib.request.Request(
             f"{server.url}/sessions/s{number}/messages", body, {"Content-Type": "application/json"}
         )
         with suppress(OSError):  # it is gone at last
             while True:
-                urllib.request.urlopen(asked, timeout=60).close()
+                urllib.request.urlopen(request, timeout=60).close()
 
     for _ in range(5):
         server.start()
@@ -329,8 +329,8 @@ def test_a_node_that_stops_under_load_answers_whom_it_has_accepted(tmp_path: Pat
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("fronts", ["0", "1"])
-def test_a_node_that_is_told_to_stop_as_it_begins_to_serve_just_ends(tmp_path: Path, fronts: str) -> None:
+@pytest.mark.parametrize("frontends", ["0", "1"])
+def test_node_signalled_as_it_begins_to_serve_exits_cleanly(tmp_path: Path, frontends: str) -> None:
     program = """
 import asyncio, sys
 import uvloop
@@ -346,7 +346,7 @@ logs.configure(level="info", form="pretty", stream=sys.stderr)
 uvloop.run(serve())
 """
     outcome = subprocess.run(
-        [sys.executable, "-c", program, fronts],
+        [sys.executable, "-c", program, frontends],
         cwd=tmp_path, env={**os.environ, "PYTHONPATH": str(PROJECT)}, capture_output=True, text=True, check=False, timeout=90,
     )  # fmt: skip
 
@@ -354,7 +354,7 @@ uvloop.run(serve())
 
 
 @pytest.mark.thorough
-def test_an_address_that_is_taken_is_no_wrong_setting_as_it_may_be_free_later(tmp_path: Path, free_port: int) -> None:
+def test_address_in_use_is_not_a_settings_error(tmp_path: Path, free_port: int) -> None:
     with socket.create_server(("127.0.0.1", free_port)):
         result = subprocess.run(
             [sys.executable, "-m", "engram", "serve"],
@@ -370,9 +370,7 @@ def test_an_address_that_is_taken_is_no_wrong_setting_as_it_may_be_free_later(tm
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 0), (signal.SIGINT, 130)])
-def test_a_node_that_is_told_to_stop_before_it_has_begun_just_ends(
-    tmp_path: Path, number: signal.Signals, code: int
-) -> None:
+def test_node_signalled_before_startup_exits_cleanly(tmp_path: Path, number: signal.Signals, code: int) -> None:
     node = subprocess.Popen(
         [sys.executable, "-X", "importtime", "-m", "engram", "serve"],
         cwd=tmp_path,
@@ -386,14 +384,14 @@ def test_a_node_that_is_told_to_stop_before_it_has_begun_just_ends(
 
     node.send_signal(number)
 
-    said = node.communicate(timeout=90)[1]
+    stderr = node.communicate(timeout=90)[1]
     assert node.returncode == code
-    assert "Traceback" not in said
+    assert "Traceback" not in stderr
     assert not (tmp_path / "data").exists()
 
 
 @pytest.mark.thorough
-def test_a_reader_that_has_seen_enough_is_no_fault(tmp_path: Path) -> None:
+def test_closed_output_pipe_is_not_an_error(tmp_path: Path) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     result = subprocess.run(
@@ -412,7 +410,7 @@ def test_a_reader_that_has_seen_enough_is_no_fault(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no /dev/full")
-def test_output_that_cannot_be_written_is_said_in_a_line(tmp_path: Path) -> None:
+def test_unwritable_output_is_reported_in_one_line(tmp_path: Path) -> None:
     with Path("/dev/full").open("wb") as full:
         result = subprocess.run(
             [sys.executable, "-m", "engram", "--help"],

@@ -98,7 +98,7 @@ def test_messages_on_standard_input_are_detected_and_get_the_time_of_the_import(
         "key list --key-file -",
     ],
 )
-def test_where_no_stream_can_stand_in_a_dash_is_refused(folder: DataFolder, run: Run, argv: str) -> None:
+def test_dash_is_rejected_where_a_path_is_required(folder: DataFolder, run: Run, argv: str) -> None:
     result = run(*argv.split())
 
     assert result.code == 2

@@ -32,32 +32,32 @@ CLUSTER = {"node_id": 1, "role": "Follower", "term": 1, "commit_index": 1, "last
 Json = Mapping[str, Any]
 
 
-class Made(httpx2.BaseTransport):
+class ScriptedTransport(httpx2.BaseTransport):
     """Nodes that answer as told; one with a list of answers gives them in turn."""
 
     def __init__(self, nodes: Json) -> None:
         self.sent: list[httpx2.Request] = []
-        self._answers = {name: iter(told) if isinstance(told, list) else None for name, told in nodes.items()}
+        self._responses = {name: iter(script) if isinstance(script, list) else None for name, script in nodes.items()}
         self._nodes = nodes
 
     def handle_request(self, request: httpx2.Request) -> httpx2.Response:
         self.sent.append(request)
         name, index = request.url.host, {"Engram-Index": "1"}
-        answers = self._answers[name]
-        told = self._nodes[name] if answers is None else next(answers)
-        if "cluster" in told and request.url.path == "/cluster":
-            members = [{"id": 1, "addr": "x:1", "http_addr": f"{each}:1", "voter": True} for each in told["cluster"]]
+        responses = self._responses[name]
+        script = self._nodes[name] if responses is None else next(responses)
+        if "cluster" in script and request.url.path == "/cluster":
+            members = [{"id": 1, "addr": "x:1", "http_addr": f"{each}:1", "voter": True} for each in script["cluster"]]
             return httpx2.Response(200, json={**CLUSTER, "members": members}, headers=index)
-        if "moved" in told:
-            return httpx2.Response(307, headers={"Location": f"http://{told['moved']}:1{request.url.path}"})
-        body = told.get("body")
+        if "moved" in script:
+            return httpx2.Response(307, headers={"Location": f"http://{script['moved']}:1{request.url.path}"})
+        body = script.get("body")
         text = body if isinstance(body, str) or body is None else json.dumps(body)
-        headers = {**index, **told.get("headers", {})}
-        return httpx2.Response(told.get("status", 204 if body is None else 200), text=text, headers=headers)
+        headers = {**index, **script.get("headers", {})}
+        return httpx2.Response(script.get("status", 204 if body is None else 200), text=text, headers=headers)
 
 
 @contextmanager
-def client_of(planned: Json, node: ServerProcess) -> Iterator[tuple[engram_client.Engram, list[httpx2.Request]]]:
+def make_client(planned: Json, node: ServerProcess) -> Iterator[tuple[engram_client.Engram, list[httpx2.Request]]]:
     """Return a client for a behaviour, and the list of the requests that it sends."""
     settings = {"timeout_s": planned.get("timeout_s", 30), "key": planned.get("key")}
     if "listens" in planned:
@@ -65,7 +65,7 @@ def client_of(planned: Json, node: ServerProcess) -> Iterator[tuple[engram_clien
             yield engram, []
         return
     if "nodes" in planned:
-        network: Made | Faulty = Made(planned["nodes"])
+        network: ScriptedTransport | Faulty = ScriptedTransport(planned["nodes"])
         url = [each if "//" in each else f"http://{each}:1" for each in planned.get("known", planned["nodes"])]
     else:
         network, url = Faulty(httpx2.HTTPTransport(verify=False), planned.get("faults", ())), [node.url]
@@ -73,30 +73,30 @@ def client_of(planned: Json, node: ServerProcess) -> Iterator[tuple[engram_clien
         yield engram_client.Engram(url, http=http, **settings), network.sent
 
 
-def filled(value: Any, words: Json) -> Any:
+def fill_placeholders(value: Any, words: Json) -> Any:
     """Return a value with what its words stand for."""
     if isinstance(value, dict):
-        return {name: filled(each, words) for name, each in value.items()}
+        return {name: fill_placeholders(each, words) for name, each in value.items()}
     if isinstance(value, list):
-        return [filled(each, words) for each in value]
+        return [fill_placeholders(each, words) for each in value]
     return words.get(value, value) if isinstance(value, str) else value
 
 
-def fits(found: Any, expected: Any) -> bool:
+def matches_expected(actual: Any, expected: Any) -> bool:
     """Return whether a result has all that is expected; it may have more fields."""
     if expected in (None, "", []):
-        return not found  # a struct leaves out what is empty
+        return not actual  # a struct leaves out what is empty
     if isinstance(expected, list):
-        return len(found) == len(expected) and all(map(fits, found, expected))
+        return len(actual) == len(expected) and all(map(matches_expected, actual, expected))
     if isinstance(expected, dict):
-        return all(fits(found.get(name), each) for name, each in expected.items())
-    return bool(found == expected)
+        return all(matches_expected(actual.get(name), each) for name, each in expected.items())
+    return bool(actual == expected)
 
 
-def called(things: Mapping[str, object], step: Json) -> Any:
+def run_step(targets: Mapping[str, object], step: Json) -> Any:
     """Return what a call returns, as plain values."""
-    thing, method, *then = step["call"].split(".")
-    result = getattr(things[thing], method)(*step.get("with", ()), **step.get("named", {}))
+    target, method, *then = step["call"].split(".")
+    result = getattr(targets[target], method)(*step.get("with", ()), **step.get("named", {}))
     if "take" in step:
         result = list(islice(result, step["take"]))
     for each in then:
@@ -113,18 +113,18 @@ def check(step: Json, call: Callable[[], Any]) -> None:
         assert step.get("code") in {None, failed.value.code}
         assert list(getattr(failed.value, "ids", ())) == step.get("ids", [])
         return
-    found = call()
-    assert "gives" not in step or fits(found, step["gives"]), found
-    assert step.get("says", "") in json.dumps(found)
-    assert "counts" not in step or len(found) == step["counts"]
+    actual = call()
+    assert "gives" not in step or matches_expected(actual, step["gives"]), actual
+    assert step.get("says", "") in json.dumps(actual)
+    assert "counts" not in step or len(actual) == step["counts"]
 
 
 @pytest.mark.parametrize("planned", BEHAVIOURS, ids=[each["name"] for each in BEHAVIOURS])
-def test_the_client_behaves_as_the_others(planned: Json, node: ServerProcess) -> None:
+def test_client_passes_the_shared_behaviour_suite(planned: Json, node: ServerProcess) -> None:
     session_id = f"{planned.get('id', 'session')} {uuid.uuid4()}"
-    many = [("user", f"Message {place}") for place in range(planned.get("many", 0))]
-    with client_of(planned, node) as (engram, sent):
-        things = {
+    many = [("user", f"Message {position}") for position in range(planned.get("many", 0))]
+    with make_client(planned, node) as (engram, sent):
+        targets = {
             "engram": engram,
             "session": engram.session(session_id, user_id=session_id),
             "other": engram.session(session_id, user_id="x"),
@@ -133,8 +133,8 @@ def test_the_client_behaves_as_the_others(planned: Json, node: ServerProcess) ->
             "documents": engram.documents("behaviours", str(uuid.uuid4())),
         }
         for step in planned["do"]:
-            whole = filled(step, {"$id": session_id, "$many": many, "$long": LONG})
-            check(whole, partial(called, things, whole))
+            whole = fill_placeholders(step, {"$id": session_id, "$many": many, "$long": LONG})
+            check(whole, partial(run_step, targets, whole))
 
     assert planned.get("requests") in {None, len(sent)}
     assert re.search(planned.get("asked", ""), "".join(request.url.host for request in sent))

@@ -10,32 +10,32 @@ import pytest
 from openai import OpenAI
 from openai.types.chat import ChatCompletionMessage
 
-from engram.api.openapi.document import describe
+from engram.api.openapi.document import build_openapi_document
 from engram.api.routes import ROUTES
 from engram_client import InvalidError, NewMessage, Session
 from engram_client.wire import Context, Turn
 from tests.chat_apis.server import ModelServer
 
 
-def test_openais_client_takes_them_and_its_answer_is_kept(session: Session) -> None:
+def test_openai_sdk_accepts_context_messages_and_its_reply_is_stored(session: Session) -> None:
     session.add_all(
         [("user", "My boat is called Otter."), ("assistant", "Noted."), ("user", "What is my boat called?")]
     )
 
     with ModelServer() as server, OpenAI(base_url=f"{server.url}/v1", api_key="none") as model:
         messages = session.context(format="openai").messages
-        answer = model.chat.completions.create(model="any", messages=messages).choices[0].message
+        reply = model.chat.completions.create(model="any", messages=messages).choices[0].message
 
-    session.add_all([answer])
+    session.add_all([reply])
     assert session.latest(1)[0].content == "My boat is called Otter."
-    assert session.context(format="openai").messages[-1] == {"role": "assistant", "content": answer.content}
+    assert session.context(format="openai").messages[-1] == {"role": "assistant", "content": reply.content}
 
 
 def test_a_call_of_a_tool_is_kept_as_the_sdk_returned_it(session: Session) -> None:
     call = {"id": "c1", "type": "function", "function": {"name": "find", "arguments": "{}"}}
-    answer = ChatCompletionMessage.model_validate({"role": "assistant", "content": None, "tool_calls": [call]})
+    reply = ChatCompletionMessage.model_validate({"role": "assistant", "content": None, "tool_calls": [call]})
 
-    session.add_all([answer, {"role": "tool", "tool_call_id": "c1", "content": "At the lake."}])
+    session.add_all([reply, {"role": "tool", "tool_call_id": "c1", "content": "At the lake."}])
 
     assert session.context(format="openai").messages == [
         {"role": "assistant", "content": None, "tool_calls": [call]},
@@ -44,7 +44,7 @@ def test_a_call_of_a_tool_is_kept_as_the_sdk_returned_it(session: Session) -> No
 
 
 class TestATurn:
-    def test_it_is_a_dictionary_with_attributes(self) -> None:
+    def test_turn_is_a_dictionary_with_attributes(self) -> None:
         context = Context(context="", tokens=0, max_tokens=0, index=0, messages=[{"role": "user", "content": "Hi"}])
         [turn] = context.messages
 
@@ -56,8 +56,8 @@ class TestATurn:
         with pytest.raises(AttributeError, match="'rolle'"):
             Turn(role="user").rolle  # noqa: B018
 
-    def test_it_knows_the_fields_that_a_node_gives(self) -> None:
-        document = json.loads(describe(ROUTES, version=""))
+    def test_turn_declares_all_fields_that_a_node_returns(self) -> None:
+        document = json.loads(build_openapi_document(ROUTES, version=""))
 
         assert Turn.__annotations__.keys() == document["components"]["schemas"]["Turn"]["properties"].keys()
 
@@ -65,7 +65,7 @@ class TestATurn:
 class TestAMessageInTheWrongPlace:
     MESSAGE: Mapping[str, str] = {"role": "user", "content": "Hi"}
 
-    def test_a_whole_message_is_no_text(self, session: Session) -> None:
+    def test_add_rejects_a_whole_message_as_content(self, session: Session) -> None:
         with pytest.raises(
             InvalidError, match=r"^content is \{'role': 'user'.*; it takes a text. `add_all\(\[...\]\)`"
         ):
@@ -81,6 +81,6 @@ class TestAMessageInTheWrongPlace:
             NewMessage(role="user", content="Hi"),
         ],
     )
-    def test_one_message_is_no_list(self, session: Session, message: Any) -> None:
+    def test_add_all_rejects_a_single_message(self, session: Session, message: Any) -> None:
         with pytest.raises(InvalidError, match=r"^messages is .*; it takes a list of them: `add_all\(\[...\]\)`"):
             session.add_all(message)

@@ -1,18 +1,18 @@
 import pytest
 
 from engram_client import ConflictError, Engram, InvalidError, Session, UnavailableError
-from engram_client.export_splitting import PART_LINES, Cutter
+from engram_client.export_splitting import PART_LINES, ExportSplitter
 
 
 class TestSessions:
-    def test_they_are_listed_by_their_user(self, engram: Engram, session_id: str) -> None:
+    def test_sessions_are_listed_by_user(self, engram: Engram, session_id: str) -> None:
         ids = [engram.create_session(user_id=session_id, metadata={"n": number}).session_id for number in range(3)]
 
         listed = engram.sessions(user_id=session_id).all()
         assert [each.session_id for each in listed] == ids
         assert listed[2].metadata == {"n": 2}
 
-    def test_they_are_listed_by_what_their_ids_begin_with(self, engram: Engram, session_id: str) -> None:
+    def test_sessions_are_listed_by_id_prefix(self, engram: Engram, session_id: str) -> None:
         for number in range(2):
             engram.create_session(f"{session_id}/{number}")
 
@@ -26,7 +26,7 @@ class TestSessions:
 
 
 class TestEvents:
-    def test_a_stream_gives_what_happened_and_what_happens(self, engram: Engram, session: Session) -> None:
+    def test_event_stream_yields_past_and_new_events(self, engram: Engram, session: Session) -> None:
         first = session.add("One")
         events = engram.events(after=first.index - 1, session_id=session.session_id)
 
@@ -35,7 +35,7 @@ class TestEvents:
         assert next(events).text == "Two"
         events.close()
 
-    def test_another_stream_goes_on_in_the_middle_of_an_entry(self, engram: Engram, session: Session) -> None:
+    def test_event_stream_resumes_within_an_entry(self, engram: Engram, session: Session) -> None:
         written = session.add("One")
         events = engram.events(after=written.index - 1, session_id=session.session_id)
         next(events)
@@ -47,14 +47,14 @@ class TestEvents:
 
 
 class TestMovingData:
-    def test_what_was_exported_is_here_already(self, engram: Engram, session: Session) -> None:
+    def test_importing_an_own_export_changes_nothing(self, engram: Engram, session: Session) -> None:
         session.add_all([("user", "One"), ("user", "Two")])
         data = b"".join(engram.export(session_id=session.session_id))
 
         imported = engram.import_events([data[:50], data[50:]])
         assert (imported.entries, imported.recorded, imported.there) == (1, 0, 4)
 
-    def test_what_is_gone_comes_back(self, engram: Engram, session: Session) -> None:
+    def test_import_with_undo_restores_a_deleted_session(self, engram: Engram, session: Session) -> None:
         for number in range(3):
             session.add(f"message {number}", id=f"m{number}")
         data = b"".join(engram.export(session_id=session.session_id))
@@ -66,7 +66,7 @@ class TestMovingData:
     def test_a_long_export_is_sent_in_parts(self, engram: Engram, session: Session) -> None:
         session.add("One")
         head, entry, _ = b"".join(engram.export(session_id=session.session_id)).splitlines(keepends=True)
-        cutter = Cutter()
+        cutter = ExportSplitter()
         parts = list(cutter.feed(head + entry * PART_LINES + b"\n" + entry))
 
         assert [part.first_line for part in parts] == [2]
@@ -90,7 +90,7 @@ class TestMovingData:
             engram.import_events([change(data)])
 
 
-def test_a_node_tells_what_it_stands_on(engram: Engram) -> None:
+def test_ready_lists_the_nodes_dependencies(engram: Engram) -> None:
     assert engram.ready().status == "ready"
     with pytest.raises(UnavailableError) as caught:
         engram.cluster()

@@ -6,7 +6,7 @@ import httpx2
 import pytest
 
 from engram_client import AsyncEngram, ConflictError, Documents, Engram, InvalidError, TooLargeError
-from engram_client.document_batches import PART_BYTES_MAX, PART_OPS_MAX, parts
+from engram_client.document_batches import BATCH_BYTES_MAX, BATCH_OPS_MAX, split_into_batches
 from engram_client.testing import Fault, Faulty
 from engram_client.wire import DocumentFilter, DocumentName, DocumentOp, PutOp
 from tests.server_process import ServerProcess
@@ -18,19 +18,23 @@ def documents(engram: Engram, session_id: str) -> Documents:
 
 
 class TestADocument:
-    def test_it_changes_in_place(self, documents: Documents) -> None:
+    def test_put_replaces_a_document_in_place(self, documents: Documents) -> None:
         first = documents.put("home", {"city": "Porto", "likes": ["tea", None]})
         second = documents.put("home", {"city": "Lisbon"})
 
-        there = documents.get("home")
-        assert there is not None
-        assert (there.value, there.index, there.namespace) == ({"city": "Lisbon"}, second, list(documents.namespace))
-        assert there.created_at <= there.updated_at
+        document = documents.get("home")
+        assert document is not None
+        assert (document.value, document.index, document.namespace) == (
+            {"city": "Lisbon"},
+            second,
+            list(documents.namespace),
+        )
+        assert document.created_at <= document.updated_at
         before = documents.get("home", as_of=first)
         assert before is not None
         assert before.value == {"city": "Porto", "likes": ["tea", None]}
 
-    def test_what_happened_to_it_can_be_asked(self, documents: Documents) -> None:
+    def test_earlier_versions_of_a_document_can_be_read(self, documents: Documents) -> None:
         first = documents.put("home", {"city": "Porto"})
         documents.put("home", {"city": "Lisbon"})
 
@@ -39,14 +43,14 @@ class TestADocument:
         assert (changed.key, changed.value, changed.value_before) == ("home", {"city": "Lisbon"}, {"city": "Porto"})
         assert [event.value for event in documents.history(order="desc")] == [{"city": "Lisbon"}, {"city": "Porto"}]
 
-    def test_an_empty_value_is_one(self, documents: Documents) -> None:
+    def test_empty_value_is_stored(self, documents: Documents) -> None:
         documents.put("home", {})
 
-        there = documents.get("home")
-        assert there is not None
-        assert there.value == {}
+        document = documents.get("home")
+        assert document is not None
+        assert document.value == {}
 
-    def test_it_may_have_texts_and_numbers_of_other_libraries(self, documents: Documents) -> None:
+    def test_value_may_contain_subclasses_of_str_and_float(self, documents: Documents) -> None:
         class Text(str):
             __slots__ = ()
 
@@ -55,13 +59,13 @@ class TestADocument:
 
         documents.put("home", MappingProxyType({"city": Text("Porto"), "area": Number(1.5)}))
 
-        there = documents.get("home")
-        assert there is not None
-        assert there.value == {"city": "Porto", "area": 1.5}
+        document = documents.get("home")
+        assert document is not None
+        assert document.value == {"city": "Porto", "area": 1.5}
         with pytest.raises(TypeError, match="has type object, which cannot be encoded as JSON"):
             documents.put("home", {"city": object()})
 
-    def test_one_that_is_not_there_is_none(self, documents: Documents) -> None:
+    def test_get_returns_none_for_a_missing_document(self, documents: Documents) -> None:
         assert documents.get("home") is None
         documents.put("home", {"city": "Porto"})
         documents.delete("home")
@@ -69,7 +73,7 @@ class TestADocument:
 
         assert documents.get("home") is None
 
-    def test_it_is_written_only_over_the_version_that_was_read(self, documents: Documents) -> None:
+    def test_conditional_write_requires_the_current_version(self, documents: Documents) -> None:
         first = documents.put("home", {"city": "Porto"}, if_index=0)
         documents.put("home", {"city": "Lisbon"}, if_index=first)
 
@@ -78,19 +82,19 @@ class TestADocument:
                 documents.put("home", {"city": "Faro"}, if_index=version)
             assert caught.value.code == "document_changed"
 
-    def test_it_is_gone_after_its_time(self, documents: Documents) -> None:
+    def test_document_expires_after_its_ttl(self, documents: Documents) -> None:
         documents.put("home", {"city": "Porto"}, expires_in_s=0.3)
         while documents.get("home") is not None:
             pass
 
         assert documents.search().results == []
 
-    def test_a_key_may_have_any_sign(self, documents: Documents) -> None:
+    def test_key_may_contain_any_character(self, documents: Documents) -> None:
         documents.put("/notes/a b.txt?#%", {"text": "Hi"})
 
         assert documents.get("/notes/a b.txt?#%") is not None
 
-    def test_it_is_forgotten_with_its_user(self, engram: Engram, session_id: str) -> None:
+    def test_document_is_forgotten_with_its_user(self, engram: Engram, session_id: str) -> None:
         engram.documents(session_id, user_id="ann").put("home", {"city": "Porto"})
 
         with pytest.raises(ConflictError) as caught:
@@ -101,14 +105,14 @@ class TestADocument:
         async with AsyncEngram(node.url) as engram:
             documents = engram.documents(session_id)
             index = await documents.put("home", {"city": "Porto"})
-            there = await documents.get("home")
-            assert there is not None
-            assert there.index == index
+            document = await documents.get("home")
+            assert document is not None
+            assert document.index == index
             assert [each async for each in engram.documents(session_id).namespaces()] == [(session_id,)]
 
 
 class TestWrongInput:
-    def test_a_dot_would_make_two_labels_of_one(self, engram: Engram) -> None:
+    def test_label_with_a_dot_is_rejected(self, engram: Engram) -> None:
         with pytest.raises(InvalidError, match=r"'ann@example\.com'; it takes a text without dots"):
             engram.documents("users", "ann@example.com")
         with pytest.raises(InvalidError, match="''; it takes"):
@@ -145,19 +149,19 @@ class TestSearching:
         assert not any(hit.value["city"] == "Faro" for hit in below.search("Faro", top_k=1000).results)
         assert len(engram.documents(session_id, "ann").search("train").results) <= 1
 
-    def test_without_a_question_the_last_changed_come_first(self, engram: Engram, session_id: str) -> None:
+    def test_search_without_a_query_returns_the_newest_first(self, engram: Engram, session_id: str) -> None:
         below = engram.documents(session_id)
 
         assert [hit.value["city"] for hit in below.search().results] == ["Faro", "Berlin", "Porto"]
         assert [hit.value["city"] for hit in below.search(top_k=1, offset=1).results] == ["Berlin"]
 
     @pytest.mark.parametrize(
-        "wanted", [{"gt": {"age": 30}, "not": {"eq": {"city": "Berlin"}}}, DocumentFilter(eq={"city": "Porto"})]
+        "conditions", [{"gt": {"age": 30}, "not": {"eq": {"city": "Berlin"}}}, DocumentFilter(eq={"city": "Porto"})]
     )
-    def test_a_filter_says_what_the_value_must_be(self, engram: Engram, session_id: str, wanted: Any) -> None:
-        found = engram.documents(session_id).search(filter=wanted).results
+    def test_search_filters_by_value(self, engram: Engram, session_id: str, conditions: Any) -> None:
+        hits = engram.documents(session_id).search(filter=conditions).results
 
-        assert [hit.value["city"] for hit in found] == ["Porto"]
+        assert [hit.value["city"] for hit in hits] == ["Porto"]
 
     def test_a_field_with_a_dot_in_its_name_is_quoted(self, engram: Engram, session_id: str) -> None:
         below = engram.documents(session_id)
@@ -178,7 +182,7 @@ class TestSearching:
 
 
 class TestABatch:
-    def test_reads_see_what_was_there_before(self, documents: Documents) -> None:
+    def test_batch_reads_see_the_state_before_its_writes(self, documents: Documents) -> None:
         documents.put("home", {"n": 1})
         results = documents.batch(
             [
@@ -197,37 +201,40 @@ class TestABatch:
         assert results[2].document is None
         assert [hit.value for hit in results[4].results or ()] == [{"n": 1}]
         assert results[5].namespaces == [list(documents.namespace)]
-        there = documents.get("boat")
-        assert there is not None
-        assert there.index == results[3].index
+        document = documents.get("boat")
+        assert document is not None
+        assert document.index == results[3].index
 
-    def test_what_is_refused_has_a_problem(self, documents: Documents) -> None:
+    def test_rejected_operation_has_a_problem(self, documents: Documents) -> None:
         [result] = documents.batch([{"put": {"key": "home", "value": {}, "if_index": 7}}])
 
         assert result.problem is not None
         assert result.problem.code == "document_changed"
 
-    def test_what_is_no_operation_is_refused(self, documents: Documents) -> None:
+    def test_malformed_operation_is_rejected(self, documents: Documents) -> None:
         with pytest.raises(InvalidError, match="an operation is 'home'; it takes a mapping"):
             documents.batch(["home"])  # type: ignore[list-item]
         with pytest.raises(InvalidError, match="namespaces"):
             documents.batch([{"get": {"key": "home"}, "namespaces": {}}])
 
-    def test_a_long_one_is_sent_in_parts_with_the_reads_first(self) -> None:
-        puts = [{"put": {"key": str(number), "value": {}}} for number in range(PART_OPS_MAX)]
-        found = list(parts([*puts, {"get": {"key": "1"}}], ("a",)))
+    def test_long_batch_is_split_with_reads_first(self) -> None:
+        puts = [{"put": {"key": str(number), "value": {}}} for number in range(BATCH_OPS_MAX)]
+        batches = list(split_into_batches([*puts, {"get": {"key": "1"}}], ("a",)))
 
-        assert [list(part.places) for part in found] == [[PART_OPS_MAX, *range(PART_OPS_MAX - 1)], [PART_OPS_MAX - 1]]
+        assert [list(part.positions) for part in batches] == [
+            [BATCH_OPS_MAX, *range(BATCH_OPS_MAX - 1)],
+            [BATCH_OPS_MAX - 1],
+        ]
         heavy = [{"put": {"key": str(number), "value": {"text": "x" * 250_000}}} for number in range(9)]
-        assert all(len(part.body) < PART_BYTES_MAX + 1000 for part in parts(heavy, ("a",)))
+        assert all(len(part.body) < BATCH_BYTES_MAX + 1000 for part in split_into_batches(heavy, ("a",)))
 
-    def test_its_parts_are_answered_as_one(self, documents: Documents) -> None:
+    def test_results_of_a_split_batch_are_merged(self, documents: Documents) -> None:
         results = documents.batch(
-            [{"put": {"key": str(number), "value": {"n": number}}} for number in range(PART_OPS_MAX + 2)]
+            [{"put": {"key": str(number), "value": {"n": number}}} for number in range(BATCH_OPS_MAX + 2)]
         )
 
         assert len({result.index for result in results}) == 2
-        assert len(documents.search(top_k=1000).results) == PART_OPS_MAX + 2
+        assert len(documents.search(top_k=1000).results) == BATCH_OPS_MAX + 2
 
 
 class TestALostAnswer:
@@ -245,9 +252,9 @@ class TestALostAnswer:
         documents = Engram(node.url, http=http).documents(session_id)
 
         index = documents.put("home", {"city": "Porto"}, if_index=0, expires_in_s=expires_in_s)
-        there = documents.get("home")
-        assert there is not None
-        assert there.index == index
+        document = documents.get("home")
+        assert document is not None
+        assert document.index == index
 
 
 def test_no_call_for_another_user_reads_or_erases_a_namespace(engram: Engram, session_id: str) -> None:

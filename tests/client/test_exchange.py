@@ -19,7 +19,7 @@ Handler = Callable[[httpx2.Request], httpx2.Response]
 
 
 @pytest.fixture
-def planned(node: ServerProcess) -> Iterator[Callable[..., tuple[Engram, Faulty]]]:
+def client_with_faults(node: ServerProcess) -> Iterator[Callable[..., tuple[Engram, Faulty]]]:
     """Return what makes a client of the node, on a network that fails as planned."""
     opened = []
 
@@ -33,34 +33,34 @@ def planned(node: ServerProcess) -> Iterator[Callable[..., tuple[Engram, Faulty]
         each.close()
 
 
-class Made:
+class FakeCluster:
     """A cluster whose nodes answer as told."""
 
-    def __init__(self, **answers: Handler) -> None:
-        self.asked: list[httpx2.Request] = []
-        self.answers = answers
+    def __init__(self, **handlers: Handler) -> None:
+        self.requests: list[httpx2.Request] = []
+        self.handlers = handlers
 
     def engram(self, *names: str, **settings: object) -> Engram:
-        http = httpx2.Client(transport=httpx2.MockTransport(self.answer))
+        http = httpx2.Client(transport=httpx2.MockTransport(self.handle))
         return Engram([f"http://{name}:1" for name in names], http=http, **settings)  # type: ignore[arg-type]
 
-    def answer(self, request: httpx2.Request) -> httpx2.Response:
-        self.asked.append(request)
-        return self.answers[request.url.host](request)
+    def handle(self, request: httpx2.Request) -> httpx2.Response:
+        self.requests.append(request)
+        return self.handlers[request.url.host](request)
 
 
-def good(body: object = None, index: int = 1) -> httpx2.Response:
+def ok_response(body: object = None, index: int = 1) -> httpx2.Response:
     headers = {"Engram-Index": str(index)}
     return httpx2.Response(204, headers=headers) if body is None else httpx2.Response(200, json=body, headers=headers)
 
 
-def moved(host: str) -> Handler:
+def redirect_to(host: str) -> Handler:
     return lambda request: httpx2.Response(307, headers={"Location": f"http://{host}:1{request.url.raw_path.decode()}"})
 
 
-def cluster_of(*hosts: str) -> httpx2.Response:
+def cluster_response(*hosts: str) -> httpx2.Response:
     members = [{"id": 1, "addr": "x:1", "http_addr": f"{host}:1", "voter": True} for host in hosts]
-    return good(
+    return ok_response(
         {"node_id": 1, "role": "Follower", "term": 1, "commit_index": 1, "last_log_index": 1, "last_applied_index": 1,
          "base_index": 1, "is_joint": False, "members": members}
     )  # fmt: skip
@@ -68,10 +68,10 @@ def cluster_of(*hosts: str) -> httpx2.Response:
 
 class TestAWrite:
     @pytest.mark.parametrize("fault", ["request lost", "answer lost", 502, 503, 504])
-    def test_it_counts_once_whatever_is_lost(
-        self, planned: Callable[..., tuple[Engram, Faulty]], session_id: str, fault: Fault
+    def test_write_applies_once_whatever_is_lost(
+        self, client_with_faults: Callable[..., tuple[Engram, Faulty]], session_id: str, fault: Fault
     ) -> None:
-        engram, network = planned(fault, fault)
+        engram, network = client_with_faults(fault, fault)
 
         written = engram.session(session_id).add_all([("user", "Hi"), {"role": "user", "content": "Ho"}])
         assert {each.status for each in written} == {"created"}
@@ -79,9 +79,9 @@ class TestAWrite:
         assert [each.id for each in engram.session(session_id).messages()] == [each.id for each in written]
 
     def test_a_fact_and_a_session_count_once_too(
-        self, planned: Callable[..., tuple[Engram, Faulty]], session_id: str
+        self, client_with_faults: Callable[..., tuple[Engram, Faulty]], session_id: str
     ) -> None:
-        engram, _ = planned("answer lost", None, "answer lost")
+        engram, _ = client_with_faults("answer lost", None, "answer lost")
 
         session = engram.create_session(user_id=session_id)
         fact_id = session.pin("Ann rows.")
@@ -89,9 +89,9 @@ class TestAWrite:
         assert [each.id for each in session.facts()] == [fact_id]
 
     def test_a_message_whose_answer_was_lost_is_popped_once(
-        self, planned: Callable[..., tuple[Engram, Faulty]], session_id: str
+        self, client_with_faults: Callable[..., tuple[Engram, Faulty]], session_id: str
     ) -> None:
-        engram, _ = planned(None, None, "answer lost")
+        engram, _ = client_with_faults(None, None, "answer lost")
         session = engram.session(session_id)
         session.add_all([("user", "One"), ("user", "Two")])
 
@@ -100,69 +100,71 @@ class TestAWrite:
         assert popped.content == "Two"
         assert [each.content for each in session.messages()] == ["One"]
 
-    def test_it_follows_the_leader_and_remembers_it(self) -> None:
-        made = Made(a=moved("b"), b=lambda _: good())
-        engram = made.engram("a", "b", key="secret")
+    def test_write_follows_a_redirect_and_remembers_the_leader(self) -> None:
+        cluster = FakeCluster(a=redirect_to("b"), b=lambda _: ok_response())
+        engram = cluster.engram("a", "b", key="secret")
         for _ in range(2):
             engram.session("s").forget("m")
 
-        hosts = [request.url.host for request in made.asked]
+        hosts = [request.url.host for request in cluster.requests]
         assert hosts[-2:] == ["b", "b"]
-        assert all(request.headers["Authorization"] == "Bearer secret" for request in made.asked)
+        assert all(request.headers["Authorization"] == "Bearer secret" for request in cluster.requests)
 
-    def test_it_follows_to_a_node_that_the_cluster_names(self) -> None:
-        made = Made(
-            a=lambda request: cluster_of("b") if request.url.path == "/cluster" else moved("b")(request),
-            b=lambda _: good(),
+    def test_write_follows_a_redirect_to_a_listed_member(self) -> None:
+        cluster = FakeCluster(
+            a=lambda request: cluster_response("b") if request.url.path == "/cluster" else redirect_to("b")(request),
+            b=lambda _: ok_response(),
         )
-        made.engram("a").session("s").forget("m")
+        cluster.engram("a").session("s").forget("m")
 
-        assert [request.url.host for request in made.asked] == ["a", "a", "b"]
+        assert [request.url.host for request in cluster.requests] == ["a", "a", "b"]
 
-    def test_neither_text_nor_key_goes_to_a_stranger(self) -> None:
-        made = Made(a=lambda request: cluster_of("b") if request.url.path == "/cluster" else moved("evil")(request))
+    def test_redirect_to_a_non_member_is_not_followed(self) -> None:
+        cluster = FakeCluster(
+            a=lambda request: cluster_response("b") if request.url.path == "/cluster" else redirect_to("evil")(request)
+        )
 
         with pytest.raises(StrangerError, match="http://evil:1, which is no node of its cluster"):
-            made.engram("a", key="secret").session("s").add("Hi")
-        assert {request.url.host for request in made.asked} == {"a"}
+            cluster.engram("a", key="secret").session("s").add("Hi")
+        assert {request.url.host for request in cluster.requests} == {"a"}
 
 
 class TestARead:
-    def test_it_sees_what_the_client_wrote_on_any_node(self) -> None:
-        made = Made(a=lambda _: good({"facts": []}, index=7))
-        engram = made.engram("a", consistency="linearizable")
+    def test_read_sends_the_highest_seen_index(self) -> None:
+        cluster = FakeCluster(a=lambda _: ok_response({"facts": []}, index=7))
+        engram = cluster.engram("a", consistency="linearizable")
         engram.session("s").facts()
         engram.session("s").facts()
 
-        assert [request.headers.get("Engram-Min-Index") for request in made.asked] == [None, "7"]
-        assert made.asked[0].headers["Engram-Consistency"] == "linearizable"
+        assert [request.headers.get("Engram-Min-Index") for request in cluster.requests] == [None, "7"]
+        assert cluster.requests[0].headers["Engram-Consistency"] == "linearizable"
 
-    def test_it_does_not_wait_for_a_log_that_is_gone(self) -> None:
+    def test_read_does_not_wait_for_the_index_of_a_reset_log(self) -> None:
         log_index = iter([900, 3, 3])
 
-        def answer(request: httpx2.Request) -> httpx2.Response:
+        def handle(request: httpx2.Request) -> httpx2.Response:
             index = next(log_index)
             written = {"messages": [{"id": "m", "index": index, "status": "created"}]}
-            return good(written if request.method == "POST" else {"facts": []}, index)
+            return ok_response(written if request.method == "POST" else {"facts": []}, index)
 
-        made = Made(a=answer)
-        session = made.engram("a").session("s")
+        cluster = FakeCluster(a=handle)
+        session = cluster.engram("a").session("s")
         session.facts()
         session.add("Hi", id="m")  # the folder was emptied meanwhile
         session.facts()
 
-        assert made.asked[-1].headers["Engram-Min-Index"] == "3"
+        assert cluster.requests[-1].headers["Engram-Min-Index"] == "3"
 
-    def test_it_goes_to_another_node_and_stays_there(self) -> None:
-        made = Made(a=lambda _: httpx2.Response(503), b=lambda _: good({"facts": []}))
-        engram = made.engram("a", "b")
+    def test_read_fails_over_and_stays_on_the_new_node(self) -> None:
+        cluster = FakeCluster(a=lambda _: httpx2.Response(503), b=lambda _: ok_response({"facts": []}))
+        engram = cluster.engram("a", "b")
         for _ in range(3):
             engram.session("s").facts()
 
-        assert [request.url.host for request in made.asked][-3:] == ["b", "b", "b"]
+        assert [request.url.host for request in cluster.requests][-3:] == ["b", "b", "b"]
 
 
-def test_a_node_that_was_never_started_is_told_of_at_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_unstarted_local_node_is_reported_at_once(caplog: pytest.LogCaptureFixture) -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
 
     with Engram(url, timeout_s=0.01) as engram, pytest.raises(UnavailableError, match="engram serve"):
@@ -172,7 +174,7 @@ def test_a_node_that_was_never_started_is_told_of_at_once(caplog: pytest.LogCapt
     assert caplog.messages == [f"{url}: nothing listens there; start a node with `engram serve`"]
 
 
-async def test_the_asynchronous_client_tells_the_same() -> None:
+async def test_asynchronous_client_reports_an_unstarted_node() -> None:
     url = f"http://127.0.0.1:{find_free_port()}"
 
     async with AsyncEngram(url, timeout_s=0.3) as engram:
@@ -191,8 +193,8 @@ def test_the_caller_learns_why_nothing_answers(caplog: pytest.LogCaptureFixture)
     assert "Ann" not in caplog.text
 
 
-def test_another_program_is_no_node() -> None:
-    page = Made(a=lambda _: httpx2.Response(200, html="<h1>My shop</h1>"))
+def test_response_of_another_program_raises_stranger_error() -> None:
+    page = FakeCluster(a=lambda _: httpx2.Response(200, html="<h1>My shop</h1>"))
 
     with pytest.raises(StrangerError, match="My shop"):
         page.engram("a").session("s").delete()
@@ -215,12 +217,12 @@ def test_a_setting_that_cannot_be_used_is_refused(settings: dict[str, object], r
 def test_addresses_and_key_come_from_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ENGRAM_URL", "http://a:1,http://b:1/")
     monkeypatch.setenv("ENGRAM_KEY", "secret")
-    made = Made(a=moved("b"), b=lambda _: good())
-    with httpx2.Client(transport=httpx2.MockTransport(made.answer)) as http:
+    cluster = FakeCluster(a=redirect_to("b"), b=lambda _: ok_response())
+    with httpx2.Client(transport=httpx2.MockTransport(cluster.handle)) as http:
         Engram(http=http).session("s").forget("m")
 
-    assert made.asked[-1].url.host == "b"
-    assert made.asked[-1].headers["Authorization"] == "Bearer secret"
+    assert cluster.requests[-1].url.host == "b"
+    assert cluster.requests[-1].headers["Authorization"] == "Bearer secret"
 
 
 def test_many_threads_may_use_one_client(engram: Engram, session_id: str) -> None:
@@ -231,7 +233,7 @@ def test_many_threads_may_use_one_client(engram: Engram, session_id: str) -> Non
     assert {each.id for each in session.messages()} == ids
 
 
-def live(engram: Engram, session_id: str) -> list[object]:
+def run_scenario(engram: Engram, session_id: str) -> list[object]:
     """Do everything once that changes a session, and return all that it comes to."""
     session = engram.create_session(session_id, user_id="ann")
     statuses = [each.status for each in session.add_all([("user", text) for text in ("One", "Two", "Three", "Four")])]
@@ -252,19 +254,19 @@ def live(engram: Engram, session_id: str) -> list[object]:
 
 
 @pytest.mark.thorough
-def test_nothing_changes_whichever_answer_is_lost(
-    engram: Engram, planned: Callable[..., tuple[Engram, Faulty]], session_id: str
+def test_result_is_the_same_whichever_response_is_lost(
+    engram: Engram, client_with_faults: Callable[..., tuple[Engram, Faulty]], session_id: str
 ) -> None:
-    expected = live(engram, session_id)
-    client, network = planned()
-    live(client, f"{session_id}, undisturbed")
+    expected = run_scenario(engram, session_id)
+    client, network = client_with_faults()
+    run_scenario(client, f"{session_id}, undisturbed")
 
-    for place in range(len(network.sent)):
-        disturbed, _ = planned(*[None] * place, "answer lost")
-        assert live(disturbed, f"{session_id}, {place}") == expected, f"request {place}"
+    for position in range(len(network.sent)):
+        disturbed, _ = client_with_faults(*[None] * position, "answer lost")
+        assert run_scenario(disturbed, f"{session_id}, {position}") == expected, f"request {position}"
 
 
-def test_those_who_pop_at_once_get_different_messages(session: Session) -> None:
+def test_concurrent_pops_get_different_messages(session: Session) -> None:
     ids = {each.id for each in session.add_all(("user", f"message {number}") for number in range(12))}
     with ThreadPoolExecutor(4) as threads:
         popped = [each and each.id for each in threads.map(lambda _: session.pop(), range(14))]
@@ -312,11 +314,11 @@ def test_a_client_may_be_used_in_one_event_loop_after_another(node: ServerProces
     asyncio.run(write())
 
 
-def test_a_request_says_what_the_design_promises(node: ServerProcess, session_id: str) -> None:
-    made = Made(a=lambda _: good({"messages": [{"id": "m", "index": 1, "status": "created"}]}))
-    made.engram("a", tenant="acme").session("s", user_id="ann", metadata={"k": 1}).add("Hi", id="m")
+def test_request_has_the_documented_form(node: ServerProcess, session_id: str) -> None:
+    cluster = FakeCluster(a=lambda _: ok_response({"messages": [{"id": "m", "index": 1, "status": "created"}]}))
+    cluster.engram("a", tenant="acme").session("s", user_id="ann", metadata={"k": 1}).add("Hi", id="m")
 
-    [request] = made.asked
+    [request] = cluster.requests
     assert request.headers["Engram-Tenant"] == "acme"
     assert json.loads(request.content) == {
         "messages": [{"role": "user", "content": "Hi", "id": "m"}],

@@ -95,17 +95,17 @@ async def clients(cluster: Cluster) -> AsyncIterator[list[Writer]]:
             assert [each.id async for each in engram.session(writer.session_id).messages()] == writer.written
 
 
-async def written_on(writers: list[Writer]) -> None:
+async def wait_for_more_writes(writers: list[Writer]) -> None:
     """Return when each client has written some more."""
-    wanted = {writer.session_id: len(writer.written) + WRITES_BETWEEN for writer in writers}
+    target_counts = {writer.session_id: len(writer.written) + WRITES_BETWEEN for writer in writers}
 
     async def are_done() -> bool:
-        return all(len(writer.written) >= wanted[writer.session_id] for writer in writers)
+        return all(len(writer.written) >= target_counts[writer.session_id] for writer in writers)
 
     await wait_until(are_done, "every client has written on", within_s=60)
 
 
-def tell(writers: list[Writer]) -> None:
+def print_statistics(writers: list[Writer]) -> None:
     """Print what the reader of a run wants to know."""
     longest_ms = 1000 * max(writer.longest_s for writer in writers)
     print(f"{sum(len(writer.written) for writer in writers)} messages; the longest call took {longest_ms:.0f} ms")  # noqa: T201
@@ -113,29 +113,29 @@ def tell(writers: list[Writer]) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.timeout(300)
-async def test_clients_write_on_when_leaders_are_killed(tmp_path: Path) -> None:
+async def test_writes_continue_when_leaders_are_killed(tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, Plan()) as cluster:
         async with clients(cluster) as writers:
             for _ in range(KILLS):
-                await written_on(writers)
+                await wait_for_more_writes(writers)
                 leader_id = await cluster.find_leader()
                 await cluster.nodes[leader_id].kill_now()
-                await written_on(writers)
+                await wait_for_more_writes(writers)
                 await cluster.launch(leader_id)
                 await cluster.wait_caught_up(leader_id, await cluster.find_leader(set(cluster.ports) - {leader_id}))
-        tell(writers)
+        print_statistics(writers)
 
 
 @pytest.mark.thorough
 @pytest.mark.timeout(300)
-async def test_clients_write_on_when_the_leader_stands_still(tmp_path: Path) -> None:
+async def test_writes_continue_when_the_leader_is_paused(tmp_path: Path) -> None:
     """Its connections stay open, and nothing comes."""
     async with Cluster.running(tmp_path, Plan()) as cluster:
         async with clients(cluster) as writers:
-            await written_on(writers)
+            await wait_for_more_writes(writers)
             leader = cluster.nodes[await cluster.find_leader()]
             leader.signal(signal.SIGSTOP)
-            await written_on(writers)
+            await wait_for_more_writes(writers)
             leader.signal(signal.SIGCONT)
-            await written_on(writers)
-        tell(writers)
+            await wait_for_more_writes(writers)
+        print_statistics(writers)

@@ -11,7 +11,7 @@ from engram_client.errors import InvalidError
 MAY, AUGUST = datetime(2026, 5, 1, tzinfo=UTC), datetime(2026, 8, 1, tzinfo=UTC)
 
 
-def test_what_is_known_of_a_user_is_in_every_conversation(engram: Engram, session_id: str) -> None:
+def test_user_knowledge_is_in_every_sessions_context(engram: Engram, session_id: str) -> None:
     ann = engram.user(session_id).knowledge
     ann.state("lives_in", "Porto", since=MAY)
     done = ann.state("lives_in", "Oslo", since=AUGUST)
@@ -24,33 +24,33 @@ def test_what_is_known_of_a_user_is_in_every_conversation(engram: Engram, sessio
     ]
     session = engram.session(session_id, user_id=session_id)
     session.add("Hello")
-    told = session.context("Where do I live?", now=datetime(2026, 9, 1, tzinfo=UTC)).context
-    assert "- lives in: Oslo (since 2026-08-01)" in told
+    context = session.context("Where do I live?", now=datetime(2026, 9, 1, tzinfo=UTC)).context
+    assert "- lives in: Oslo (since 2026-08-01)" in context
 
     ann.forget(done.id)
 
     assert [edge.to for edge in ann.ask()] == ["Porto"]
 
 
-def test_what_is_known_in_a_session_goes_with_its_message(engram: Engram, session_id: str) -> None:
+def test_statement_is_erased_with_its_source_message(engram: Engram, session_id: str) -> None:
     session = engram.session(session_id, user_id=session_id)
-    said = session.add("The tests run on Friday")
-    session.knowledge.state("run_on", "Friday", subject="tests", message_id=said.id)
+    written = session.add("The tests run on Friday")
+    session.knowledge.state("run_on", "Friday", subject="tests", message_id=written.id)
     [edge] = session.knowledge.ask(subject="tests")
     assert (edge.from_, edge.sources[0].quote) == ("tests", "The tests run on Friday")
 
     with pytest.raises(ConflictError, match="comes from message"):
         session.knowledge.state("run_on", "Monday", subject="tests", id=edge.id)
-    session.forget(said.id)
+    session.forget(written.id)
 
     assert session.knowledge.history() == []
 
 
-def test_many_are_stated_in_parts(engram: Engram, session_id: str) -> None:
+def test_state_all_splits_large_batches(engram: Engram, session_id: str) -> None:
     knowledge = engram.session(session_id, user_id=session_id).knowledge
 
     done = knowledge.state_all(
-        NewStatement(relation="likes", object=f"thing {place}", replaces=False) for place in range(250)
+        NewStatement(relation="likes", object=f"thing {position}", replaces=False) for position in range(250)
     )
 
     assert [each.status for each in done] == ["created"] * 250
@@ -58,14 +58,14 @@ def test_many_are_stated_in_parts(engram: Engram, session_id: str) -> None:
     assert engram.session(session_id).view().user_id == session_id
 
 
-def test_what_is_no_statement_is_refused_by_name(engram: Engram, session_id: str) -> None:
+def test_state_all_rejects_other_types(engram: Engram, session_id: str) -> None:
     wrong: Any = {"relation": "likes", "object": "tea"}
 
     with pytest.raises(InvalidError, match=r"statements\[0\] is a dict; it takes a NewStatement"):
         engram.session(session_id).knowledge.state_all([wrong])
 
 
-def test_what_people_say_is_a_graph(engram: Engram, session_id: str) -> None:
+def test_statements_can_be_read_as_a_graph(engram: Engram, session_id: str) -> None:
     session = engram.session(session_id)
     alice = f"Alice{''.join(filter(str.isalnum, session_id))}"
     session.add_all([("user", f"{alice} works at OpenAI"), ("user", f"{alice} knows Bob")])

@@ -48,7 +48,7 @@ def other(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
         program.kill()
 
 
-async def test_memory_of_a_folder_is_there_the_next_time(tmp_path: Path) -> None:
+async def test_data_in_a_folder_survives_a_restart(tmp_path: Path) -> None:
     async with AsyncEngram.local(tmp_path) as engram:
         await engram.session("s").add("Hi")
     assert address(tmp_path) is None
@@ -58,7 +58,7 @@ async def test_memory_of_a_folder_is_there_the_next_time(tmp_path: Path) -> None
 
 
 @pytest.mark.thorough
-async def test_two_programs_share_a_node_and_the_one_that_is_left_goes_on(
+async def test_two_programs_share_a_node_and_one_outlives_the_other(
     other: subprocess.Popen[bytes], tmp_path: Path
 ) -> None:
     shared = address(tmp_path)

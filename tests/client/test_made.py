@@ -23,13 +23,13 @@ NOT_YET: set[str] = set()
 """Routes that the client gets methods for next."""
 
 
-def test_the_client_knows_what_the_node_says_of_itself() -> None:
-    for path, text in client_wire.documents().items():
+def test_generated_python_types_match_the_openapi_document() -> None:
+    for path, text in client_wire.generate_modules().items():
         assert path.read_text() == text, f"{path.name} is not of this node: python -m tools.client_wire"
 
 
-def test_the_typescript_client_knows_it_too() -> None:
-    for path, text in client_types.documents().items():
+def test_generated_typescript_types_match_the_openapi_document() -> None:
+    for path, text in client_types.generate_modules().items():
         assert path.read_text() == text, f"{path.name} is not of this node: python -m tools.client_types"
 
 
@@ -52,10 +52,10 @@ def needed_fields(name: str) -> set[str]:
     return {field.encode_name for field in fields(struct) if field.required}
 
 
-def test_the_synchronous_client_is_the_twin_of_the_asynchronous_one() -> None:
-    twins = client_twin.twins()
+def test_generated_synchronous_client_is_up_to_date() -> None:
+    twins = client_twin.generate_sync_modules()
 
-    assert sorted(client_twin.TWIN.glob("*.py")) == sorted(twins)
+    assert sorted(client_twin.TARGET.glob("*.py")) == sorted(twins)
     for path, text in twins.items():
         assert path.read_text() == text, f"{path.name} is not its source's twin: python -m tools.client_twin"
 

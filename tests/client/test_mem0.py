@@ -28,12 +28,12 @@ def platform(engram: Engram) -> Iterator[MemoryClient]:
     client.reset()
 
 
-def texts(found: dict[str, Any]) -> list[str]:
-    return [each["memory"] for each in found["results"]]
+def texts(response: dict[str, Any]) -> list[str]:
+    return [each["memory"] for each in response["results"]]
 
 
 class TestAProgram:
-    def test_one_for_the_first_version_works(self, memory: Memory) -> None:
+    def test_program_for_mem0_v1_works(self, memory: Memory) -> None:
         added = memory.add(
             [
                 {"role": "system", "content": "Be brief."},
@@ -45,20 +45,20 @@ class TestAProgram:
         )
         memory.update(added["results"][0]["id"], data="I am a vegan.")
 
-        found = memory.search("What can Ann eat?", user_id="ann", limit=1)
-        assert texts(found) == ["I am a vegan."]
-        assert found["results"][0]["metadata"] == {"category": "food"}
+        response = memory.search("What can Ann eat?", user_id="ann", limit=1)
+        assert texts(response) == ["I am a vegan."]
+        assert response["results"][0]["metadata"] == {"category": "food"}
         assert sorted(texts(memory.get_all(user_id="ann", limit=100))) == ["I am a vegan.", "Noted."]
 
-    def test_one_for_the_second_version_works(self, memory: Memory) -> None:
+    def test_program_for_mem0_v2_works(self, memory: Memory) -> None:
         memory.add("I row on Sundays.", user_id="ann", agent_id="coach")
         memory.add("I ride trains.", user_id="ben")
 
-        found = memory.search("Who rows?", filters={"user_id": "ann"}, top_k=5, threshold=0.1)
-        assert texts(found) == ["I row on Sundays."]
+        response = memory.search("Who rows?", filters={"user_id": "ann"}, top_k=5, threshold=0.1)
+        assert texts(response) == ["I row on Sundays."]
         assert texts(memory.get_all(filters={"agent_id": "coach"})) == ["I row on Sundays."]
 
-    def test_each_version_gets_as_many_as_it_does_by_default(self, memory: Memory) -> None:
+    def test_default_limit_matches_each_mem0_version(self, memory: Memory) -> None:
         memory.add([f"note {number}" for number in range(30)], user_id="ann")
 
         assert len(memory.get_all(user_id="ann")["results"]) == 30
@@ -69,7 +69,7 @@ class TestAProgram:
 
         assert memory.client.ready() is not None
 
-    async def test_an_asynchronous_one_works(self, node: ServerProcess, session_id: str) -> None:
+    async def test_asynchronous_program_works(self, node: ServerProcess, session_id: str) -> None:
         async with AsyncEngram(node.url) as client:
             memory = await AsyncMemory.from_config({}, client=client)
             added = await memory.add("I row on Sundays.", user_id=session_id.replace(" ", "-"))
@@ -92,7 +92,7 @@ class TestOwners:
             assert (memory.get(added["id"]) or {})["user_id"] == str(user_id)
 
     @pytest.mark.parametrize(
-        ("method", "given"),
+        ("method", "arguments"),
         [
             ("add", {"messages": "Hi"}),
             ("search", {"query": "Hi"}),
@@ -102,21 +102,21 @@ class TestOwners:
             ("delete_all", {}),
         ],
     )
-    def test_without_one_nothing_is_done(self, memory: Memory, method: str, given: dict[str, Any]) -> None:
+    def test_calls_without_an_owner_are_rejected(self, memory: Memory, method: str, arguments: dict[str, Any]) -> None:
         memory.add("I row on Sundays.", user_id="ann")
 
         with pytest.raises(ValueError, match="user_id, agent_id, run_id"):
-            getattr(memory, method)(**given)
+            getattr(memory, method)(**arguments)
         assert len(memory.get_all(user_id="ann")["results"]) == 1
 
-    def test_metadata_moves_nothing_to_others(self, memory: Memory) -> None:
+    def test_metadata_cannot_change_the_owner(self, memory: Memory) -> None:
         [added] = memory.add("I row.", user_id="ann", metadata={"user_id": "ben", "agent_id": "x"})["results"]
         memory.update(added["id"], metadata={"run_id": "r"})
 
         item = memory.get(added["id"]) or {}
         assert (item["user_id"], item["metadata"], "agent_id" in item, "run_id" in item) == ("ann", None, False, False)
 
-    def test_a_star_erases_nobody_else(self, memory: Memory) -> None:
+    def test_star_as_an_id_erases_no_other_owners_memories(self, memory: Memory) -> None:
         memory.add("I row.", user_id="ann", agent_id="coach")
 
         memory.delete_all(user_id="*")
@@ -124,7 +124,7 @@ class TestOwners:
 
         assert texts(memory.get_all(user_id="ann")) == ["I row."]
 
-    def test_only_the_named_are_erased(self, memory: Memory) -> None:
+    def test_delete_all_erases_only_the_given_owners(self, memory: Memory) -> None:
         for user_id, run_id in (("ann", "1"), ("ann", "2"), ("ben", "1")):
             memory.add(f"{user_id} {run_id}", user_id=user_id, run_id=run_id)
         memory.add("nobody", run_id="1")
@@ -138,7 +138,7 @@ class TestOwners:
 
 
 class TestAMemory:
-    def test_its_history_has_every_version_until_it_is_deleted(self, memory: Memory) -> None:
+    def test_history_has_every_version_until_deletion(self, memory: Memory) -> None:
         [added] = memory.add("I row.", user_id="ann")["results"]
         memory.update(added["id"], text="I sail.")
 
@@ -153,14 +153,14 @@ class TestAMemory:
     @pytest.mark.parametrize(
         "memory_id", ["", "nothing", "0198c0de-0000-7000-8000-000000000000", None, "x" * 36 + "-__"]
     )
-    def test_one_that_is_not_there_is_an_error_to_change(self, memory: Memory, memory_id: Any) -> None:
+    def test_changing_a_missing_memory_raises(self, memory: Memory, memory_id: Any) -> None:
         assert memory.get(memory_id) is None
         with pytest.raises(ValueError, match="not found"):
             memory.update(memory_id, "I sail.")
         with pytest.raises(ValueError, match="not found"):
             memory.delete(memory_id)
 
-    def test_it_is_hidden_after_its_last_day(self, memory: Memory) -> None:
+    def test_memory_is_hidden_after_its_expiration_date(self, memory: Memory) -> None:
         today = datetime.fromtimestamp(unix_ms() / 1000, UTC).date()
         memory.add("old", user_id="ann", expiration_date=today - timedelta(days=1))
         [added] = memory.add("new", user_id="ann", expiration_date=today.isoformat())["results"]
@@ -172,7 +172,7 @@ class TestAMemory:
         with pytest.raises(ValueError, match="soon"):
             memory.add("Hi", user_id="ann", expiration_date="soon")
 
-    def test_it_may_have_been_said_before(self, memory: Memory) -> None:
+    def test_timestamp_backdates_a_memory(self, memory: Memory) -> None:
         memory.add("I row.", user_id="ann", timestamp=1_760_000_000)
 
         assert memory.get_all(user_id="ann")["results"][0]["created_at"] == "2025-10-09T08:53:20+00:00"
@@ -182,16 +182,16 @@ class TestFilters:
     @pytest.fixture(autouse=True)
     def _memories(self, memory: Memory) -> None:
         self.memory = memory
-        kept: dict[str, dict[str, Any]] = {
+        metadata_by_text: dict[str, dict[str, Any]] = {
             "a": {"n": 1, "tag": "Red"},
             "b": {"n": 2, "tag": "blue", "of": ["x", "y"]},
             "c": {"x.y": 1},
         }
-        for name, metadata in kept.items():
+        for name, metadata in metadata_by_text.items():
             memory.add(name, user_id="ann", metadata=metadata)
 
     @pytest.mark.parametrize(
-        ("wanted", "found"),
+        ("conditions", "expected"),
         [
             ({"n": 1}, "a"),
             ({"n": {"gte": 1, "lt": 2}}, "a"),
@@ -213,22 +213,22 @@ class TestFilters:
             ({"AND": [{"n": "*"}, {"OR": [{"n": 5}, {"NOT": [{"n": 2, "tag": {"ne": "x"}}]}]}]}, "a"),
         ],
     )
-    def test_a_filter_is_about_metadata(self, wanted: dict[str, Any], found: str) -> None:
-        assert sorted(texts(self.memory.get_all(filters={"user_id": "ann", **wanted}))) == list(found)
-        assert set(texts(self.memory.search("a b c", filters={"user_id": "ann", **wanted}))) <= set(found)
+    def test_a_filter_is_about_metadata(self, conditions: dict[str, Any], expected: str) -> None:
+        assert sorted(texts(self.memory.get_all(filters={"user_id": "ann", **conditions}))) == list(expected)
+        assert set(texts(self.memory.search("a b c", filters={"user_id": "ann", **conditions}))) <= set(expected)
 
     @pytest.mark.parametrize("wrong", [{"top_k": -1}, {"limit": "5"}, {"threshold": 2}, {"threshold": "high"}])
-    def test_a_limit_that_cannot_be_one_is_refused(self, wrong: dict[str, Any]) -> None:
+    def test_invalid_limit_is_rejected(self, wrong: dict[str, Any]) -> None:
         with pytest.raises(ValueError, match="it takes a"):
             self.memory.search("a", user_id="ann", **wrong)
 
-    def test_an_operator_that_is_none_is_refused(self) -> None:
+    def test_unknown_operator_is_rejected(self) -> None:
         with pytest.raises(ValueError, match="Unsupported metadata filter operator: like"):
             self.memory.get_all(filters={"user_id": "ann", "n": {"like": 1}})
 
 
 class TestWhatHasNoEffect:
-    def test_it_is_named(self, engram: Engram) -> None:
+    def test_ignored_configuration_is_named_in_a_warning(self, engram: Engram) -> None:
         with pytest.warns(UserWarning, match="embedder, llm: the node stores and embeds"):
             memory = Memory({"llm": {"provider": "openai"}, "embedder": {"provider": "openai"}}, client=engram)
         with pytest.warns(UserWarning, match="rerank: this has no effect"):
@@ -242,7 +242,7 @@ class TestWhatHasNoEffect:
 
 
 class TestThePlatformsClient:
-    def test_a_program_for_it_works(self, platform: MemoryClient) -> None:
+    def test_program_for_the_platform_works(self, platform: MemoryClient) -> None:
         messages = [{"role": "user", "content": f"note {number}"} for number in range(5)]
         platform.add(messages, filters={"user_id": "ann"}, metadata={"kind": "note"})
         platform.add("I ride trains.", user_id="ben.lee")
@@ -255,7 +255,7 @@ class TestThePlatformsClient:
         platform.delete_users(user_id="ben.lee")
         assert platform.get_all(filters={"OR": [{"user_id": "ann"}, {"user_id": "ben.lee"}]})["count"] == 3
 
-    def test_a_deletion_takes_only_what_fits_all_that_is_said(self, platform: MemoryClient) -> None:
+    def test_deletion_requires_all_conditions_to_match(self, platform: MemoryClient) -> None:
         platform.add("of an app", user_id="ann", app_id="diary")
         platform.add("of a kind", user_id="ann", metadata={"kind": "note"})
         platform.add("kept", user_id="ann")
@@ -277,7 +277,7 @@ class TestThePlatformsClient:
         item = platform.get(added["id"]) or {}
         assert (item["memory"], item["metadata"]) == ("I sail.", {"kind": "sport"})
 
-    def test_what_only_the_platform_has_names_what_does_that_here(self, platform: MemoryClient) -> None:
+    def test_platform_only_methods_name_their_alternative(self, platform: MemoryClient) -> None:
         with pytest.raises(
             NotImplementedError, match=r"get_webhooks exists only on mem0's platform; use `engram\.events`"
         ):

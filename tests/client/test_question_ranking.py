@@ -61,7 +61,7 @@ def test_a_question_is_recognized_with_or_without_its_mark(text: str) -> None:
         "___",
     ],
 )
-def test_a_statement_is_none_even_beside_a_question(text: str) -> None:
+def test_statement_beside_a_question_is_not_a_question(text: str) -> None:
     assert not is_question(text, QUERY)
 
 

@@ -14,15 +14,15 @@ from engram_client import (
     UnavailableError,
     routes,
 )
-from engram_client.call import Call, Route, nothing
-from engram_client.node_pool import Nodes
-from engram_client.retry import Trial
+from engram_client.call import ApiCall, Route, ignore_response
+from engram_client.node_pool import NodePool
+from engram_client.retry import RetryState
 
 A, B, C = "http://a:1", "http://b:1", "http://c:1"
 WRITE, READ = routes.ADD_MESSAGES, routes.GET_SESSION
 
 
-class First(random.Random):
+class FirstChoiceRandom(random.Random):
     """Draws the first of all, and the greatest of a range."""
 
     def choice(self, seq):  # type: ignore[no-untyped-def]
@@ -32,64 +32,66 @@ class First(random.Random):
         return b
 
 
-def trial_of(*urls: str, route: Route = WRITE, is_repeatable: bool = True) -> Trial:
-    call = Call(route=route, read=nothing, inside=["s"], written=["m1"], is_repeatable=is_repeatable)
-    return Trial(call, Nodes(urls, First()), now_s=0, timeout_s=30, dice=First())
+def make_retry_state(*urls: str, route: Route = WRITE, is_repeatable: bool = True) -> RetryState:
+    call = ApiCall(
+        route=route, read_response=ignore_response, path_params=["s"], written_ids=["m1"], is_repeatable=is_repeatable
+    )
+    return RetryState(call, NodePool(urls, FirstChoiceRandom()), now_s=0, timeout_s=30, rng=FirstChoiceRandom())
 
 
-def answer(status: int, code: str, **headers: str) -> httpx2.Response:
+def error_response(status: int, code: str, **headers: str) -> httpx2.Response:
     problem = {"type": "", "title": "", "status": status, "detail": "so it is", "code": code, "request_id": "r1"}
     request = httpx2.Request("GET", A)
-    said = {name.replace("_", "-"): value for name, value in headers.items()}
-    return httpx2.Response(status, json=problem, headers=said, request=request)
+    header_values = {name.replace("_", "-"): value for name, value in headers.items()}
+    return httpx2.Response(status, json=problem, headers=header_values, request=request)
 
 
-def test_one_node_is_asked_again_after_waits_that_double() -> None:
-    trial = trial_of(A)
+def test_single_node_is_retried_with_exponential_backoff() -> None:
+    retry = make_retry_state(A)
 
-    waits = [trial.lose("refused", was_sent=False, now_s=0) for _ in range(8)]
+    waits = [retry.on_no_response("refused", was_sent=False, now_s=0) for _ in range(8)]
     assert waits == [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 2.0, 2.0]
 
 
-def test_every_node_is_asked_before_any_wait() -> None:
-    trial = trial_of(A, B, C)
+def test_every_node_is_tried_before_any_backoff() -> None:
+    retry = make_retry_state(A, B, C)
 
-    asked = [(trial.node, trial.lose("refused", was_sent=False, now_s=0)) for _ in range(4)]
-    assert asked == [(A, 0), (B, 0), (C, 0.05), (A, 0)]
+    attempts = [(retry.node, retry.on_no_response("refused", was_sent=False, now_s=0)) for _ in range(4)]
+    assert attempts == [(A, 0), (B, 0), (C, 0.05), (A, 0)]
 
 
 def test_a_node_that_moved_meanwhile_is_asked_at_its_new_address() -> None:
-    nodes = Nodes([A], First())
-    call = Call(route=READ, read=nothing, inside=["s"])
-    trial = Trial(call, nodes, now_s=0, timeout_s=30, dice=First())
-    nodes.move(B)
+    nodes = NodePool([A], FirstChoiceRandom())
+    call = ApiCall(route=READ, read_response=ignore_response, path_params=["s"])
+    retry = RetryState(call, nodes, now_s=0, timeout_s=30, rng=FirstChoiceRandom())
+    nodes.replace_urls(B)
 
-    assert (trial.lose("refused", was_sent=False, now_s=0), trial.node) == (0, B)
+    assert (retry.on_no_response("refused", was_sent=False, now_s=0), retry.node) == (0, B)
 
 
-def test_a_write_goes_where_the_leader_is_said_to_be() -> None:
-    trial = trial_of(A, B, C)
+def test_write_follows_the_redirect_to_the_leader() -> None:
+    retry = make_retry_state(A, B, C)
 
-    assert (trial.redirect(C, 0), trial.node) == (0, C)
+    assert (retry.on_redirect(C, 0), retry.node) == (0, C)
 
 
 def test_a_leader_that_does_not_answer_is_not_asked_again_at_once() -> None:
-    trial = trial_of(A, B, C)
-    trial.lose("refused", was_sent=False, now_s=0)
+    retry = make_retry_state(A, B, C)
+    retry.on_no_response("refused", was_sent=False, now_s=0)
 
-    assert (trial.redirect(A, 0), trial.node) == (0, C)
-    assert trial.redirect(A, 0) == 0.05
-
-
-def test_a_node_says_how_long_to_wait_but_not_for_a_leader() -> None:
-    trial = trial_of(A)
-
-    assert trial.refuse(answer(503, "overloaded", Retry_After="3"), 0) == 3
-    assert trial.refuse(answer(503, "no_leader", Retry_After="3"), 0) == 0.1
+    assert (retry.on_redirect(A, 0), retry.node) == (0, C)
+    assert retry.on_redirect(A, 0) == 0.05
 
 
-def test_who_sends_too_much_waits_as_long_as_he_is_told() -> None:
-    assert trial_of(A).refuse(answer(429, "rate_limited", Retry_After="1"), 0) == 1
+def test_retry_after_is_honoured_except_during_elections() -> None:
+    retry = make_retry_state(A)
+
+    assert retry.on_error_response(error_response(503, "overloaded", Retry_After="3"), 0) == 3
+    assert retry.on_error_response(error_response(503, "no_leader", Retry_After="3"), 0) == 0.1
+
+
+def test_rate_limited_call_waits_for_retry_after() -> None:
+    assert make_retry_state(A).on_error_response(error_response(429, "rate_limited", Retry_After="1"), 0) == 1
 
 
 @pytest.mark.parametrize(
@@ -100,114 +102,119 @@ def test_who_sends_too_much_waits_as_long_as_he_is_told() -> None:
         (503, "not_clustered", UnavailableError),
     ],
 )
-def test_what_does_not_pass_is_not_repeated(status: int, code: str, kind: type[EngramError]) -> None:
+def test_permanent_errors_are_not_retried(status: int, code: str, kind: type[EngramError]) -> None:
     with pytest.raises(kind) as caught:
-        trial_of(A, B).refuse(answer(status, code), 0)
+        make_retry_state(A, B).on_error_response(error_response(status, code), 0)
 
     assert (caught.value.code, caught.value.status, caught.value.request_id) == (code, status, "r1")
 
 
-def test_who_has_no_key_learns_where_the_client_takes_it() -> None:
-    refused = answer(401, "unauthenticated")
+def test_missing_key_error_explains_how_to_set_one() -> None:
+    refused = error_response(401, "unauthenticated")
     with pytest.raises(DeniedError, match="give the client `key`, or set ENGRAM_KEY"):
-        trial_of(A).refuse(refused, 0)
+        make_retry_state(A).on_error_response(refused, 0)
 
     refused.request.headers["Authorization"] = "Bearer egk_old"
     with pytest.raises(DeniedError, match="so it is"):
-        trial_of(A).refuse(refused, 0)
+        make_retry_state(A).on_error_response(refused, 0)
 
 
-def test_an_answer_of_another_program_says_so() -> None:
+def test_response_of_another_program_raises_stranger_error() -> None:
     page = httpx2.Response(404, text="<h1>Apache</h1>", request=httpx2.Request("GET", A))
 
     with pytest.raises(StrangerError, match="http://a:1 with status 404 is no engram node: '<h1>Apache</h1>'"):
-        trial_of(A).refuse(page, 0)
+        make_retry_state(A).on_error_response(page, 0)
 
 
 class TestWhenNothingListens:
     HERE = "http://127.0.0.1:1"
 
-    def test_a_node_of_this_machine_that_never_answered_has_five_seconds(self) -> None:
-        trial = trial_of(self.HERE)
+    def test_unstarted_local_node_gets_five_seconds(self) -> None:
+        retry = make_retry_state(self.HERE)
 
-        assert trial.miss(4.9) == 0.05
+        assert retry.on_connection_refused(4.9) == 0.05
         with pytest.raises(UnavailableError) as caught:
-            trial.miss(4.91)
+            retry.on_connection_refused(4.91)
         assert caught.value.detail == f"nothing listens at {self.HERE}; start a node with `engram serve`"
 
-    def test_one_that_has_answered_may_come_back(self) -> None:
-        nodes = Nodes([self.HERE], First())
-        nodes.note(self.HERE, is_write=False)
-        call = Call(route=READ, read=nothing, inside=["s"])
+    def test_node_that_responded_before_gets_the_full_timeout(self) -> None:
+        nodes = NodePool([self.HERE], FirstChoiceRandom())
+        nodes.record_success(self.HERE, is_write=False)
+        call = ApiCall(route=READ, read_response=ignore_response, path_params=["s"])
 
-        assert Trial(call, nodes, now_s=0, timeout_s=30, dice=First()).miss(20) == 0.05
+        assert RetryState(call, nodes, now_s=0, timeout_s=30, rng=FirstChoiceRandom()).on_connection_refused(20) == 0.05
 
     @pytest.mark.parametrize("urls", [(A,), (HERE, "http://127.0.0.1:2")])
     def test_another_machine_or_a_cluster_may_still_be_starting(self, urls: tuple[str, ...]) -> None:
-        assert trial_of(*urls).miss(20) < 1
+        assert make_retry_state(*urls).on_connection_refused(20) < 1
 
-    def test_one_that_answers_anything_is_there(self) -> None:
-        trial = trial_of(self.HERE)
-        trial.refuse(answer(503, "not_ready"), 0)
+    def test_any_response_shows_that_the_node_is_started(self) -> None:
+        retry = make_retry_state(self.HERE)
+        retry.on_error_response(error_response(503, "not_ready"), 0)
 
-        assert trial.miss(20) == 0.1
+        assert retry.on_connection_refused(20) == 0.1
 
 
-class TestWhenTheTimeIsOver:
-    def test_the_error_has_the_last_word_of_each_node(self) -> None:
-        trial = trial_of(A, B)
-        trial.lose("refused", was_sent=False, now_s=0)
+class TestTimeout:
+    def test_final_error_has_the_last_failure_of_each_node(self) -> None:
+        retry = make_retry_state(A, B)
+        retry.on_no_response("refused", was_sent=False, now_s=0)
 
         with pytest.raises(UnavailableError) as caught:
-            trial.refuse(answer(503, "no_leader"), 29.99)
+            retry.on_error_response(error_response(503, "no_leader"), 29.99)
         assert caught.value.detail == f"no node took it within 30 s: {A}: refused; {B}: 503 so it is"
         assert caught.value.code == "no_leader"
 
-    def test_an_attempt_that_it_cuts_short_does_not_hide_what_the_node_said_before(self) -> None:
-        trial = trial_of(A, route=READ)
-        trial.refuse(answer(503, "no_leader"), now_s=29.9)
+    def test_attempt_cut_short_by_the_deadline_keeps_the_earlier_failure(self) -> None:
+        retry = make_retry_state(A, route=READ)
+        retry.on_error_response(error_response(503, "no_leader"), now_s=29.9)
 
         with pytest.raises(UnavailableError, match="503 so it is, and then timed out") as raised:
-            trial.lose("timed out", was_sent=True, now_s=30)
+            retry.on_no_response("timed out", was_sent=True, now_s=30)
         assert raised.value.code == "no_leader"
 
-    def test_a_write_whose_answer_was_lost_once_may_be_done(self) -> None:
-        trial = trial_of(A)
-        trial.lose("broken", was_sent=True, now_s=0)
+    def test_write_with_a_lost_response_has_an_unknown_outcome(self) -> None:
+        retry = make_retry_state(A)
+        retry.on_no_response("broken", was_sent=True, now_s=0)
 
         with pytest.raises(OutcomeUnknownError) as caught:
-            trial.lose("refused", was_sent=False, now_s=30)
+            retry.on_no_response("refused", was_sent=False, now_s=30)
         assert caught.value.ids == ("m1",)
 
-    def test_a_read_changes_nothing(self) -> None:
+    def test_read_with_a_lost_response_is_only_unavailable(self) -> None:
         with pytest.raises(UnavailableError):
-            trial_of(A, route=READ).lose("broken", was_sent=True, now_s=30)
+            make_retry_state(A, route=READ).on_no_response("broken", was_sent=True, now_s=30)
 
 
-def test_what_may_not_be_repeated_is_only_sent_again_while_no_node_has_it() -> None:
-    trial = trial_of(A, route=routes.START_VERIFY, is_repeatable=False)
-    trial.lose("refused", was_sent=False, now_s=0)
+def test_non_repeatable_call_is_retried_only_if_unsent() -> None:
+    retry = make_retry_state(A, route=routes.START_VERIFY, is_repeatable=False)
+    retry.on_no_response("refused", was_sent=False, now_s=0)
 
     with pytest.raises(OutcomeUnknownError):
-        trial.lose("broken", was_sent=True, now_s=0)
+        retry.on_no_response("broken", was_sent=True, now_s=0)
 
 
 def test_a_silent_node_does_not_take_all_the_time() -> None:
-    trial = trial_of(A, B)
+    retry = make_retry_state(A, B)
 
     patience = []
     for now_s in (0, 3, 9, 21):
-        patience.append(trial.patience(now_s).read)
-        trial.lose("silence", was_sent=True, now_s=now_s)
+        patience.append(retry.attempt_timeout(now_s).read)
+        retry.on_no_response("silence", was_sent=True, now_s=now_s)
     assert patience == [3, 6, 12, 9]
-    assert trial_of(A).patience(0).read == 10
+    assert make_retry_state(A).attempt_timeout(0).read == 10
 
 
-def test_a_node_gets_time_for_what_is_much() -> None:
-    call = Call(route=WRITE, read=nothing, inside=["s"], body=b" " * 2_500_000)
+def test_attempt_timeout_grows_with_the_body_size() -> None:
+    call = ApiCall(route=WRITE, read_response=ignore_response, path_params=["s"], body=b" " * 2_500_000)
 
-    assert Trial(call, Nodes([A, B], First()), now_s=0, timeout_s=30, dice=First()).patience(0).read == 13
+    assert (
+        RetryState(call, NodePool([A, B], FirstChoiceRandom()), now_s=0, timeout_s=30, rng=FirstChoiceRandom())
+        .attempt_timeout(0)
+        .read
+        == 13
+    )
 
 
-def test_what_may_not_be_repeated_has_all_the_time() -> None:
-    assert trial_of(A, is_repeatable=False).patience(0).read == 30
+def test_non_repeatable_call_gets_the_full_timeout() -> None:
+    assert make_retry_state(A, is_repeatable=False).attempt_timeout(0).read == 30

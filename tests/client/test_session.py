@@ -24,8 +24,8 @@ def texts(session: Session) -> list[str]:
     return [message.content for message in session.messages()]
 
 
-class TestAUnwrittenSession:
-    def test_it_is_empty_and_no_error(self, session: Session) -> None:
+class TestUnwrittenSession:
+    def test_unwritten_session_reads_as_empty(self, session: Session) -> None:
         assert session.latest(3) == []
         assert session.messages().all() == []
         assert session.facts() == []
@@ -35,7 +35,7 @@ class TestAUnwrittenSession:
         context = session.context("Where does Ann live?", max_tokens=100, format="openai")
         assert (context.context, context.tokens, context.max_tokens, context.messages) == ("", 0, 100, [])
 
-    def test_there_is_nothing_to_view(self, session: Session) -> None:
+    def test_view_of_an_unwritten_session_raises(self, session: Session) -> None:
         with pytest.raises(NotFoundError) as caught:
             session.view()
 
@@ -51,10 +51,10 @@ class TestAdding:
         assert (written.status, written.id, written.index) == ("created", hit.id, hit.index)
         assert "Ann lives in Oslo." in session.context("Oslo").context
 
-    def test_it_comes_back_as_it_was_given(self, session: Session) -> None:
-        said_at = datetime(2026, 5, 1, 9, 30, tzinfo=timezone(timedelta(hours=2)))
+    def test_message_is_returned_as_it_was_added(self, session: Session) -> None:
+        timestamp = datetime(2026, 5, 1, 9, 30, tzinfo=timezone(timedelta(hours=2)))
         session.add(
-            "Hi", role="assistant", id="m/1 ?", at=said_at, metadata={"tags": ["a", "b"]}, data={"n": [1, None]}
+            "Hi", role="assistant", id="m/1 ?", at=timestamp, metadata={"tags": ["a", "b"]}, data={"n": [1, None]}
         )
 
         message = session.message("m/1 ?")
@@ -63,9 +63,9 @@ class TestAdding:
 
     def test_the_same_again_is_a_duplicate_and_another_text_a_conflict(self, session: Session) -> None:
         first = session.add("Hi", id="m1")
-        again = session.add("Hi", id="m1")
+        duplicate = session.add("Hi", id="m1")
 
-        assert (again.status, again.index) == ("duplicate", first.index)
+        assert (duplicate.status, duplicate.index) == ("duplicate", first.index)
         with pytest.raises(ConflictError) as caught:
             session.add("Ho", id="m1")
         assert caught.value.code == "message_conflict"
@@ -86,25 +86,25 @@ class TestAdding:
         assert [each.content for each in messages] == ["One", "Two", ""]
         assert messages[2].original["tool_calls"] == [call]
 
-    def test_more_than_one_request_takes_are_all_written(self, session: Session) -> None:
-        wanted = [f"message {number}" for number in range(BATCH_MESSAGES_MAX + 1)]
-        written = session.add_all(("user", text) for text in wanted)
+    def test_add_all_splits_more_messages_than_one_request_accepts(self, session: Session) -> None:
+        expected = [f"message {number}" for number in range(BATCH_MESSAGES_MAX + 1)]
+        written = session.add_all(("user", text) for text in expected)
 
         assert len({each.index for each in written}) == 2
-        assert texts(session) == wanted
-        assert [each.content for each in session.latest(201)] == wanted[-201:]
-        assert [each.content for each in session.messages(order="desc")] == wanted[::-1]
+        assert texts(session) == expected
+        assert [each.content for each in session.latest(201)] == expected[-201:]
+        assert [each.content for each in session.messages(order="desc")] == expected[::-1]
 
     def test_large_messages_are_cut_into_requests_that_a_node_takes(self, session: Session) -> None:
         written = session.add_all(NewMessage(role="user", content="See data", data="x" * 250_000) for _ in range(14))
 
         assert len({each.index for each in written}) == 2
 
-    def test_nothing_is_written_for_nothing(self, session: Session) -> None:
+    def test_add_all_of_no_messages_writes_nothing(self, session: Session) -> None:
         assert session.add_all([]) == []
 
     @pytest.mark.parametrize("wrong", ["hello", ("user",), None])
-    def test_what_is_no_message_is_refused(self, session: Session, wrong: Any) -> None:
+    def test_malformed_message_is_rejected(self, session: Session, wrong: Any) -> None:
         with pytest.raises(InvalidError, match=r"it takes \(role, content\), a mapping, or a NewMessage"):
             session.add_all([wrong])
 
@@ -116,13 +116,13 @@ class TestAdding:
 
 
 class TestAValueOfAnotherType:
-    def test_a_number_is_no_id(self, engram: Engram, session: Session) -> None:
+    def test_numeric_id_is_rejected(self, engram: Engram, session: Session) -> None:
         with pytest.raises(InvalidError, match="session_id is 5; it takes a text, such as '5'"):
             engram.session(5)  # type: ignore[arg-type]
         with pytest.raises(InvalidError, match="id is 5; it takes a text"):
             session.forget(5)  # type: ignore[arg-type]
 
-    def test_a_text_is_no_time(self, session: Session) -> None:
+    def test_string_as_a_time_is_rejected(self, session: Session) -> None:
         with pytest.raises(InvalidError, match="at is '2026-05-01'; it takes a datetime"):
             session.add("Hi", at="2026-05-01")  # type: ignore[arg-type]
         with pytest.raises(InvalidError, match="now is 'today'; it takes a datetime"):
@@ -130,7 +130,7 @@ class TestAValueOfAnotherType:
 
 
 class TestTheFirstWrite:
-    def test_it_says_whose_session_it_is(self, engram: Engram, session_id: str) -> None:
+    def test_first_write_sets_the_owner(self, engram: Engram, session_id: str) -> None:
         session = engram.session(session_id, user_id="ann", agent_id="guide", metadata={"trip": ["Oslo"]})
         session.add("Hi")
         session.pin("Ann rows.")
@@ -138,7 +138,7 @@ class TestTheFirstWrite:
         view = session.view()
         assert (view.user_id, view.agent_id, view.metadata) == ("ann", "guide", {"trip": ["Oslo"]})
 
-    def test_another_ones_session_is_a_conflict(self, engram: Engram, session_id: str) -> None:
+    def test_session_of_another_owner_is_a_conflict(self, engram: Engram, session_id: str) -> None:
         engram.session(session_id, user_id="ann").pin("Ann rows.")
 
         with pytest.raises(ConflictError) as caught:
@@ -147,19 +147,19 @@ class TestTheFirstWrite:
 
 
 class TestForgetting:
-    def test_a_message_is_gone(self, session: Session) -> None:
+    def test_forget_erases_a_message(self, session: Session) -> None:
         session.add_all([NewMessage(role="user", content="One", id="1"), ("user", "Two")])
         session.forget("1")
 
         assert texts(session) == ["Two"]
 
-    def test_the_newest_message_is_taken_out_and_returned(self, session: Session) -> None:
+    def test_pop_erases_and_returns_the_newest_message(self, session: Session) -> None:
         session.add_all([("user", "One"), ("user", "Two")])
 
         popped = [session.pop() for _ in range(3)]
         assert [None if each is None else each.content for each in popped] == ["Two", "One", None]
 
-    def test_all_messages_are_gone_and_facts_stay(self, session: Session) -> None:
+    def test_clear_erases_messages_and_keeps_facts(self, session: Session) -> None:
         session.add_all([("user", "One"), ("user", "Two")])
         session.pin("Ann rows.")
         session.clear()
@@ -167,7 +167,7 @@ class TestForgetting:
         assert texts(session) == []
         assert [each.fact for each in session.facts()] == ["Ann rows."]
 
-    def test_a_session_is_gone(self, session: Session) -> None:
+    def test_delete_erases_the_session(self, session: Session) -> None:
         session.add("Hi")
         session.delete()
 
@@ -215,7 +215,7 @@ class TestFacts:
 
 
 class TestOfOneUser:
-    def test_a_new_session_knows_what_the_others_know(self, engram: Engram, session_id: str) -> None:
+    def test_new_session_can_use_the_owners_other_sessions(self, engram: Engram, session_id: str) -> None:
         before = engram.session(f"{session_id}, before", user_id=session_id)
         before.add("My boat is called Otter.")
         before.pin("Ann can not swim.")
@@ -259,8 +259,8 @@ class TestOfOneUser:
             engram.search("Which boats?")
 
 
-class TestLookingBack:
-    def test_a_moment_is_a_log_index_or_a_time(self, session: Session) -> None:
+class TestAsOf:
+    def test_as_of_accepts_a_log_index_or_a_time(self, session: Session) -> None:
         first = session.add("One")
         second = session.add("Two")
 
@@ -269,7 +269,7 @@ class TestLookingBack:
         assert [each.id for each in session.diff(first.index, second.index).added] == [second.id]
         assert session.view(as_of=datetime.now(UTC) + timedelta(hours=1)).counts.messages == 2  # noqa: TID251
 
-    def test_history_tells_what_happened(self, session: Session) -> None:
+    def test_history_lists_the_sessions_events(self, session: Session) -> None:
         session.add("One")
 
         assert [each.type for each in session.history()] == ["MessageAppended", "MessageEmbedded"]
@@ -284,7 +284,7 @@ def test_a_filter_is_a_struct_or_a_mapping(session: Session) -> None:
 
 
 @pytest.mark.parametrize("session_id", [".", "..", "a/b", "50%", "ä?#&", "a.b"])
-def test_any_id_names_its_session(engram: Engram, session_id: str) -> None:
+def test_session_id_may_contain_any_character(engram: Engram, session_id: str) -> None:
     session = engram.session(session_id)
     session.add("Hi")
 

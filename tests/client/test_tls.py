@@ -11,7 +11,7 @@ import pytest
 
 from engram_client import Engram
 from engram_client.errors import InvalidError, StrangerError
-from engram_client.mcp.storage import Home
+from engram_client.mcp.storage import MemoryStorage
 from engram_client.tls import Verify
 from tests.certificates import HOST, Pair, issue, new_authority, trusting
 from tests.server_process import PROJECT, ServerProcess, find_free_port
@@ -51,7 +51,7 @@ def add_and_read(engram: Engram, session_id: str) -> list[str | None]:
 
 
 @pytest.mark.parametrize("kind", ["path", "text", "context", "environment"])
-def test_whom_to_trust_is_said_as_httpx_has_it(
+def test_verify_accepts_the_same_forms_as_httpx(
     kind: str, url: str, roots: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if kind == "environment":
@@ -71,7 +71,7 @@ def test_a_node_of_an_unknown_authority_is_sent_nothing(url: str) -> None:
         engram.session("s").add("a secret")
 
 
-def test_nothing_is_checked_where_that_is_said(url: str) -> None:
+def test_verify_false_disables_the_certificate_check(url: str) -> None:
     assert add_and_read(Engram(url, verify=False), "unchecked") == ["We fly on the second of May."]
 
 
@@ -86,25 +86,25 @@ def test_a_file_without_certificates_is_named(tmp_path: Path, monkeypatch: pytes
         Engram("https://memory.internal")
 
 
-def test_a_key_that_was_given_for_tls_does_not_go_on_without_it() -> None:
+def test_key_is_not_sent_after_a_redirect_to_plain_http() -> None:
     def redirect(request: httpx2.Request) -> httpx2.Response:
-        asked.append(str(request.url))
+        urls.append(str(request.url))
         return httpx2.Response(307, headers={"Location": "http://10.0.0.2:3000/sessions/s/messages"})
 
-    asked: list[str] = []
+    urls: list[str] = []
     with httpx2.Client(transport=httpx2.MockTransport(redirect)) as http:
         engram = Engram("https://memory.internal", key="k", http=http)
         with pytest.raises(StrangerError, match="which would get the key without TLS"):
             engram.session("s").add("hello")
 
-    assert {address.partition("/sessions")[0] for address in asked} == {"https://memory.internal"}
+    assert {address.partition("/sessions")[0] for address in urls} == {"https://memory.internal"}
 
 
 async def test_the_memory_of_a_host_is_reached_over_tls(url: str, roots: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ENGRAM_URL", url)
     monkeypatch.setenv("ENGRAM_CA_FILE", str(roots))
-    async with Home("mcp", "me") as home:
-        client = await home.client()
+    async with MemoryStorage("mcp", "me") as home:
+        client = await home.get_client()
 
         assert (await client.session("mcp").view()).user_id == "me"
 
@@ -121,7 +121,7 @@ def command(url: str, **environ: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_commands_trust_who_they_are_told_to(url: str, roots: Path) -> None:
+def test_commands_trust_the_configured_authority(url: str, roots: Path) -> None:
     done, refused = command(url, ENGRAM_CA_FILE=str(roots)), command(url)
 
     assert (done.returncode, done.stdout[:10]) == (0, '{"format":')

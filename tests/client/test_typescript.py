@@ -141,16 +141,16 @@ console.log(await session.add("Hi").catch((error) => error.message));
 
 @needs_node
 @pytest.mark.thorough
-def test_it_trusts_whom_its_runtime_trusts(installed: Path, tmp_path: Path) -> None:
+def test_client_trusts_the_authorities_of_its_runtime(installed: Path, tmp_path: Path) -> None:
     authority, port = new_authority(), find_free_port()
     pair, roots, program = Pair(tmp_path / "tls.crt", tmp_path / "tls.key"), tmp_path / "ca.crt", installed / "tls.mjs"
     pair.write(issue(authority))
     roots.write_bytes(authority.pem.certificate)
     program.write_text(TRUSTING)
-    shown = {"ENGRAM_TLS_CERT": str(pair.certificate), "ENGRAM_TLS_KEY": str(pair.key)}
+    tls_settings = {"ENGRAM_TLS_CERT": str(pair.certificate), "ENGRAM_TLS_KEY": str(pair.key)}
     environ = {"ENGRAM_URL": f"https://{HOST}:{port}"}
 
-    with ServerProcess(tmp_path, find_free_port(), {"ENGRAM_TLS_ADDR": f"127.0.0.1:{port}", **shown}):
+    with ServerProcess(tmp_path, find_free_port(), {"ENGRAM_TLS_ADDR": f"127.0.0.1:{port}", **tls_settings}):
         for runtime, (path, _, arguments) in RUNTIMES.items():
             command, name = [path, *arguments], "DENO_CERT" if runtime == "deno" else "NODE_EXTRA_CA_CERTS"
             assert "created" in run(*command, program, cwd=installed, environ={**environ, name: str(roots)})
@@ -191,7 +191,7 @@ async def write_on(processes: list[Process]) -> None:
 @needs_node
 @pytest.mark.thorough
 @pytest.mark.timeout(120 + 60 * KILLS)
-async def test_its_clients_write_on_when_leaders_are_killed(package: Path, tmp_path: Path) -> None:
+async def test_typescript_writes_continue_when_leaders_are_killed(package: Path, tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, Plan()) as cluster, writers(cluster, package) as processes:
         for kills_left in reversed(range(KILLS)):
             await write_on(processes)

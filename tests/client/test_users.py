@@ -34,9 +34,9 @@ def test_a_user_is_listed_exported_and_forgotten(engram: Engram, session_id: str
         "MessageAppended", "RecordPut", "FactPinned",
     }  # fmt: skip
 
-    gone = ann.forget()
+    erased = ann.forget()
 
-    assert (gone.sessions, gone.namespaces) == ([session_id], [[session_id]])
+    assert (erased.sessions, erased.namespaces) == ([session_id], [[session_id]])
     assert ann.user_id not in engram.users().all()
     assert ann.facts() == []
     with pytest.raises(NotFoundError, match="user_not_found"):

@@ -34,7 +34,7 @@ from tests.cluster.losses import filled
 from tests.cluster.waiting import pause, wait_until
 from tests.cluster.workload import Habits, Workload
 from tests.server_process import PROJECT, find_free_port
-from tools.dashboard import dashboard
+from tools.dashboard import build_dashboard
 
 RULES = PROJECT / "deploy" / "prometheus" / "alerts.yml"
 SCALE = 20
@@ -255,7 +255,7 @@ async def without_data(watch: Watch, span: Span) -> list[str]:
     """Return the panels of the dashboard, with their queries, that show nothing of all this time."""
     names = {"$job": "engram", "$instance": ".*", "$__rate_interval": "10s"}
     empty = []
-    for panel in dashboard()["panels"]:
+    for panel in build_dashboard()["panels"]:
         for target in panel.get("targets", []):
             query = target["expr"]
             for name, value in names.items():

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request
 
 ASK_S = 2.0
 
@@ -14,11 +14,13 @@ class AnswerError(AssertionError):
     """A node answered what it must not."""
 
 
-async def ask(port: int, method: str, path: str, body: object = None, *, timeout_s: float = ASK_S) -> Answer | None:
+async def ask(
+    port: int, method: str, path: str, body: object = None, *, timeout_s: float = ASK_S
+) -> HttpResponse | None:
     """Send one request over a connection of its own; None when no answer comes."""
     try:
-        async with asyncio.timeout(timeout_s), Connection.to(port) as connection:
-            return await connection.ask(build_request(method, path, body))
+        async with asyncio.timeout(timeout_s), HttpConnection.connect(port) as connection:
+            return await connection.send(build_request(method, path, body))
     except (OSError, TimeoutError):
         return None
 
@@ -32,7 +34,7 @@ async def ask_json(port: int, path: str, *, timeout_s: float = ASK_S) -> dict[st
     return content
 
 
-def header(answer: Answer, name: bytes) -> bytes | None:
+def header(answer: HttpResponse, name: bytes) -> bytes | None:
     """Return a header of an answer; `name` in lower case."""
     start = answer.head.lower().find(b"\r\n" + name + b":")
     if start < 0:
@@ -41,6 +43,6 @@ def header(answer: Answer, name: bytes) -> bytes | None:
     return answer.head[start : answer.head.index(b"\r\n", start)].strip()
 
 
-def told(answer: Answer | None) -> str:
+def told(answer: HttpResponse | None) -> str:
     """Return an answer in words, for a message."""
     return "no answer" if answer is None else f"{answer.status}: {answer.body[:500].decode(errors='replace')}"

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from engram.projections.primary.store import PrimaryStore
 from tests.cluster.asking import AnswerError, told
 from tests.cluster.workload import Workload, Writer
@@ -88,7 +88,7 @@ async def check_nodes(ports: Mapping[int, int], workload: Workload) -> tuple[Fin
 async def _check_node(node_id: int, port: int, writers: Sequence[Writer]) -> Findings | str:
     findings = NOTHING_WRONG
     try:
-        async with Connection.to(port) as connection:
+        async with HttpConnection.connect(port) as connection:
             for writer in writers:
                 stored = await _stored(connection, writer)
                 acknowledged = [message_id for done in writer.acknowledged for message_id in done.ids]
@@ -98,7 +98,7 @@ async def _check_node(node_id: int, port: int, writers: Sequence[Writer]) -> Fin
     return findings
 
 
-async def _stored(connection: Connection, writer: Writer) -> list[Stored]:
+async def _stored(connection: HttpConnection, writer: Writer) -> list[Stored]:
     """Return a session's messages, oldest first."""
     latest = max((done.log_index for done in writer.acknowledged), default=0)
     stored: list[Stored] = []
@@ -115,9 +115,9 @@ async def _stored(connection: Connection, writer: Writer) -> list[Stored]:
         cursor = f"&cursor={quote(page['next_cursor'])}"
 
 
-async def _get(connection: Connection, path: str) -> Answer:
+async def _get(connection: HttpConnection, path: str) -> HttpResponse:
     async with asyncio.timeout(PAGE_S_MAX):
-        answer = await connection.ask(build_request("GET", path))
+        answer = await connection.send(build_request("GET", path))
     if answer.status not in {200, 404}:
         raise AnswerError(f"GET {path}: {told(answer)}")
     return answer

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks.measurement.http_connection import Answer
+from benchmarks.measurement.http_connection import HttpResponse
 from benchmarks.speed.bench_revision import check_out
 from tests.cluster.asking import AnswerError, ask, ask_json, told
 from tests.cluster.proxy import Network
@@ -159,7 +159,7 @@ class Cluster:
         """Make a cluster of the nodes that run, and wait until all of them serve."""
         for node_id in self.nodes:
             await self.wait_answering(node_id)
-        answer: Answer | None = None
+        answer: HttpResponse | None = None
         for _ in range(TRIES):  # on a busy machine the others may not answer one another in time
             answer = await ask(self.nodes[1].port, "POST", "/cluster/init", timeout_s=CHANGE_S_MAX)
             if answer is not None and answer.status != 503:
@@ -253,13 +253,13 @@ class Cluster:
             raise type(error)(f"{error}: {dict(zip(node_ids, indexes, strict=True))}") from None
         return indexes[0]
 
-    async def change(self, path: str, body: object) -> Answer:
+    async def change(self, path: str, body: object) -> HttpResponse:
         """Send a request of the operator's to the leader, following it once where it moves.
 
         Raises:
             AnswerError: It was not done.
         """
-        answer: Answer | None = None
+        answer: HttpResponse | None = None
         deadline_s = asyncio.get_running_loop().time() + CHANGE_S_MAX
         while asyncio.get_running_loop().time() < deadline_s:
             leader_id = await self.find_leader()

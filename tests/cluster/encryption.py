@@ -4,8 +4,8 @@ import asyncio
 import signal
 from pathlib import Path
 
-from engram.tls.nodes import name_of
-from engram.tls.x509 import Authority
+from engram.tls.nodes import node_host_name
+from engram.tls.x509 import CertificateAuthority
 from tests.certificates import issue, new_authority, write_node
 from tests.cluster.faults import restart_one_by_one
 from tests.cluster.scene import Scene
@@ -42,7 +42,7 @@ async def _connect_anew(scene: Scene) -> None:
     scene.end(fault, first_write_ms)
 
 
-async def _renew(scene: Scene, node_id: int, authority: Authority, roots: bytes) -> None:
+async def _renew(scene: Scene, node_id: int, authority: CertificateAuthority, roots: bytes) -> None:
     node = scene.cluster.nodes[node_id]
     before = node.log.count(TAKEN)
     await _give(scene, node_id, authority, roots)
@@ -54,8 +54,8 @@ async def _renew(scene: Scene, node_id: int, authority: Authority, roots: bytes)
     await wait_until(is_taken, f"node {node_id} has taken its new certificate", within_s=NOTICE_S_MAX)
 
 
-async def _give(scene: Scene, node_id: int, authority: Authority, roots: bytes) -> None:
-    issued = issue(authority, name_of(node_id))
+async def _give(scene: Scene, node_id: int, authority: CertificateAuthority, roots: bytes) -> None:
+    issued = issue(authority, node_host_name(node_id))
     await asyncio.to_thread(write_node, _place(scene, node_id), issued, roots)
 
 

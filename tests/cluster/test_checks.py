@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.asking import AnswerError
 from tests.cluster.checks import NOTHING_WRONG, Stored, compare, differing, digests
-from tests.projections.histories import History, apply, entries_of, open_store, said
+from tests.projections.histories import History, appended, apply, open_store, to_entries
 
 SENT = {"m0": "zero", "m1": "one", "m2": "two", "m3": "three"}
 ACKNOWLEDGED = ["m0", "m1", "m2"]
@@ -90,14 +90,14 @@ def make_folders(path: Path) -> dict[int, Path]:
 
 async def write_node(folder: Path, history: History) -> None:
     store = await open_store(folder)
-    await apply(store, entries_of(history))
+    await apply(store, to_entries(history))
     await store.close()
 
 
 async def test_nodes_that_folded_the_same_have_equal_digests(tmp_path: Path) -> None:
     folders = make_folders(tmp_path)
     for folder in folders.values():
-        await write_node(folder, [said("m1"), said("m2")])
+        await write_node(folder, [appended("m1"), appended("m2")])
 
     found = await digests(folders, tmp_path / "scratch", index=2)
 
@@ -106,8 +106,8 @@ async def test_nodes_that_folded_the_same_have_equal_digests(tmp_path: Path) -> 
 
 async def test_a_node_that_folded_something_else_is_found(tmp_path: Path) -> None:
     folders = make_folders(tmp_path)
-    await write_node(folders[1], [said("m1"), said("m2")])
-    await write_node(folders[2], [said("m1"), said("m2", "other")])
+    await write_node(folders[1], [appended("m1"), appended("m2")])
+    await write_node(folders[2], [appended("m1"), appended("m2", "other")])
 
     found = await digests(folders, tmp_path / "scratch", index=2)
 

@@ -8,7 +8,7 @@ from typing import Any, Self
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from tests.cluster.asking import AnswerError, ask, told
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.waiting import pause
@@ -151,7 +151,7 @@ async def check_left(cluster: Cluster, forgetter: Forgetter, pioneer: Pioneer) -
     """Return what any node has otherwise than the two left it."""
     problems: list[str] = []
     for node_id, port in cluster.ports.items():
-        async with Connection.to(port) as connection:
+        async with HttpConnection.connect(port) as connection:
             for session_id, texts in forgetter.messages.items():
                 found = [message["content"] for message in await _listed(connection, session_id, "messages")]
                 facts = [fact["fact"] for fact in await _listed(connection, session_id, "core-memory", "facts")]
@@ -161,7 +161,7 @@ async def check_left(cluster: Cluster, forgetter: Forgetter, pioneer: Pioneer) -
                 stored = await _listed(connection, session_id, "messages")
                 problems += [f"node {node_id}: {session_id}: {line}" for line in _changed(drafts, stored)]
             for path, value in ((DOCUMENT, pioneer.document), (FORGOTTEN_DOCUMENT, None)):
-                answer = await connection.ask(build_request("GET", path))
+                answer = await connection.send(build_request("GET", path))
                 if msgspec.json.decode(answer.body).get("value") != value:
                     problems.append(f"node {node_id}: {path} is not {value}: {told(answer)}")
     return problems
@@ -178,8 +178,8 @@ def _changed(drafts: Sequence[Mapping[str, Any]], stored: Sequence[Mapping[str, 
     ]
 
 
-async def _listed(connection: Connection, session_id: str, what: str, key: str = "") -> list[dict[str, Any]]:
-    answer: Answer = await connection.ask(build_request("GET", session_path(session_id, f"/{what}")))
+async def _listed(connection: HttpConnection, session_id: str, what: str, key: str = "") -> list[dict[str, Any]]:
+    answer: HttpResponse = await connection.send(build_request("GET", session_path(session_id, f"/{what}")))
     if answer.status == 404:
         return []
     assert answer.status == 200, told(answer)

@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import NamedTuple, Self
 from urllib.parse import quote, urlsplit
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause, wait_until
 
@@ -81,16 +81,16 @@ class Caller:
         """Answers that say that a node is broken. Another may not be, so a client goes on; but no fault excuses them."""
         self._ports = ports
         self._habits = habits
-        self._connection: Connection | None = None
+        self._connection: HttpConnection | None = None
         self._connected_to = 0
 
-    async def attempt(self, request: bytes, accepted: Collection[int]) -> Answer | None:
+    async def attempt(self, request: bytes, accepted: Collection[int]) -> HttpResponse | None:
         """Ask once, following one redirect; None when it has to be tried again, with another node.
 
         Raises:
             BrokenPromiseError: The answer is none of those that a client must expect.
         """
-        answer: Answer | None = None
+        answer: HttpResponse | None = None
         for _ in range(2):
             answer = await self._ask(request)
             if answer is None or answer.status in {503, 504}:
@@ -123,15 +123,15 @@ class Caller:
             self._connection.close()
             self._connection = None
 
-    async def _ask(self, request: bytes) -> Answer | None:
+    async def _ask(self, request: bytes) -> HttpResponse | None:
         """Return the answer of the node, None if it has none in time."""
         try:
             async with asyncio.timeout(self._habits.timeout_s):
                 if self._connection is None or not self._connection.is_open or self._connected_to != self.node_id:
                     self.hang_up()
-                    self._connection = await Connection.open(self._ports[self.node_id])
+                    self._connection = await HttpConnection.open(self._ports[self.node_id])
                     self._connected_to = self.node_id
-                return await self._connection.ask(request)
+                return await self._connection.send(request)
         except TimeoutError:
             self.outcomes["no answer"] += 1
         except OSError as error:
@@ -141,7 +141,7 @@ class Caller:
         self.hang_up()
         return None
 
-    def _follow(self, answer: Answer) -> bool:
+    def _follow(self, answer: HttpResponse) -> bool:
         """Turn to the node that a redirect names; return whether that is one to ask."""
         location = header(answer, b"location")
         assert location is not None, f"node {self.node_id} redirects to nowhere"
@@ -347,7 +347,7 @@ class Workload:
         return max(waits_s, default=0.0)
 
 
-def index_of(answer: Answer) -> int:
+def index_of(answer: HttpResponse) -> int:
     """Return an answer's Engram-Index, 0 without one."""
     return int(header(answer, b"engram-index") or 0)
 

@@ -12,24 +12,24 @@ HOSTILE = '<img src=x onerror="document.title=1"><script>document.title=2</scrip
 """Somebody who talks to an agent writes this."""
 
 
-def ask(node: ServerProcess, method: str, path: str, body: Any = None, request_id: str = "r") -> Any:
+def call_api(node: ServerProcess, method: str, path: str, body: Any = None, request_id: str = "r") -> Any:
     """Return the answer of a node."""
     headers = {"Content-Type": "application/json", "X-Request-ID": request_id}
     request = urllib.request.Request(
         node.url + path, method=method, data=None if body is None else json.dumps(body).encode(), headers=headers
     )
-    with urllib.request.urlopen(request, timeout=30) as answer:
-        text = answer.read()
+    with urllib.request.urlopen(request, timeout=30) as response:
+        text = response.read()
     return json.loads(text) if text else None
 
 
-def opened(page: Page, place: str) -> Page:
+def open_screen(page: Page, fragment: str) -> Page:
     """Open a place and return the page once all of it is there."""
-    page.goto(f"/{place}")
-    rested(page)
+    page.goto(f"/{fragment}")
+    wait_until_idle(page)
     return page
 
 
-def rested(page: Page) -> None:
+def wait_until_idle(page: Page) -> None:
     """Return once nothing is being loaded or drawn."""
     expect(page.locator("main:not([aria-busy]):not(:has([aria-busy])) h1")).to_be_visible()

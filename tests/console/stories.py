@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from engram.events import Event, FactPinned, MessageAppended, SessionCreated
-from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter
 from engram.util.clock import SystemClock
 
 
@@ -101,7 +101,7 @@ STORIES: Final = (
 MINUTES: Final = 2
 """Between two lines."""
 
-KNOWN: Final = (
+STATEMENTS: Final = (
     ("lives_in", "Lisbon", "weekend", "weekend-0"),
     ("lives_in", "Porto", "job", "job-0"),
     ("works_as", "architect", "job", "job-0"),
@@ -110,30 +110,32 @@ KNOWN: Final = (
 """What an agent states about Ann, and the message that says it."""
 
 
-def tell(url: str) -> None:
+def import_stories(url: str) -> None:
     """Import the conversations into a node, and state what is known of Ann."""
     export = b"".join(_export(STORIES))
     assert _post(f"{url}/import", export, "application/x-ndjson")["refused"] == 0
-    for relation, thing, session_id, message_id in KNOWN:
-        said = {"relation": relation, "object": thing, "session_id": session_id, "message_id": message_id}
-        _post(f"{url}/users/ann/knowledge", json.dumps({"statements": [said]}).encode(), "application/json")
+    for relation, target, session_id, message_id in STATEMENTS:
+        statement = {"relation": relation, "object": target, "session_id": session_id, "message_id": message_id}
+        _post(f"{url}/users/ann/knowledge", json.dumps({"statements": [statement]}).encode(), "application/json")
 
 
 def _post(url: str, body: bytes, content_type: str) -> Any:
     request = urllib.request.Request(url, method="POST", data=body, headers={"Content-Type": content_type})
-    with urllib.request.urlopen(request, timeout=120) as answer:
-        return json.load(answer)
+    with urllib.request.urlopen(request, timeout=120) as response:
+        return json.load(response)
 
 
 def _export(stories: Sequence[Story]) -> Iterator[bytes]:
     writer = ExportWriter()
-    yield writer.begin(ExportHead(engram="0", created_at_ms=0, store_id="s", cluster_id="c", after=0, session_id=None))
+    yield writer.encode_header(
+        ExportHeader(engram="0", created_at_ms=0, store_id="s", cluster_id="c", after=0, session_id=None)
+    )
     index = 0
     for story in stories:
         for events in _entries(story):
             index += 1
-            yield writer.add(index, events)
-    yield writer.end(index)
+            yield writer.encode_entry(index, events)
+    yield writer.encode_trailer(index)
 
 
 def _entries(story: Story) -> Iterator[Sequence[Event]]:
@@ -159,8 +161,8 @@ def _entries(story: Story) -> Iterator[Sequence[Event]]:
 def _message(session_id: str, message_id: str, kind: str, text: str, at_ms: int) -> Event:
     original: dict[str, Any] | None = None
     if kind == "@":
-        name, _, given = text.partition(" ")
-        call = {"id": "call-1", "type": "function", "function": {"name": name, "arguments": given}}
+        name, _, arguments = text.partition(" ")
+        call = {"id": "call-1", "type": "function", "function": {"name": name, "arguments": arguments}}
         text, original = "", {"role": "assistant", "content": None, "tool_calls": [call]}
     if kind == "=":
         original = {"role": "tool", "tool_call_id": "call-1"}

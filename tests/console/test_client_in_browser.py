@@ -64,7 +64,9 @@ def node(tmp_path_factory: pytest.TempPathFactory, site: str) -> Iterator[Server
 
 
 @pytest.mark.parametrize("script", [IN_PAGE, IN_WORKER], ids=["page", "worker"])
-def test_it_writes_reads_and_follows_events(browser: Browser, site: str, node: ServerProcess, script: str) -> None:
+def test_the_client_writes_reads_and_follows_events(
+    browser: Browser, site: str, node: ServerProcess, script: str
+) -> None:
     with browser.new_context() as context:
         page = context.new_page()
         page.goto(site)
@@ -75,10 +77,10 @@ def test_it_writes_reads_and_follows_events(browser: Browser, site: str, node: S
     assert "allergic to nuts" in text
 
 
-def test_a_page_that_is_not_let_in_is_told_the_setting(browser: Browser, site: str, node: ServerProcess) -> None:
+def test_the_error_for_a_disallowed_origin_names_the_setting(browser: Browser, site: str, node: ServerProcess) -> None:
     with browser.new_context() as context:
         page = context.new_page()
         page.goto(site.replace("127.0.0.1", "localhost"))
-        told = page.evaluate(REFUSED, node.url)
+        error_message = page.evaluate(REFUSED, node.url)
 
-    assert "ENGRAM_CORS_ORIGINS" in told
+    assert "ENGRAM_CORS_ORIGINS" in error_message

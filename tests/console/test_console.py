@@ -12,8 +12,8 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from tests.console.looking import HOSTILE, ask, opened, rested
-from tests.console.stories import tell
+from tests.console.looking import HOSTILE, call_api, open_screen, wait_until_idle
+from tests.console.stories import import_stories
 from tests.server_process import ServerProcess, find_free_port
 
 PHONE = {"width": 390, "height": 844}
@@ -26,14 +26,16 @@ LOOKS = [("dark", PHONE), ("light", WIDE), *([("light", PHONE), ("dark", WIDE)] 
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A node that knows some people, and somebody who means harm."""
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), {"ENGRAM_FRONTS": "0"}) as server:
-        tell(server.url)
+        import_stories(server.url)
         owner = {"user_id": HOSTILE, "agent_id": HOSTILE}
-        ask(server, "POST", "/sessions/bad/messages", {"role": "user", "content": HOSTILE, "session": owner})
-        ask(server, "POST", "/sessions/bad/messages", {"role": "assistant", "content": f"Core memories:\n- {HOSTILE}"})
-        ask(server, "PUT", "/sessions/bad/core-memory", {"fact": HOSTILE})
-        ask(server, "GET", "/sessions/new-year/context?scope=user&max_tokens=250", request_id="agent-42")
-        ask(server, "GET", "/context?user_id=ann&query=nuts", request_id="agent-43")
-        ask(server, "POST", "/sessions/bad/search", {"query": HOSTILE})
+        call_api(server, "POST", "/sessions/bad/messages", {"role": "user", "content": HOSTILE, "session": owner})
+        call_api(
+            server, "POST", "/sessions/bad/messages", {"role": "assistant", "content": f"Core memories:\n- {HOSTILE}"}
+        )
+        call_api(server, "PUT", "/sessions/bad/core-memory", {"fact": HOSTILE})
+        call_api(server, "GET", "/sessions/new-year/context?scope=user&max_tokens=250", request_id="agent-42")
+        call_api(server, "GET", "/context?user_id=ann&query=nuts", request_id="agent-43")
+        call_api(server, "POST", "/sessions/bad/search", {"query": HOSTILE})
         yield server
 
 
@@ -58,21 +60,21 @@ OPEN_ALL = "for (const one of document.querySelectorAll('main details:not(.menu,
 
 
 @pytest.mark.parametrize("name", SCREENS)
-def test_a_screen_is_filled_and_everybody_can_use_it(page: Page, name: str) -> None:
-    opened(page, SCREENS[name])
+def test_every_screen_renders_without_accessibility_violations(page: Page, name: str) -> None:
+    open_screen(page, SCREENS[name])
     page.evaluate(OPEN_ALL)
     for scheme, size in LOOKS:
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size(size)
-        found = Axe().run(page)
+        report = Axe().run(page)
 
-        assert found.violations_count == 0, (scheme, size, found.generate_report())
+        assert report.violations_count == 0, (scheme, size, report.generate_report())
         assert page.evaluate("document.documentElement.scrollWidth") <= size["width"], "it scrolls sideways"
     assert len(page.inner_text("main")) > 50
 
 
 @pytest.mark.parametrize(
-    "place",
+    "fragment",
     [
         "",
         "#/sessions/bad",
@@ -84,18 +86,18 @@ def test_a_screen_is_filled_and_everybody_can_use_it(page: Page, name: str) -> N
         "#/live",
     ],
 )
-def test_what_somebody_wrote_stays_text(page: Page, place: str) -> None:
-    opened(page, place)
+def test_user_content_is_never_rendered_as_markup(page: Page, fragment: str) -> None:
+    open_screen(page, fragment)
 
     expect(page.locator("main")).to_contain_text("<img src=x onerror=")
     assert page.title() not in {"1", "2"}
     assert page.locator("main img, main script").count() == 0
 
 
-@pytest.mark.parametrize("place", ["sessions/bad", "sessions/new-year", "sessions/weekend"])
-def test_the_pieces_are_the_text_that_the_api_gives(page: Page, node: ServerProcess, place: str) -> None:
-    text = ask(node, "GET", f"/{place}/context?scope=user")["context"]
-    opened(page, f"#/{place}/context")
+@pytest.mark.parametrize("owner_path", ["sessions/bad", "sessions/new-year", "sessions/weekend"])
+def test_the_rendered_items_match_the_apis_context_text(page: Page, node: ServerProcess, owner_path: str) -> None:
+    text = call_api(node, "GET", f"/{owner_path}/context?scope=user")["context"]
+    open_screen(page, f"#/{owner_path}/context")
 
     pieces = page.locator(".sheet h3, .sheet summary .text").evaluate_all("all => all.map((each) => each.textContent)")
 
@@ -115,29 +117,31 @@ RELEASED = {
 """Addresses of version 0.1.0: people have them in their notes."""
 
 
-@pytest.mark.parametrize("place", RELEASED)
-def test_an_address_that_was_released_leads_to_the_same(page: Page, place: str) -> None:
-    opened(page, place)
+@pytest.mark.parametrize("fragment", RELEASED)
+def test_released_urls_still_work(page: Page, fragment: str) -> None:
+    open_screen(page, fragment)
 
-    expect(page.locator("main")).to_contain_text(RELEASED[place])
+    expect(page.locator("main")).to_contain_text(RELEASED[fragment])
 
 
 def test_an_endless_name_does_not_widen_a_phone(page: Page, node: ServerProcess) -> None:
     name = "w" * 150
-    said = {"role": "user", "content": name, "name": name, "session": {"user_id": name, "agent_id": name}}
-    ask(node, "POST", "/sessions/wide/messages", said)
-    ask(node, "POST", "/sessions/wide/messages", {"role": "assistant", "content": name})
-    ask(node, "PUT", f"/users/{name}/core-memory", {"fact": name})
+    message = {"role": "user", "content": name, "name": name, "session": {"user_id": name, "agent_id": name}}
+    call_api(node, "POST", "/sessions/wide/messages", message)
+    call_api(node, "POST", "/sessions/wide/messages", {"role": "assistant", "content": name})
+    call_api(node, "PUT", f"/users/{name}/core-memory", {"fact": name})
     page.set_viewport_size(PHONE)
 
-    places = ["", f"users/{name}", f"users/{name}/context", "sessions/wide", "sessions/wide/context", "search?q=www"]
-    for place in places:
+    fragments = ["", f"users/{name}", f"users/{name}/context", "sessions/wide", "sessions/wide/context", "search?q=www"]
+    for fragment in fragments:
         page.goto("about:blank")
-        assert opened(page, f"#/{place}").evaluate("document.documentElement.scrollWidth") <= PHONE["width"], place
+        assert open_screen(page, f"#/{fragment}").evaluate("document.documentElement.scrollWidth") <= PHONE["width"], (
+            fragment
+        )
 
 
 def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
-    opened(page, "#/recalls")
+    open_screen(page, "#/recalls")
     page.get_by_label("X-Request-ID").fill("agent-43")
     page.keyboard.press("Enter")
     page.locator("a.recall", has_text="nuts").click()
@@ -147,15 +151,15 @@ def test_a_recall_is_found_by_the_id_in_the_agents_log(page: Page) -> None:
 
 
 def test_a_recall_for_a_chat_api_opens_with_the_tokens_that_the_agent_got(page: Page, node: ServerProcess) -> None:
-    got = ask(node, "GET", "/sessions/weekend/context?format=openai&max_tokens=200", request_id="agent-44")
-    opened(page, "#/recalls?request=agent-44")
+    got = call_api(node, "GET", "/sessions/weekend/context?format=openai&max_tokens=200", request_id="agent-44")
+    open_screen(page, "#/recalls?request=agent-44")
     page.locator("a.recall").click()
 
     expect(page.locator(".budget .figure b")).to_have_text(str(got["tokens"]))
 
 
 def test_conversations_are_found_by_how_their_ids_begin(page: Page) -> None:
-    opened(page, "")
+    open_screen(page, "")
     page.get_by_text("Filter", exact=True).click()
     page.get_by_label("Id begins with").fill("wheel")
     page.keyboard.press("Enter")
@@ -165,7 +169,7 @@ def test_conversations_are_found_by_how_their_ids_begin(page: Page) -> None:
 
 
 def test_a_context_is_compared_with_that_for_any_question(page: Page) -> None:
-    opened(page, SCREENS["comparison"])
+    open_screen(page, SCREENS["comparison"])
     page.get_by_text("Compare with something else").click()
     page.get_by_label("Other question").fill("Who has a van?")
     page.keyboard.press("Enter")
@@ -174,19 +178,17 @@ def test_a_context_is_compared_with_that_for_any_question(page: Page) -> None:
 
 
 def test_a_search_tells_why_each_hit_is_there(page: Page) -> None:
-    opened(page, "#/search?q=allergic")
+    open_screen(page, "#/search?q=allergic")
     page.get_by_role("link", name="Why these?").click()
 
     expect(page.locator(".hits li").first.locator(".scores")).to_contain_text("same words")
 
 
-def test_an_answer_that_was_kept_with_its_question_is_not_among_what_was_known_before(
-    page: Page, node: ServerProcess
-) -> None:
+def test_an_answer_stored_with_its_question_is_not_in_its_own_context(page: Page, node: ServerProcess) -> None:
     pair = [{"role": "user", "content": "What may I not eat?"}, {"role": "assistant", "content": "Walnuts.", "id": "a"}]
-    ask(node, "POST", "/sessions/pair/messages", {"messages": pair, "session": {"user_id": "ann"}})
+    call_api(node, "POST", "/sessions/pair/messages", {"messages": pair, "session": {"user_id": "ann"}})
 
-    opened(page, "#/sessions/pair/context?for=a")
+    open_screen(page, "#/sessions/pair/context?for=a")
 
     expect(page.locator(".sheet")).to_contain_text("Allergic to walnuts.")
     expect(page.locator(".sheet")).not_to_contain_text("assistant: Walnuts.")
@@ -194,7 +196,7 @@ def test_an_answer_that_was_kept_with_its_question_is_not_among_what_was_known_b
 
 
 def test_a_search_begins_while_one_types_and_leads_to_the_message(page: Page) -> None:
-    opened(page, "")
+    open_screen(page, "")
     page.keyboard.press("/")
     page.keyboard.type("wheelchair")
     expect(page.locator("main h1")).to_have_text("“wheelchair”")
@@ -205,15 +207,15 @@ def test_a_search_begins_while_one_types_and_leads_to_the_message(page: Page) ->
 
 
 def test_live_shows_what_is_written_now(page: Page, node: ServerProcess) -> None:
-    opened(page, "#/live")
+    open_screen(page, "#/live")
     expect(page.locator("main .rows")).to_contain_text("I was charged twice")
-    ask(node, "POST", "/sessions/news/messages", {"role": "user", "content": "It begins."})
+    call_api(node, "POST", "/sessions/news/messages", {"role": "user", "content": "It begins."})
 
     expect(page.locator("main .rows")).to_contain_text("It begins.")
 
 
-def test_a_node_that_is_away_is_said_and_found_again(page: Page) -> None:
-    opened(page, "#/health")
+def test_an_unreachable_node_is_reported_and_reconnected(page: Page) -> None:
+    open_screen(page, "#/health")
     page.route("**/recalls?*", lambda route: route.abort())
     page.locator("#nav").get_by_role("link", name="Recalls").click()
     expect(page.get_by_role("alert")).to_contain_text("The node does not answer")
@@ -222,8 +224,8 @@ def test_a_node_that_is_away_is_said_and_found_again(page: Page) -> None:
     expect(page.locator("main .rows")).to_contain_text("Somewhere like that hotel")  # it tries again by itself
 
 
-def test_a_screen_that_nobody_looked_at_is_there_when_the_node_is_not(page: Page) -> None:
-    opened(page, "")
+def test_unvisited_screens_load_while_the_node_is_down(page: Page) -> None:
+    open_screen(page, "")
     page.wait_for_load_state("networkidle")
     page.route("**", lambda route: route.abort())
 
@@ -232,16 +234,18 @@ def test_a_screen_that_nobody_looked_at_is_there_when_the_node_is_not(page: Page
     expect(page.get_by_role("alert")).to_contain_text("The node does not answer")
 
 
-def test_a_wrong_value_stays_in_its_field_with_what_the_node_says(page: Page) -> None:
-    opened(page, "#/sessions/weekend/context?at=yesterday")
+def test_an_invalid_value_stays_in_its_field_with_the_error(page: Page) -> None:
+    open_screen(page, "#/sessions/weekend/context?at=yesterday")
 
     expect(page.get_by_role("alert")).to_contain_text("“As of” is 'yesterday'")
     expect(page.get_by_label("As of")).to_have_value("yesterday")
 
 
-@pytest.mark.parametrize("place", ["#/sessions/nobody", "#/users/nobody", "#/nowhere", "#/sessions/weekend?m=nothing"])
-def test_a_link_to_nothing_leads_back_to_the_list(page: Page, place: str) -> None:
-    opened(page, place)
+@pytest.mark.parametrize(
+    "fragment", ["#/sessions/nobody", "#/users/nobody", "#/nowhere", "#/sessions/weekend?m=nothing"]
+)
+def test_a_link_to_nothing_leads_back_to_the_list(page: Page, fragment: str) -> None:
+    open_screen(page, fragment)
     expect(page.locator("h1")).to_have_text("Nothing here")
     page.get_by_role("link", name="All conversations", exact=True).click()
 
@@ -271,7 +275,7 @@ def test_a_node_with_keys_asks_for_one_and_keeps_the_login_until_it_is_ended(
 
         page.goto("/#/live")
         page.reload()
-        rested(page)
+        wait_until_idle(page)
         expect(page.locator("h1")).to_have_text("Live")
 
         page.get_by_role("button", name="Log out").click()
@@ -279,7 +283,7 @@ def test_a_node_with_keys_asks_for_one_and_keeps_the_login_until_it_is_ended(
         assert context.cookies() == []
 
 
-def test_a_key_that_reads_alone_shows_no_acts(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_a_read_only_key_sees_no_write_controls(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> None:
     operator = "k" * 32
     settings = {"ENGRAM_OPERATOR_KEY": operator}
     with (
@@ -287,12 +291,12 @@ def test_a_key_that_reads_alone_shows_no_acts(browser: Browser, tmp_path_factory
         browser.new_context(base_url=node.url) as context,
     ):
         headers = {"Authorization": f"Bearer {operator}", "Engram-Tenant": "default"}
-        said: Any = {"role": "user", "content": "Hello.", "session": {"user_id": "ann"}}
-        context.request.post("/sessions/s/messages", data=said, headers=headers)
-        made = context.request.post("/keys", data={"name": "reader", "rights": ["read"]}, headers=headers)
+        message: Any = {"role": "user", "content": "Hello.", "session": {"user_id": "ann"}}
+        context.request.post("/sessions/s/messages", data=message, headers=headers)
+        created = context.request.post("/keys", data={"name": "reader", "rights": ["read"]}, headers=headers)
         page = context.new_page()
         page.goto("/#/users/ann")
-        page.get_by_label("Key", exact=True).fill(made.json()["key"])
+        page.get_by_label("Key", exact=True).fill(created.json()["key"])
         page.keyboard.press("Enter")
 
         expect(page.locator("h1")).to_have_text("ann")

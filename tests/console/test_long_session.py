@@ -20,8 +20,8 @@ from playwright.sync_api import Browser, Error, Page, expect
 
 from benchmarks.measurement.cpu_time import wait_idle
 from engram.events import MessageAppended, Role
-from engram.import_export.export_format import ExportHead, ExportWriter
-from tests.console.looking import opened
+from engram.import_export.export_format import ExportHeader, ExportWriter
+from tests.console.looking import open_screen
 from tests.server_process import ServerProcess, find_free_port
 
 MESSAGES = 100_000
@@ -45,8 +45,8 @@ SEEN = """async (id) => {
 """Go to the moment after a message, and return the milliseconds until it is drawn."""
 
 
-THINGS = ("train", "hotel", "ticket", "garden", "engine", "recipe", "letter", "bicycle", "ladder", "violin", "window")
-PLACES = (
+NOUNS = ("train", "hotel", "ticket", "garden", "engine", "recipe", "letter", "bicycle", "ladder", "violin", "window")
+LOCATIONS = (
     "Porto",
     "Leeds",
     "Oslo",
@@ -65,21 +65,21 @@ DOINGS = ("lost", "painted", "repaired", "sold", "found", "measured", "forgotten
 
 
 def _message(number: int) -> MessageAppended:
-    thing, place, doing = THINGS[number % 11], PLACES[number // 11 % 13], DOINGS[number // 143 % 7]
-    said = f"{('Where is', 'Here is', 'By noon we saw')[number % 3]} the {thing} that was {doing} in {place}."
+    noun, location, doing = NOUNS[number % 11], LOCATIONS[number // 11 % 13], DOINGS[number // 143 % 7]
+    text = f"{('Where is', 'Here is', 'By noon we saw')[number % 3]} the {noun} that was {doing} in {location}."
     role: Role = "assistant" if number % 2 else "user"
     at_ms = START_MS + 60_000 * (number // IN_ENTRY)  # all events of an entry have one time
-    return MessageAppended(session_id="long", at_ms=at_ms, message_id=f"m{number}", role=role, text=said, tokens=9)
+    return MessageAppended(session_id="long", at_ms=at_ms, message_id=f"m{number}", role=role, text=text, tokens=9)
 
 
 def _export() -> Iterator[bytes]:
     writer = ExportWriter()
-    yield writer.begin(
-        ExportHead(engram="0", created_at_ms=START_MS, store_id="s", cluster_id="c", after=0, session_id=None)
+    yield writer.encode_header(
+        ExportHeader(engram="0", created_at_ms=START_MS, store_id="s", cluster_id="c", after=0, session_id=None)
     )
     for first in range(0, MESSAGES, IN_ENTRY):
-        yield writer.add(first + 1, [_message(number) for number in range(first, first + IN_ENTRY)])
-    yield writer.end(MESSAGES)
+        yield writer.encode_entry(first + 1, [_message(number) for number in range(first, first + IN_ENTRY)])
+    yield writer.encode_trailer(MESSAGES)
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +104,7 @@ def page(browser: Browser, node: ServerProcess) -> Iterator[Page]:
         yield context.new_page()
 
 
-def _told(what: str, times_ms: list[float]) -> None:
+def _report_times(what: str, times_ms: list[float]) -> None:
     lower = statistics.quantiles(times_ms, n=4)[0]
     sys.stdout.write(
         f"\n{what}: {lower:.0f} ms, the lower quartile of {len(times_ms)}; the longest {max(times_ms):.0f} ms\n"
@@ -117,23 +117,23 @@ def test_any_moment_of_a_long_session_takes_one_round_of_requests(
     browser: Browser, node: ServerProcess, page: Page
 ) -> None:
     first = [_first_look(browser, node) for _ in range(TIMES)]
-    opened(page, "#/sessions/long")
-    asked: list[str] = []
-    page.on("request", lambda request: asked.append(request.url))
+    open_screen(page, "#/sessions/long")
+    requested_urls: list[str] = []
+    page.on("request", lambda request: requested_urls.append(request.url))
     moments = []
-    with urllib.request.urlopen(f"{node.url}/sessions/long/outline?parts={TIMES + 2}") as answer:
-        points = json.load(answer)["points"]
+    with urllib.request.urlopen(f"{node.url}/sessions/long/outline?parts={TIMES + 2}") as response:
+        points = json.load(response)["points"]
     for point in points[1:-1]:
-        asked.clear()
+        requested_urls.clear()
         moments.append(page.evaluate(SEEN, point["id"]))
         expect(page.locator("aside:not([aria-busy])")).to_contain_text("Known on")
 
-        assert len([url for url in asked if "/sessions/long" in url and not LATER.search(url)]) <= REQUESTS_MAX
+        assert len([url for url in requested_urls if "/sessions/long" in url and not LATER.search(url)]) <= REQUESTS_MAX
 
     frames = page.evaluate(SCROLL)
 
-    _told("the page is seen after", first)
-    _told("another moment is seen after", moments)
+    _report_times("the page is seen after", first)
+    _report_times("another moment is seen after", moments)
     sys.stdout.write(f"scrolling draws {frames:.0f} frames a second\n")
 
 
@@ -167,11 +167,11 @@ def _first_look(browser: Browser, node: ServerProcess) -> float:
 @pytest.mark.thorough
 @pytest.mark.timeout(1200)
 def test_a_long_way_through_a_session_and_back_leaves_few_rows_and_misses_none(page: Page) -> None:
-    opened(page, "#/sessions/long")
-    while (there := _numbers(page))[0] > MESSAGES - WAY:
-        _press(page, "Home", there[0] - 1)
-    while (there := _numbers(page))[-1] < MESSAGES - 1:
-        _press(page, "End", there[-1] + 1)
+    open_screen(page, "#/sessions/long")
+    while (loaded := _numbers(page))[0] > MESSAGES - WAY:
+        _press(page, "Home", loaded[0] - 1)
+    while (loaded := _numbers(page))[-1] < MESSAGES - 1:
+        _press(page, "End", loaded[-1] + 1)
 
     assert page.evaluate("document.querySelectorAll('*').length") < ELEMENTS_MAX
 
@@ -194,8 +194,8 @@ def _press(page: Page, key: str, number: int) -> None:
 
 def _numbers(page: Page) -> list[int]:
     """Return which messages stand in the page; they are few, and none between them is missing."""
-    found = page.locator("main .message").evaluate_all("rows => rows.map((row) => row.id)")
-    numbers = [int(name.removeprefix("m-m")) for name in found]
+    row_ids = page.locator("main .message").evaluate_all("rows => rows.map((row) => row.id)")
+    numbers = [int(name.removeprefix("m-m")) for name in row_ids]
 
     assert 0 < len(numbers) <= ROWS_MAX, page.inner_text("main")[:500]
     assert numbers == list(range(numbers[0], numbers[0] + len(numbers)))

@@ -14,8 +14,8 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Locator, Page, expect
 
-from tests.console.looking import ask, opened, rested
-from tests.console.stories import tell
+from tests.console.looking import call_api, open_screen, wait_until_idle
+from tests.console.stories import import_stories
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 PICTURES = PROJECT / "docs" / "pictures" if os.environ.get("PICTURES") else None
@@ -29,8 +29,8 @@ SETTLE_MS = 500
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A node that knows the stories, and an agent that asked it something."""
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), {"ENGRAM_FRONTS": "0"}) as server:
-        tell(server.url)
-        ask(server, "GET", "/sessions/new-year/context?scope=user&max_tokens=250", request_id="agent-42")
+        import_stories(server.url)
+        call_api(server, "GET", "/sessions/new-year/context?scope=user&max_tokens=250", request_id="agent-42")
         yield server
 
 
@@ -39,7 +39,7 @@ class Walk:
 
     def __init__(self, page: Page, name: str) -> None:
         self.clicks = 0
-        self._page = opened(page, "")
+        self._page = open_screen(page, "")
         self._name = name
         self._take()
 
@@ -48,7 +48,7 @@ class Walk:
         expect(target).to_be_in_viewport()
         target.click()
         self.clicks += 1
-        rested(self._page)
+        wait_until_idle(self._page)
         self._take()
 
     def _take(self) -> None:
@@ -62,9 +62,9 @@ def test_what_does_the_agent_know_about_ann(page: Page) -> None:
     walk = Walk(page, "know")
     walk.click(page.locator("#recent").get_by_role("link", name="ann"))
 
-    known = page.locator(".statements")
-    expect(known).to_contain_text("Allergic to walnuts.")
-    home = known.locator("li", has_text="Lives in: Porto")
+    statements = page.locator(".statements")
+    expect(statements).to_contain_text("Allergic to walnuts.")
+    home = statements.locator("li", has_text="Lives in: Porto")
     expect(home).to_contain_text(re.compile(r"since \d+ \w+( \d+)?, from “I got the job! I'm moving to Porto"))
     expect(home).to_contain_text("before: Lisbon")
     assert walk.clicks == 1
@@ -73,8 +73,8 @@ def test_what_does_the_agent_know_about_ann(page: Page) -> None:
 def test_why_did_it_say_that_yesterday(page: Page) -> None:
     walk = Walk(page, "why")
     walk.click(page.locator("main a.row", has_text="Can we plan something for New Year?"))
-    answer = page.locator(".message", has_text="That was Casa do Largo")
-    walk.click(answer.get_by_role("link", name="Why this answer?"))
+    assistant_message = page.locator(".message", has_text="That was Casa do Largo")
+    walk.click(assistant_message.get_by_role("link", name="Why this answer?"))
 
     expect(page.locator(".then")).to_contain_text("before the answer “That was Casa do Largo")
     memories = page.locator(".sheet .part.memories")
@@ -93,14 +93,14 @@ def test_what_was_left_out_and_why(page: Page) -> None:
     left = page.locator(".left-out")
     expect(left).to_be_in_viewport()
     expect(left).to_contain_text("No room in the budget, which had")
-    shown = page.locator(".sheet .text").all_text_contents()
+    included_texts = page.locator(".sheet .text").all_text_contents()
     for missing in left.locator("li bdi").all_text_contents():
-        assert not any(missing in text for text in shown), "what is shown is not left out"
+        assert not any(missing in text for text in included_texts), "what is shown is not left out"
     assert walk.clicks == 3
 
 
 def test_what_was_known_of_ann_weeks_ago_is_seen_by_dragging(page: Page) -> None:
-    opened(page, "#/users/ann")
+    open_screen(page, "#/users/ann")
     page.get_by_label("The day", exact=True).focus()
     page.keyboard.press("Home")
 
@@ -111,7 +111,7 @@ def test_what_was_known_of_ann_weeks_ago_is_seen_by_dragging(page: Page) -> None
     expect(page.locator(".statements")).to_contain_text("Lives in: Porto")
 
 
-PLACES = {
+SCREENSHOTS = {
     "home": ("", 1280, 840),
     "person": ("#/users/ann", 1280, 840),
     "past": ("#/sessions/weekend?m=weekend-7", 1280, 840),
@@ -121,12 +121,12 @@ PLACES = {
 
 
 @pytest.mark.skipif(PICTURES is None, reason="NOT CHECKED: pictures are taken with PICTURES=1")
-@pytest.mark.parametrize("name", PLACES)
+@pytest.mark.parametrize("name", SCREENSHOTS)
 def test_pictures_are_taken(page: Page, name: str) -> None:
-    place, width, height = PLACES[name]
+    fragment, width, height = SCREENSHOTS[name]
     assert PICTURES is not None
     page.set_viewport_size({"width": width, "height": height})
-    opened(page, place)
+    open_screen(page, fragment)
     page.wait_for_timeout(SETTLE_MS)
 
     page.screenshot(path=PICTURES / f"{name}.png")

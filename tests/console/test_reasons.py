@@ -10,8 +10,8 @@ pytest.importorskip("playwright", reason="NOT CHECKED: the console in a browser;
 
 from playwright.sync_api import Locator, Page, expect
 
-from tests.console.looking import ask, opened, rested
-from tests.console.stories import tell
+from tests.console.looking import call_api, open_screen, wait_until_idle
+from tests.console.stories import import_stories
 from tests.server_process import ServerProcess, find_free_port
 
 
@@ -19,14 +19,14 @@ from tests.server_process import ServerProcess, find_free_port
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A node that knows the stories."""
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), {"ENGRAM_FRONTS": "0"}) as server:
-        tell(server.url)
+        import_stories(server.url)
         yield server
 
 
 def add(node: ServerProcess, session_id: str, user_id: str, *texts: str) -> None:
     """Add a conversation in which the user and the assistant take turns."""
     messages = [{"role": ("user", "assistant")[number % 2], "content": text} for number, text in enumerate(texts)]
-    ask(node, "POST", f"/sessions/{session_id}/messages", {"messages": messages, "session": {"user_id": user_id}})
+    call_api(node, "POST", f"/sessions/{session_id}/messages", {"messages": messages, "session": {"user_id": user_id}})
 
 
 def memory(page: Page, text: str) -> Locator:
@@ -34,7 +34,7 @@ def memory(page: Page, text: str) -> Locator:
 
 
 def test_a_search_that_finds_nothing_says_so_and_offers_the_nearest(page: Page) -> None:
-    opened(page, "#/search?q=zzqxv")
+    open_screen(page, "#/search?q=zzqxv")
     expect(page.locator("main .empty")).to_contain_text("Nothing found.")
     expect(page.locator("a.hit")).to_have_count(0)
 
@@ -45,7 +45,7 @@ def test_a_search_that_finds_nothing_says_so_and_offers_the_nearest(page: Page) 
 
 
 def test_a_search_shows_the_best_hit_first_and_no_unrelated_one(page: Page) -> None:
-    opened(page, "#/search?q=cracked lid")
+    open_screen(page, "#/search?q=cracked lid")
 
     expect(page.locator("a.hit").first).to_contain_text("came with a cracked lid")
     expect(page.locator(".hits")).not_to_contain_text("Évora")
@@ -56,19 +56,19 @@ def test_a_search_of_an_agent_is_repeated_with_its_hits(
     page: Page, node: ServerProcess, *, relevant_only: bool
 ) -> None:
     body = {"query": "zzqxv", "top_k": 3, "relevant_only": relevant_only}
-    ask(node, "POST", "/sessions/weekend/search", body, request_id=f"search-{relevant_only}")
+    call_api(node, "POST", "/sessions/weekend/search", body, request_id=f"search-{relevant_only}")
 
-    opened(page, f"#/recalls?request=search-{relevant_only}").locator("main a.recall").click()
+    open_screen(page, f"#/recalls?request=search-{relevant_only}").locator("main a.recall").click()
 
     expect(page.locator("main h1")).to_have_text("“zzqxv”")
     expect(page.locator("a.hit")).to_have_count(0 if relevant_only else 3)
 
 
 def test_a_recall_is_repeated_with_its_date(page: Page, node: ServerProcess) -> None:
-    ask(node, "GET", "/sessions/job/context?now=2026-03-20T12:00:00Z", request_id="dated")
+    call_api(node, "GET", "/sessions/job/context?now=2026-03-20T12:00:00Z", request_id="dated")
 
-    opened(page, "#/recalls?request=dated").locator("main a.recall").click()
-    rested(page)
+    open_screen(page, "#/recalls?request=dated").locator("main a.recall").click()
+    wait_until_idle(page)
 
     today = page.locator(".sheet .part.today")
     expect(today.locator("h3")).to_have_text("Today:")
@@ -87,7 +87,7 @@ def test_a_recall_is_repeated_with_its_date(page: Page, node: ServerProcess) -> 
     ],
 )
 def test_a_memory_says_why_it_is_there(page: Page, question: str, text: str, reason: str) -> None:
-    opened(page, f"#/users/mei.tanaka/context?q={quote(question)}")
+    open_screen(page, f"#/users/mei.tanaka/context?q={quote(question)}")
 
     expect(memory(page, text).locator(".reason")).to_contain_text(re.compile(reason))
 
@@ -96,7 +96,7 @@ def test_a_cut_memory_says_that_it_is_a_passage(page: Page, node: ServerProcess)
     filler = "The weather stayed calm all day. " * 200
     add(node, "log", "skipper", "Read me the log.", f"{filler}The spinnaker tore near Bornholm. {filler}")
 
-    opened(page, f"#/users/skipper/context?q={quote('Where did my spinnaker tear?')}")
+    open_screen(page, f"#/users/skipper/context?q={quote('Where did my spinnaker tear?')}")
 
     expect(memory(page, "spinnaker tore").locator(".note")).to_contain_text("cut to a passage")
     expect(memory(page, "spinnaker tore")).not_to_contain_text("middle")
@@ -107,7 +107,7 @@ def test_words_of_earlier_turns_are_not_called_words_of_the_question(page: Page,
     add(node, "before", "kim", "My new manager at work is called Ingrid.")
     add(node, "reply", "kim", "Help me write to my new manager at work.", "Shall I draft it now?", "Yes, please.")
 
-    opened(page, "#/sessions/reply/context")
+    open_screen(page, "#/sessions/reply/context")
 
     expect(memory(page, "Ingrid").locator(".note")).to_contain_text("“manager”, “work” with earlier turns")
     expect(memory(page, "Ingrid")).not_to_contain_text("with the question")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.settings.catalog import OUR_PREFIX, SETTINGS
+from engram.settings.catalog import ENGRAM_PREFIX, SETTINGS
 from engram.settings.config import Config
 
 PROJECT = Path(__file__).parents[2]
@@ -103,7 +103,7 @@ class TestCompose:
         """A server that is started in the same folder reads the same `.env`."""
         own = variables(path).keys() - {setting.name for setting in SETTINGS}
 
-        assert not any(name.startswith(OUR_PREFIX) for name in own)
+        assert not any(name.startswith(ENGRAM_PREFIX) for name in own)
 
     def test_one_node_runs_alone(self) -> None:
         config = Config.from_env(environment(ONE, "engram", {}))

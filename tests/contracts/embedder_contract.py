@@ -8,8 +8,8 @@ import pytest
 
 from engram.inference.embedder import Matrix, RemoteEmbedder
 from engram.limits import TEXT_BYTES_MAX
-from engram.projections.primary.rows import Space
-from engram.recall.ranking.query_vectors import Embedder, QueryVectors
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.ranking.query_vectors import Embedder, QueryEmbedder
 
 TEXTS = [
     "We painted the lake at sunset",
@@ -83,9 +83,9 @@ class EmbedderContract:
 
     async def test_a_query_has_a_vector_of_the_same_space(self, embedder: RemoteEmbedder, asked: Embedder) -> None:
         query = "the lake at sunset"
-        queries = QueryVectors([asked])
-        vectors = queries.of(query, await queries.ask(query, "default"))
-        space = Space(embedder.model, embedder.dimension)
+        queries = QueryEmbedder([asked])
+        vectors = queries.build_vector_function(query, await queries.embed_remotely(query, "default"))
+        space = EmbeddingSpace(embedder.model, embedder.dimension)
         first, again, plain = (vectors(weights)[space] for weights in ({"lake": 3.0, "sunset": 1.0},) * 2 + ({},))
 
         assert first.shape == plain.shape == (embedder.dimension,)

@@ -6,7 +6,7 @@ from typing import Protocol
 from engram.events import TENANT_DEFAULT, Event, VisibilityChanged, WorkAbandoned
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import FactRow
-from tests.projections.histories import created, deleted, embedded, ended, pinned, said, unpinned
+from tests.projections.histories import appended, created, deleted, embedded, pinned, session_deleted, unpinned
 
 
 class ShortTerm(Protocol):
@@ -18,7 +18,7 @@ class ShortTerm(Protocol):
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages and its facts; None when it is unknown."""
 
-    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
+    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
         """Return the pinned facts in order of pinning; None when the session is unknown."""
 
 
@@ -30,11 +30,11 @@ class ShortTermContract:
         return [] if known is None else [message.message_id for message in known.recent]
 
     async def facts(self, memory: ShortTerm, session_id: str = "s") -> list[str]:
-        return [fact.fact_id for fact in await memory.core(session_id, TENANT_DEFAULT) or ()]
+        return [fact.fact_id for fact in await memory.core_memory(session_id, TENANT_DEFAULT) or ()]
 
     async def test_what_nobody_wrote_is_unknown(self, memory: ShortTerm) -> None:
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
-        assert await memory.core("s", TENANT_DEFAULT) is None
+        assert await memory.core_memory("s", TENANT_DEFAULT) is None
 
     async def test_a_session_can_be_empty(self, memory: ShortTerm) -> None:
         await memory.write(created(agent_id="a", user_id="u"))
@@ -43,11 +43,11 @@ class ShortTermContract:
         assert known is not None
         assert (known.session.agent_id, known.session.user_id, known.session.session_key) == ("a", "u", 1)
         assert (list(known.recent), list(known.facts)) == ([], [])
-        assert await memory.core("s", TENANT_DEFAULT) == []
+        assert await memory.core_memory("s", TENANT_DEFAULT) == []
 
     async def test_messages_come_oldest_first_and_the_latest_of_them(self, memory: ShortTerm) -> None:
         for number in range(7):
-            await memory.write(said(f"m{number}", f"text {number}"))
+            await memory.write(appended(f"m{number}", f"text {number}"))
 
         assert await self.ids(memory, limit=3) == ["m4", "m5", "m6"]
         assert await self.ids(memory, limit=7) == [f"m{number}" for number in range(7)]
@@ -55,14 +55,14 @@ class ShortTermContract:
 
     async def test_what_a_user_said_last_is_told_however_long_ago(self, memory: ShortTerm) -> None:
         for number in range(9):
-            await memory.write(said(f"m{number}", role="user" if number in {0, 2, 3} else "tool"))
+            await memory.write(appended(f"m{number}", role="user" if number in {0, 2, 3} else "tool"))
         known = [await memory.conversation("s", TENANT_DEFAULT, limit) for limit in (0, 2, 5, 6)]
 
-        told = [[] if each is None else [message.message_id for message in each.asked] for each in known]
+        told = [[] if each is None else [message.message_id for message in each.earlier_question] for each in known]
         assert told == [[], ["m0", "m1", "m2", "m3"], ["m0", "m1", "m2", "m3"], []]
 
     async def test_a_message_is_told_in_every_field(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1", "Grüße\n\x7f\N{GRINNING FACE}", role="assistant", at_ms=9), embedded("m1"))
+        await memory.write(appended("m1", "Grüße\n\x7f\N{GRINNING FACE}", role="assistant", at_ms=9), embedded("m1"))
         known = await memory.conversation("s", TENANT_DEFAULT, 5)
 
         assert known is not None
@@ -76,8 +76,8 @@ class ShortTermContract:
         )
 
     async def test_where_an_embedding_stands_is_told(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1"))
-        await memory.write(said("m2"))
+        await memory.write(appended("m1"))
+        await memory.write(appended("m2"))
         await memory.write(embedded("m1", 1))
         await memory.write(
             WorkAbandoned(session_id="s", at_ms=2, work="embedding", message_id="m2", error="no", attempts=1)
@@ -103,23 +103,23 @@ class ShortTermContract:
         assert await self.facts(memory) == ["f1"]
 
     async def test_the_same_message_again_changes_nothing(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1", "one"))
+        await memory.write(appended("m1", "one"))
         before = await memory.conversation("s", TENANT_DEFAULT, 5)
-        await memory.write(said("m1", "one"))
-        await memory.write(said("m1", "another"))
+        await memory.write(appended("m1", "one"))
+        await memory.write(appended("m1", "another"))
 
         assert await memory.conversation("s", TENANT_DEFAULT, 5) == before
 
     async def test_a_deleted_message_is_gone(self, memory: ShortTerm) -> None:
         for number in range(4):
-            await memory.write(said(f"m{number}"))
+            await memory.write(appended(f"m{number}"))
         await memory.write(deleted("m1"))
 
         assert await self.ids(memory) == ["m0", "m2", "m3"]
         assert await self.ids(memory, limit=2) == ["m2", "m3"]
 
     async def test_the_visibility_is_told(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1"))
+        await memory.write(appended("m1"))
         await memory.write(VisibilityChanged(session_id="s", at_ms=2, visibility="shared"))
         known = await memory.conversation("s", TENANT_DEFAULT, 5)
 
@@ -127,8 +127,8 @@ class ShortTermContract:
         assert known.session.visibility == "shared"
 
     async def test_what_is_older_does_not_take_the_last_change_back(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1", at_ms=50))
-        await memory.write(said("m2", at_ms=9))
+        await memory.write(appended("m1", at_ms=50))
+        await memory.write(appended("m2", at_ms=9))
         known = await memory.conversation("s", TENANT_DEFAULT, 5)
 
         assert known is not None
@@ -136,16 +136,16 @@ class ShortTermContract:
         assert [message.at_ms for message in known.recent] == [50, 9]
 
     async def test_a_session_that_ended_is_unknown(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1"), pinned("f1"))
-        await memory.write(ended())
+        await memory.write(appended("m1"), pinned("f1"))
+        await memory.write(session_deleted())
 
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
-        assert await memory.core("s", TENANT_DEFAULT) is None
+        assert await memory.core_memory("s", TENANT_DEFAULT) is None
 
     async def test_a_session_that_begins_again_has_nothing_of_its_earlier_life(self, memory: ShortTerm) -> None:
-        await memory.write(said("m1"), pinned("f1"))
-        await memory.write(ended())
-        await memory.write(said("m2"))
+        await memory.write(appended("m1"), pinned("f1"))
+        await memory.write(session_deleted())
+        await memory.write(appended("m2"))
         known = await memory.conversation("s", TENANT_DEFAULT, 5)
 
         assert known is not None
@@ -156,13 +156,13 @@ class ShortTermContract:
     async def test_sessions_are_apart_whatever_they_are_called(self, memory: ShortTerm) -> None:
         names = ["a", "a:b", "a%3Ab", "a:messages", "%", ":", "*", "a b", "é", "{a}"]
         for name in names:
-            await memory.write(said(f"of {name}", session_id=name))
+            await memory.write(appended(f"of {name}", session_id=name))
 
         assert [await self.ids(memory, name) for name in names] == [[f"of {name}"] for name in names]
 
     async def test_readers_at_the_same_time_are_told_the_same(self, memory: ShortTerm) -> None:
         for number in range(5):
-            await memory.write(said(f"m{number}"))
+            await memory.write(appended(f"m{number}"))
 
         told = await asyncio.gather(*(self.ids(memory) for _ in range(50)))
 

@@ -11,7 +11,7 @@ from engram.inference.embedder import RemoteEmbedder
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.recall.ranking.query_vectors import Embedder
-from engram.workers.embedding.reembedding import InThread
+from engram.workers.embedding.reembedding import ThreadedEmbedder
 from tests.contracts.embedder_contract import EmbedderContract
 from tests.fake_openai import FakeOpenAI
 from tests.inference.pretrained.hub import minilm
@@ -25,7 +25,7 @@ class TestBuiltin(EmbedderContract):
 
     @pytest.fixture
     def embedder(self, local: BuiltinEmbedder) -> RemoteEmbedder:
-        return InThread(local)
+        return ThreadedEmbedder(local)
 
     @pytest.fixture
     def asked(self, local: BuiltinEmbedder) -> Embedder:

@@ -8,7 +8,7 @@ from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import FactRow
 from engram.projections.primary.store import PrimaryStore
 from tests.contracts.short_term_contract import ShortTerm, ShortTermContract
-from tests.projections.redis_scene import Scene, needs_redis, primary_in
+from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -16,7 +16,7 @@ from tests.server_process import find_free_port
 class Embedded:
     """The primary store itself."""
 
-    def __init__(self, primary: PrimaryStore, scene: Scene) -> None:
+    def __init__(self, primary: PrimaryStore, scene: RedisHarness) -> None:
         self._primary = primary
         self._scene = scene
 
@@ -26,14 +26,14 @@ class Embedded:
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         return await self._primary.conversation(session_id, tenant, limit)
 
-    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        return await self._primary.core(session_id, tenant)
+    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
+        return await self._primary.core_memory(session_id, tenant)
 
 
 class InRedis:
     """Redis alone: where it would not be asked, the test fails."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, scene: RedisHarness) -> None:
         self._scene = scene
 
     async def write(self, *events: Event) -> None:
@@ -46,9 +46,9 @@ class InRedis:
         assert not self._scene.failures.operations
         return known
 
-    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
+    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
         assert self._scene.is_trusted(session_id)
-        return await self._scene.memory.core(session_id, tenant)
+        return await self._scene.memory.core_memory(session_id, tenant)
 
 
 class WhileRedisIsAway(Embedded):
@@ -57,15 +57,15 @@ class WhileRedisIsAway(Embedded):
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         return await self._scene.memory.conversation(session_id, tenant, limit)
 
-    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        return await self._scene.memory.core(session_id, tenant)
+    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
+        return await self._scene.memory.core_memory(session_id, tenant)
 
 
 class TestEmbedded(ShortTermContract):
     @pytest.fixture
     async def memory(self, tmp_path: Path) -> AsyncIterator[ShortTerm]:
         async with primary_in(tmp_path / "primary") as primary:
-            yield Embedded(primary, Scene(primary, "redis://127.0.0.1:1"))
+            yield Embedded(primary, RedisHarness(primary, "redis://127.0.0.1:1"))
 
 
 @needs_redis
@@ -75,7 +75,7 @@ class TestRedis(ShortTermContract):
         with RedisServer(tmp_path / "redis", find_free_port()) as server:
             async with (
                 primary_in(tmp_path / "primary") as primary,
-                Scene(primary, server.url, window=20).fed() as scene,
+                RedisHarness(primary, server.url, window=20).fed() as scene,
             ):
                 yield InRedis(scene)
 
@@ -84,6 +84,6 @@ class TestRedisAway(ShortTermContract):
     @pytest.fixture
     async def memory(self, tmp_path: Path) -> AsyncIterator[ShortTerm]:
         async with primary_in(tmp_path / "primary") as primary:
-            scene = Scene(primary, f"redis://127.0.0.1:{find_free_port()}")
+            scene = RedisHarness(primary, f"redis://127.0.0.1:{find_free_port()}")
             async with scene.running():
                 yield WhileRedisIsAway(primary, scene)

@@ -6,7 +6,7 @@ import pytest
 from engram.log.consensus.storage import Storage
 from engram.log.consensus.types import ConfState, Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from tests.contracts.storage_contract import StorageContract, Written
 from tests.log.consensus.memory_storage import MemoryStorage
 from tests.log.logs import opened
@@ -43,17 +43,17 @@ class OnDisk:
         return self._log
 
     async def append(self, entries: Sequence[Entry]) -> None:
-        await self._log.append([Append(entries=entries)])
+        await self._log.append([AppendRequest(entries=entries)])
 
     async def set_hard_state(self, hard_state: HardState) -> None:
-        await self._log.append([Append(hard_state=hard_state)])
+        await self._log.append([AppendRequest(hard_state=hard_state)])
 
     async def make_snapshot(self, index: int, members: ConfState) -> None:
         await self._log.move_base(index, members, {})
 
     async def compact(self, index: int, members: ConfState) -> None:
         await self.make_snapshot(index, members)
-        self._log.trim(index)
+        self._log.trim_cache(index)
 
 
 class TestMemoryStorage(StorageContract):

@@ -11,7 +11,7 @@ from engram.events import Event
 from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.lance.feed import FeedOptions, LanceFeed
-from engram.projections.lance.rows import Scope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.rows import EmbeddedRow
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock
@@ -33,17 +33,17 @@ class Written:
 
     async def write(self, *events: Event) -> None:
         await self.primary.apply([self._log.append(*events)])
-        while await self._eraser.clean_log():
+        while await self._eraser.erase_log_batch():
             pass
-        while await self._eraser.clean_long_term():
+        while await self._eraser.erase_long_term_batch():
             pass
 
 
 class InSqlite(Written):
     """The vectors of the primary store, each compared with the query."""
 
-    async def nearest(self, query: npt.NDArray[np.float32], scope: Scope, k: int) -> Sequence[Neighbour]:
-        rows = await self.primary.embedded_after(0, EVERY)
+    async def nearest(self, query: npt.NDArray[np.float32], scope: SearchScope, k: int) -> Sequence[Neighbour]:
+        rows = await self.primary.chunks_embedded_after(0, EVERY)
         found = [_neighbour(row, query) for row in rows if row.model == MODEL and _is_in(row, scope)]
         return sorted(found, key=lambda each: -each.similarity)[:k]
 
@@ -53,7 +53,7 @@ def _neighbour(row: EmbeddedRow, query: npt.NDArray[np.float32]) -> Neighbour:
     return Neighbour(row.session_id, row.message_id, row.chunk, row.log_index, float(vector @ query))
 
 
-def _is_in(row: EmbeddedRow, scope: Scope) -> bool:
+def _is_in(row: EmbeddedRow, scope: SearchScope) -> bool:
     return (
         row.tenant == scope.tenant
         and (scope.session_ids is None or row.session_id in scope.session_ids)
@@ -74,13 +74,13 @@ class InLanceDB(Written):
 
         async def is_fed() -> bool:
             status = self._feed.status()
-            return status.ready and not await self.primary.embedded_after(status.cursor, 1)
+            return status.ready and not await self.primary.chunks_embedded_after(status.cursor, 1)
 
         await super().write(*events)
         await wait_until(is_fed, "LanceDB has what the primary store has", within_s=20, every_s=0.001)
 
-    async def nearest(self, query: npt.NDArray[np.float32], scope: Scope, k: int) -> Sequence[Neighbour]:
-        found = await self._feed.nearest(query, scope, k)
+    async def nearest(self, query: npt.NDArray[np.float32], scope: SearchScope, k: int) -> Sequence[Neighbour]:
+        found = await self._feed.search_nearest(query, scope, k)
         assert found is not None
         return [Neighbour(*hit) for hit in found.hits]
 

@@ -30,8 +30,8 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
 CLIENTS = 8
@@ -72,7 +72,7 @@ class Client:
     """One session, and what its only writer knows about it."""
 
     session_id: str
-    said: Conversations
+    said: ConversationGenerator
     texts: dict[str, str] = field(default_factory=dict)
     """Text of every message sent so far, by id."""
     acknowledged: list[str] = field(default_factory=list)
@@ -109,7 +109,7 @@ class Drill:
     def __init__(self, folder: Path, seed: int) -> None:
         self._random = random.Random(seed)
         self._server = ServerProcess(folder, find_free_port(), ENVIRON)
-        self._clients = [Client(f"s-{number}", Conversations(seed + number)) for number in range(CLIENTS)]
+        self._clients = [Client(f"s-{number}", ConversationGenerator(seed + number)) for number in range(CLIENTS)]
         self._kill_after_s: float | None = None
         """Until the round's first acknowledgement."""
 
@@ -147,11 +147,11 @@ class Drill:
     async def _write(self, client: Client) -> None:
         """Write until the server is gone."""
         with contextlib.suppress(OSError):
-            async with Connection.to(self._server.port) as connection:
+            async with HttpConnection.connect(self._server.port) as connection:
                 while True:
                     ids = client.next_ids(BATCH_MESSAGES if self._random.random() < BATCH_SHARE else 1)
                     client.unknown = ids
-                    _expect(await connection.ask(client.write(ids)), {200, 204})
+                    _expect(await connection.send(client.write(ids)), {200, 204})
                     client.settle(ids)
                     self._kill_soon()
 
@@ -172,7 +172,7 @@ class Drill:
 
     async def _check_all(self) -> int:
         survived = 0
-        async with Connection.to(self._server.port) as connection:
+        async with HttpConnection.connect(self._server.port) as connection:
             for client in self._clients:
                 survived += await _check_outcome(connection, client)
                 await _check_context(connection, client)
@@ -180,7 +180,7 @@ class Drill:
         return survived
 
 
-async def _check_outcome(connection: Connection, client: Client) -> int:
+async def _check_outcome(connection: HttpConnection, client: Client) -> int:
     """Compare the session's messages with what was acknowledged; send again what is unknown; return what survived."""
     stored = await _stored(connection, client)
     lost = [message_id for message_id in client.acknowledged if message_id not in stored]
@@ -190,20 +190,20 @@ async def _check_outcome(connection: Connection, client: Client) -> int:
     if stored != client.acknowledged + tail or tail not in ([], client.unknown):
         raise LostError(f"{client.session_id}: order broken, doubled or torn: {stored[-10:]}, sent {client.unknown}")
     if client.unknown:
-        _expect(await connection.ask(client.write(client.unknown)), {200, 204})
+        _expect(await connection.send(client.write(client.unknown)), {200, 204})
         client.settle(client.unknown)
         if await _stored(connection, client) != client.acknowledged:
             raise LostError(f"{client.session_id}: sending {tail} again did not make it stand once")
     return len(tail)
 
 
-async def _stored(connection: Connection, client: Client) -> list[str]:
+async def _stored(connection: HttpConnection, client: Client) -> list[str]:
     """Return the ids of the session's messages in order, having compared their texts."""
     ids: list[str] = []
     cursor = ""
     while True:
         path = session_path(client.session_id, f"/messages?order=asc&limit=200{cursor}")
-        answer = await connection.ask(build_request("GET", path))
+        answer = await connection.send(build_request("GET", path))
         if answer.status == 404 and not client.acknowledged:
             return []
         page = msgspec.json.decode(_expect(answer, {200}).body)
@@ -216,9 +216,9 @@ async def _stored(connection: Connection, client: Client) -> list[str]:
         cursor = f"&cursor={quote(page['next_cursor'])}"
 
 
-async def _check_context(connection: Connection, client: Client) -> None:
+async def _check_context(connection: HttpConnection, client: Client) -> None:
     path = session_path(client.session_id, "/context?max_tokens=1000000&long_term_top_k=200")
-    context = msgspec.json.decode(_expect(await connection.ask(build_request("GET", path)), {200}).body)["context"]
+    context = msgspec.json.decode(_expect(await connection.send(build_request("GET", path)), {200}).body)["context"]
     words = context.split()
     seen = {word: words.count(word) for word in map(client.word, client.acknowledged[-SEARCHES_MAX:])}
     wrong = {word: count for word, count in seen.items() if count != 1}
@@ -228,17 +228,17 @@ async def _check_context(connection: Connection, client: Client) -> None:
         raise LostError(f"{client.session_id}: the context does not show all {len(client.acknowledged)} messages")
 
 
-async def _check_search(connection: Connection, client: Client) -> None:
+async def _check_search(connection: HttpConnection, client: Client) -> None:
     path = session_path(client.session_id, "/search")
     for message_id in client.acknowledged[-SEARCHES_MAX:]:
         request = build_request("POST", path, {"query": client.word(message_id), "top_k": 200})
-        hits = msgspec.json.decode(_expect(await connection.ask(request), {200}).body)["results"]
+        hits = msgspec.json.decode(_expect(await connection.send(request), {200}).body)["results"]
         found = [hit["id"] for hit in hits]
         if found.count(message_id) != 1:
             raise LostError(f"{client.session_id}: {message_id} is {found.count(message_id)} times among its hits")
 
 
-def _expect(answer: Answer, statuses: set[int]) -> Answer:
+def _expect(answer: HttpResponse, statuses: set[int]) -> HttpResponse:
     if answer.status not in statuses:
         raise LostError(f"{answer.status}: {answer.body[:500].decode(errors='replace')}")
     return answer

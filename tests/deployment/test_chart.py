@@ -7,14 +7,14 @@ import pytest
 import yaml
 
 from engram import __version__
-from engram.tls.nodes import CERTIFICATE, KEY, ROOTS
+from engram.tls.nodes import CA_FILE, CERTIFICATE_FILE, KEY_FILE
 from tests.deployment.kubernetes import MANIFESTS
 
 helm = pytest.importorskip("helm_python", reason="NOT CHECKED: the Helm chart; `make charts` does, as CI does")
 
 import kubernetes_validate  # noqa: E402
 
-from tools.manifests import CHART, rendered  # noqa: E402
+from tools.manifests import CHART, render_manifests  # noqa: E402
 
 VERSIONS = ("1.25", "1.33")
 
@@ -45,7 +45,7 @@ def made(values: Mapping[str, Any], name: str = "engram") -> Iterator[Any]:
 
 
 def test_the_manifests_are_what_the_chart_makes() -> None:
-    assert MANIFESTS.read_text() == rendered(), "run: make charts ARGS=--write"
+    assert MANIFESTS.read_text() == render_manifests(), "run: make charts ARGS=--write"
 
 
 @pytest.mark.parametrize("values", [{}, FULL], ids=["defaults", "everything set"])
@@ -120,7 +120,11 @@ def test_each_node_finds_its_own_certificate() -> None:
 
     assert "RAFT_TLS_DIR=/run/engram/nodes/$NODE_ID" in nodes["containers"][0]["command"][-1]
     assert len(places) == 3 * FULL["replicas"]
-    assert [places[f"5/{name}"] for name in (ROOTS, CERTIFICATE, KEY)] == ["ca.crt", "node-5.crt", "node-5.key"]
+    assert [places[f"5/{name}"] for name in (CA_FILE, CERTIFICATE_FILE, KEY_FILE)] == [
+        "ca.crt",
+        "node-5.crt",
+        "node-5.key",
+    ]
 
 
 def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:

@@ -12,7 +12,7 @@ import yaml
 from engram.observability.metrics import Metrics
 from tests.server_process import PROJECT
 from tools.dashboard import PATH as DASHBOARD
-from tools.dashboard import dashboard, rendered
+from tools.dashboard import build_dashboard, render_dashboard
 
 RULES = PROJECT / "deploy" / "prometheus" / "alerts.yml"
 TESTS = RULES.with_name("alerts_test.yml")
@@ -45,7 +45,7 @@ def alerts() -> Mapping[str, str]:
 def queries() -> Iterator[tuple[str, str]]:
     """Yield every query, with where it stands."""
     yield from alerts().items()
-    for panel in dashboard()["panels"]:
+    for panel in build_dashboard()["panels"]:
         for target in panel.get("targets", []):
             yield panel["title"], target["expr"]
 
@@ -68,18 +68,18 @@ def _grouped(query: str) -> Iterator[str]:
 
 
 def test_the_dashboard_is_what_its_source_makes() -> None:
-    assert DASHBOARD.read_text() == rendered(), "run: python -m tools.dashboard"
+    assert DASHBOARD.read_text() == render_dashboard(), "run: python -m tools.dashboard"
 
 
 def test_no_panel_names_a_source_that_grafana_has_to_be_given() -> None:
-    [source] = [each["name"] for each in dashboard()["templating"]["list"] if each["type"] == "datasource"]
+    [source] = [each["name"] for each in build_dashboard()["templating"]["list"] if each["type"] == "datasource"]
 
     assert set(re.findall(r'"uid": "\$\{(\w+)\}"', DASHBOARD.read_text())) == {source}
-    assert "__inputs" not in dashboard()
+    assert "__inputs" not in build_dashboard()
 
 
 def test_no_panel_lies_on_another() -> None:
-    places = [panel["gridPos"] for panel in dashboard()["panels"]]
+    places = [panel["gridPos"] for panel in build_dashboard()["panels"]]
     cells = [
         (x, y) for at in places for x in range(at["x"], at["x"] + at["w"]) for y in range(at["y"], at["y"] + at["h"])
     ]

@@ -58,16 +58,16 @@ class _File:
         self._syncs_name = syncs_name
 
     def xRead(self, amount: int, offset: int) -> bytes:  # noqa: N802
-        return _told(self._disk.read, self._file, amount, offset)
+        return _translate_disk_errors(self._disk.read, self._file, amount, offset)
 
     def xWrite(self, data: bytes, offset: int) -> None:  # noqa: N802
-        _told(self._disk.write, self._file, bytes(data), offset)
+        _translate_disk_errors(self._disk.write, self._file, bytes(data), offset)
 
     def xTruncate(self, newsize: int) -> None:  # noqa: N802
-        _told(self._disk.truncate, self._file, newsize)
+        _translate_disk_errors(self._disk.truncate, self._file, newsize)
 
     def xSync(self, flags: int) -> None:  # noqa: N802
-        _told(self._disk.sync, self._file)
+        _translate_disk_errors(self._disk.sync, self._file)
         if self._syncs_name:
             self._disk.sync_names()
             self._syncs_name = False
@@ -112,14 +112,14 @@ class _Vfs(apsw.VFS):
         if path not in self.disk.files:
             if not flags[0] & apsw.SQLITE_OPEN_CREATE:
                 raise apsw.CantOpenError
-            _told(self.disk.create, path)
+            _translate_disk_errors(self.disk.create, path)
         flags[1] = flags[0]
         return _File(self.disk, self.disk.files[path], syncs_name=bool(flags[0] & _SYNCED_WITH_NAME))
 
     def xDelete(self, filename: str, syncdir: bool) -> None:  # noqa: N802, FBT001
         if filename not in self.disk.files:
-            raise _error(apsw.SQLITE_IOERR_DELETE_NOENT)
-        _told(lambda: self.disk.delete(filename, durably=syncdir))
+            raise _build_apsw_error(apsw.SQLITE_IOERR_DELETE_NOENT)
+        _translate_disk_errors(lambda: self.disk.delete(filename, durably=syncdir))
 
     def xAccess(self, pathname: str, flags: int) -> bool:  # noqa: N802
         file = self.disk.files.get(pathname)
@@ -135,17 +135,17 @@ class _Vfs(apsw.VFS):
 _VFS = _Vfs()
 
 
-def _error(code: int) -> apsw.Error:
+def _build_apsw_error(code: int) -> apsw.Error:
     error = apsw.IOError() if code & 0xFF == apsw.SQLITE_IOERR else apsw.FullError()
     error.__dict__.update(result=code & 0xFF, extendedresult=code)
     return error
 
 
-def _told(operation: Callable[..., Result], *arguments: object) -> Result:
+def _translate_disk_errors(operation: Callable[..., Result], *arguments: object) -> Result:
     try:
         return operation(*arguments)
     except DiskError as error:
-        raise _error(_CODES[str(error)]) from None
+        raise _build_apsw_error(_CODES[str(error)]) from None
 
 
 class Cursor:
@@ -264,11 +264,11 @@ mounted = _Mounted()
 
 @contextmanager
 def mount(
-    disk: Disk, *, checkpoint_pages: int, rewrite_entries_max: int, gives_room_back: bool = False
+    disk: Disk, *, checkpoint_pages: int, rewrite_entries_max: int, reclaims_space: bool = False
 ) -> Iterator[None]:
     """Let engram's log work on `disk`, at PATH, with a smaller WAL and smaller steps of an erasure than usual.
 
-    `gives_room_back`: openings write also small files anew.
+    `reclaims_space`: openings write also small files anew.
     """
     _VFS.disk = disk
     apsw.randomness(0)  # and so drawn anew, from the disk's generator
@@ -278,22 +278,22 @@ def mount(
     ]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "unraisablehook", _ignore_sqlite)
-        patch.setattr(sqlite3, "connect", lambda name, **_: _connected(disk, str(name)))
+        patch.setattr(sqlite3, "connect", lambda name, **_: _connect(disk, str(name)))
         patch.setattr(engram.disk.files, "sync", lambda path: _sync(disk, path))
-        patch.setattr(engram.disk.files, "write_anew", lambda path: _write_anew(disk, path))
+        patch.setattr(engram.disk.files, "rewrite_in_place", lambda path: _rewrite_in_place(disk, path))
         patch.setattr(engram.disk.files, "move", partial(_move, disk))
-        patch.setattr(engram.disk.files, "opened", partial(_opened, disk))
+        patch.setattr(engram.disk.files, "open_file", partial(_open_file, disk))
         patch.setattr(engram.disk.files, "free_bytes", lambda _: 1 << 40)
-        if gives_room_back:
-            patch.setattr(engram.log.disk.rows, "GAPS_BYTES_MIN", 0)
+        if reclaims_space:
+            patch.setattr(engram.log.disk.rows, "REBUILD_FILE_BYTES_MIN", 0)
         patch.setattr(engram.log.disk.sqlite, "Database", DiskDatabase)
         patch.setattr(engram.log.disk.sqlite, "SETTINGS", tuple(settings))
-        patch.setattr(engram.log.disk.sqlite, "COPY_FRAMES", 2)
+        patch.setattr(engram.log.disk.sqlite, "CHECKPOINT_FRAMES", 2)
         patch.setattr(engram.log.disk.sqlite, "_REWRITE_ENTRIES_MAX", rewrite_entries_max)
         yield
 
 
-def _connected(disk: Disk, uri: str) -> ApswConnection:
+def _connect(disk: Disk, uri: str) -> ApswConnection:
     """Open the log on `disk`; to be read only, a copy of it: this VFS has no memory to share, so it takes no reader."""
     return _CopyConnection(disk, uri) if "mode=ro" in uri else ApswConnection(uri)
 
@@ -303,7 +303,7 @@ class _CopyConnection(ApswConnection):
 
     def __init__(self, disk: Disk, uri: str) -> None:
         self._copy = Disk(random.Random(0), disk.sector_bytes)
-        self._copy.roll_back(disk.kept())
+        self._copy.roll_back(disk.snapshot_files())
         with self._mounted():
             super().__init__(uri)
             try:
@@ -345,7 +345,7 @@ class _PlainFile:
         """Nothing is held."""
 
 
-def _opened(disk: Disk, path: PurePath, *, create: bool = False) -> _PlainFile | None:
+def _open_file(disk: Disk, path: PurePath, *, create: bool = False) -> _PlainFile | None:
     name = path.as_posix()
     if name not in disk.files:
         if not create:
@@ -355,9 +355,9 @@ def _opened(disk: Disk, path: PurePath, *, create: bool = False) -> _PlainFile |
     return _PlainFile(disk, disk.files[name])
 
 
-def _move(disk: Disk, path: PurePath, wanted: PurePath) -> None:
+def _move(disk: Disk, path: PurePath, target: PurePath) -> None:
     with _as_storage():
-        disk.move(path.as_posix(), wanted.as_posix())
+        disk.move(path.as_posix(), target.as_posix())
 
 
 def _sync(disk: Disk, path: PurePath) -> None:
@@ -369,7 +369,7 @@ def _sync(disk: Disk, path: PurePath) -> None:
             disk.sync_names()
 
 
-def _write_anew(disk: Disk, path: PurePath) -> None:
+def _rewrite_in_place(disk: Disk, path: PurePath) -> None:
     """Do to a file on the disk what engram's own function does to one of the system."""
     file = disk.files.get(path.as_posix())
     if file is None or not file.view:
@@ -393,7 +393,7 @@ def _ignore_sqlite(unraisable: "sys.UnraisableHookArgs") -> None:
         sys.__unraisablehook__(unraisable)
 
 
-def done(work: Coroutine[Any, Any, Result]) -> Result:
+def run_sync(work: Coroutine[Any, Any, Result]) -> Result:
     """Run what never waits."""
     try:
         work.send(None)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 
-class Trouble(Enum):
+class Fault(Enum):
     """What befalls a process at one of its steps on the disk."""
 
     NONE = auto()
@@ -50,7 +50,9 @@ class Written:
 
     def copied(self) -> "Written":
         """Return a copy, which later writes do not change."""
-        return Written(self.cut_bytes, {sector: list(held) for sector, held in self.sectors.items()}, list(self.sizes))
+        return Written(
+            self.cut_bytes, {sector: list(versions) for sector, versions in self.sectors.items()}, list(self.sizes)
+        )
 
 
 @dataclass(slots=True)
@@ -74,9 +76,9 @@ class File:
             self.written.sizes.append(end)
         self.view[offset:end] = data
         for sector in range(start // self.sector_bytes, -(-end // self.sector_bytes)):
-            place = sector * self.sector_bytes
-            held = bytes(self.view[place : place + self.sector_bytes])
-            self.written.sectors.setdefault(sector, []).append(held.ljust(self.sector_bytes, b"\0"))
+            sector_offset = sector * self.sector_bytes
+            contents = bytes(self.view[sector_offset : sector_offset + self.sector_bytes])
+            self.written.sectors.setdefault(sector, []).append(contents.ljust(self.sector_bytes, b"\0"))
 
     def truncate(self, size: int) -> None:
         """Cut the file."""
@@ -145,7 +147,7 @@ class File:
 class Disk:
     """One folder of files. Everything random about it is drawn from one generator.
 
-    `trouble` comes when `steps_left` operations that change something were done, or at the first one after them that
+    `fault` comes when `steps_left` operations that change something were done, or at the first one after them that
     it can befall.
     """
 
@@ -160,16 +162,16 @@ class Disk:
         """The process that uses it is not alive any more: nothing it still does has an effect."""
         self.has_struck = False
         """The trouble has come, in this life of the process."""
-        self.trouble = Trouble.NONE
+        self.fault = Fault.NONE
         self._steps_left = 0
         self._capacity_bytes: int | None = None
         self.flip_read: int | None = None
         """Reads until one returns a wrong bit, once."""
 
-    def begin_life(self, trouble: Trouble, steps_left: int) -> None:
-        """Let a process begin, and `trouble` come when it has done `steps_left` steps."""
+    def start_process(self, fault: Fault, steps_left: int) -> None:
+        """Let a process begin, and `fault` come when it has done `steps_left` steps."""
         self.is_dead = self.has_struck = False
-        self.trouble, self._steps_left = trouble, steps_left
+        self.fault, self._steps_left = fault, steps_left
         self._capacity_bytes = None
         self.flip_read = None
 
@@ -178,12 +180,12 @@ class Disk:
         fate = self.rng.choice(list(Fate))
         for name in sorted(self.files.keys() | self._durable_names.keys()):
             before, now = self._durable_names.get(name), self.files.get(name)
-            found = now if fate is Fate.KEPT else before if fate is Fate.LOST else self.rng.choice([before, now])
-            if found is None:
+            survivor = now if fate is Fate.KEPT else before if fate is Fate.LOST else self.rng.choice([before, now])
+            if survivor is None:
                 self.files.pop(name, None)
             else:
-                found.cut_power(self.rng, fate)
-                self.files[name] = found
+                survivor.cut_power(self.rng, fate)
+                self.files[name] = survivor
         self._durable_names = dict(self.files)
 
     def settle(self) -> None:
@@ -208,10 +210,10 @@ class Disk:
         if durably:
             self._durable_names.pop(name, None)
 
-    def move(self, name: str, wanted: str) -> None:
+    def move(self, name: str, target: str) -> None:
         """Give a file another name; the old one may come back, until the names are synced."""
         self._step()
-        self.files[wanted] = self.files.pop(name)
+        self.files[target] = self.files.pop(name)
 
     def read(self, file: File, amount_bytes: int, offset: int) -> bytes:
         """Return what is there, less at the end of the file."""
@@ -227,8 +229,8 @@ class Disk:
 
     def write(self, file: File, data: bytes, offset: int) -> None:
         """Write, as far as the trouble allows."""
-        trouble = self._step(Trouble.WRITE_FAILS, Trouble.WRITE_IS_SHORT, Trouble.FULL, Trouble.POWER_CUT, Trouble.KILL)
-        if trouble is Trouble.FULL:
+        fault = self._step(Fault.WRITE_FAILS, Fault.WRITE_IS_SHORT, Fault.FULL, Fault.POWER_CUT, Fault.KILL)
+        if fault is Fault.FULL:
             self._capacity_bytes = self._used_bytes()
         growth = max(0, offset + len(data) - len(file.view))
         if self._capacity_bytes is not None and growth and self._used_bytes() + growth > self._capacity_bytes:
@@ -236,11 +238,11 @@ class Disk:
             if self.rng.random() < 0.5:
                 file.write(offset, data[: self.rng.randrange(len(data))])
             raise DiskError("FULL")
-        if trouble in {Trouble.NONE, Trouble.FULL}:
+        if fault in {Fault.NONE, Fault.FULL}:
             file.write(offset, data)
             return
-        if trouble is not Trouble.WRITE_FAILS:
-            file.write(offset, data[: self.rng.randrange(len(data) + (trouble is not Trouble.WRITE_IS_SHORT))])
+        if fault is not Fault.WRITE_FAILS:
+            file.write(offset, data[: self.rng.randrange(len(data) + (fault is not Fault.WRITE_IS_SHORT))])
         raise DiskError("IOERR_WRITE")
 
     def truncate(self, file: File, size: int) -> None:
@@ -251,10 +253,10 @@ class Disk:
 
     def sync(self, file: File) -> None:
         """Make durable what was written to a file, unless it fails."""
-        trouble = self._step(Trouble.SYNC_FAILS, Trouble.POWER_CUT, Trouble.KILL)
-        if trouble is Trouble.SYNC_FAILS:
+        fault = self._step(Fault.SYNC_FAILS, Fault.POWER_CUT, Fault.KILL)
+        if fault is Fault.SYNC_FAILS:
             file.fail_to_sync(self.rng, self.rng.choice(list(Fate)))
-        if trouble is not Trouble.NONE:
+        if fault is not Fault.NONE:
             raise DiskError("IOERR_FSYNC")
         file.sync()
 
@@ -263,14 +265,14 @@ class Disk:
         file = self.files[name]
         file.view[:] = file.durable[:] = flipped(bytes(file.view), bit)
 
-    def kept(self) -> dict[str, bytes]:
+    def snapshot_files(self) -> dict[str, bytes]:
         """Return what every file holds, to be given to `roll_back`."""
         return {name: bytes(file.view) for name, file in self.files.items()}
 
-    def roll_back(self, kept: dict[str, bytes]) -> None:
+    def roll_back(self, snapshot: dict[str, bytes]) -> None:
         """Put older contents in the place of all that is there."""
         self.files.clear()
-        for name, data in kept.items():
+        for name, data in snapshot.items():
             self.files[name] = File(self.sector_bytes, bytearray(data), bytearray(data))
         self.sync_names()
 
@@ -281,26 +283,26 @@ class Disk:
         if self.is_dead:
             raise DiskError("IOERR")
 
-    def _step(self, *possible: Trouble) -> Trouble:
+    def _step(self, *possible: Fault) -> Fault:
         """Count a step, and return the trouble that comes at it, of those `possible`."""
         self._check_alive()
         self.steps += 1
         self._steps_left -= 1
-        if self._steps_left >= 0 or self.has_struck or self.trouble is Trouble.NONE:
-            return Trouble.NONE
-        if self.trouble in {Trouble.POWER_CUT, Trouble.KILL}:
+        if self._steps_left >= 0 or self.has_struck or self.fault is Fault.NONE:
+            return Fault.NONE
+        if self.fault in {Fault.POWER_CUT, Fault.KILL}:
             self.is_dead = self.has_struck = True
             if not possible:
                 raise DiskError("IOERR")
-            return self.trouble
-        if self.trouble not in possible:
-            return Trouble.NONE
-        trouble = self.trouble
-        if trouble is Trouble.FULL:  # it has struck when something does not fit
-            self.trouble = Trouble.NONE
+            return self.fault
+        if self.fault not in possible:
+            return Fault.NONE
+        fault = self.fault
+        if fault is Fault.FULL:  # it has struck when something does not fit
+            self.fault = Fault.NONE
         else:
             self.has_struck = True
-        return trouble
+        return fault
 
 
 def flipped(data: bytes, bit: int) -> bytes:

@@ -9,8 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from engram.disk.bulk import insert_rows, look_up
-from engram.disk.database import Connection, Database, FileFormat, Pragma, file_format, is_empty, quick_check, stamp
+from engram.disk.bulk import insert_rows, select_by_keys
+from engram.disk.database import (
+    Connection,
+    Database,
+    FileFormat,
+    Pragma,
+    has_no_tables,
+    read_file_format,
+    run_quick_check,
+    write_file_format,
+)
 from engram.errors import CorruptionError, StorageError
 
 EXCLUSIVE_WAL = (
@@ -63,7 +72,7 @@ def add(text: str) -> Callable[[Connection], None]:
 
 def make_stamped_table(connection: Connection) -> None:
     make_table(connection)
-    stamp(connection, FileFormat(77, 3))
+    write_file_format(connection, FileFormat(77, 3))
 
 
 def pragma(name: str) -> Callable[[Connection], object]:
@@ -74,12 +83,12 @@ def notes(connection: Connection) -> list[str]:
     return [text for (text,) in connection.execute("SELECT text FROM notes ORDER BY rowid")]
 
 
-def another(path: Path) -> closing[Connection]:
+def second_connection(path: Path) -> closing[Connection]:
     """Open `path` as another program would, which keeps its transactions open."""
     return closing(sqlite3.connect(path, isolation_level=None))
 
 
-async def test_what_was_written_is_there_after_opening_again(tmp_path: Path) -> None:
+async def test_written_rows_survive_reopening(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db") as database:
         await database.run(make_table)
         await database.transact(add("kept"))
@@ -135,19 +144,19 @@ def leave_cursor(connection: Connection) -> None:
 
 
 @pytest.mark.parametrize("leave_open", [leave_transaction, leave_cursor])
-async def test_what_a_function_leaves_open_does_not_hide_later_writes(
+async def test_transaction_or_cursor_left_open_does_not_hide_later_writes(
     tmp_path: Path, leave_open: Callable[[Connection], None]
 ) -> None:
     async with opened(tmp_path / "a.db") as writer, opened(tmp_path / "a.db", read_only=True) as reader:
         await writer.run(make_table)
         await writer.run(add("first"))
         await writer.run(add("second"))
-        with pytest.raises(LookupError) as kept:
+        with pytest.raises(LookupError) as raised:
             await reader.run(leave_open)
         await writer.run(add("third"))
 
         assert await reader.run(notes) == ["first", "second", "third"]
-        assert kept.type is LookupError
+        assert raised.type is LookupError
 
 
 async def test_a_mistake_in_sql_stays_the_drivers_error_and_breaks_nothing(tmp_path: Path) -> None:
@@ -185,13 +194,13 @@ async def test_a_damaged_page_is_corruption_when_it_is_read_and_a_complaint_of_t
         await database.run(make_table)
         for number in range(200):
             await database.run(add(f"{number} " * 100))
-        assert await database.run(quick_check) == []
+        assert await database.run(run_quick_check) == []
     data = bytearray((tmp_path / "a.db").read_bytes())
     data[4096:4104] = b"\xff" * 8  # the header of the table's root page
     (tmp_path / "a.db").write_bytes(data)
 
     async with opened(tmp_path / "a.db") as database:
-        assert await database.run(quick_check) != []
+        assert await database.run(run_quick_check) != []
         with pytest.raises(CorruptionError, match="SQLITE_CORRUPT"):
             await database.run(notes)
 
@@ -201,7 +210,7 @@ async def test_a_missing_folder_is_a_storage_error(tmp_path: Path) -> None:
         _ = await Database.open(tmp_path / "missing" / "a.db", WAL)
 
 
-async def test_a_folder_in_its_place_is_told(tmp_path: Path) -> None:
+async def test_opening_a_folder_as_a_database_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(StorageError, match=r"is a folder; expected a file, such as .*/engram\.db"):
         _ = await Database.open(tmp_path, WAL)
 
@@ -244,11 +253,11 @@ async def test_a_file_that_is_locked_exclusively_opens_for_nobody_else(tmp_path:
         assert await database.run(notes) == []
 
 
-async def test_a_lock_is_waited_for_and_breaks_nothing_when_it_stays(tmp_path: Path) -> None:
+async def test_busy_lock_is_waited_for_and_its_timeout_leaves_the_connection_usable(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db") as database:
         await database.run(make_table)
-        with another(tmp_path / "a.db") as held:
-            held.execute("BEGIN IMMEDIATE")
+        with second_connection(tmp_path / "a.db") as lock_holder:
+            lock_holder.execute("BEGIN IMMEDIATE")
             with pytest.raises(StorageError, match="locked"):
                 await database.transact(add("a"))
 
@@ -277,7 +286,7 @@ async def test_emptying_the_write_ahead_log_leaves_no_old_page_in_it(tmp_path: P
 async def test_a_reader_in_the_way_of_emptying_the_log_is_reported(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db") as writer:
         await writer.run(make_table)
-        with another(tmp_path / "a.db") as reader:
+        with second_connection(tmp_path / "a.db") as reader:
             reader.execute("BEGIN")
             assert notes(reader) == []
             await writer.run(add("new"))
@@ -287,15 +296,15 @@ async def test_a_reader_in_the_way_of_emptying_the_log_is_reported(tmp_path: Pat
         assert await writer.truncate_wal()
 
 
-async def test_a_file_says_what_it_is(tmp_path: Path) -> None:
+async def test_file_format_is_written_and_read_back(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db") as database:
-        assert await database.run(is_empty)
-        assert await database.run(file_format) == FileFormat(0, 0)
+        assert await database.run(has_no_tables)
+        assert await database.run(read_file_format) == FileFormat(0, 0)
         await database.transact(make_stamped_table)
 
     async with opened(tmp_path / "a.db") as database:
-        assert not await database.run(is_empty)
-        assert await database.run(file_format) == FileFormat(77, 3)
+        assert not await database.run(has_no_tables)
+        assert await database.run(read_file_format) == FileFormat(77, 3)
 
 
 async def test_a_cancelled_caller_does_not_undo_its_transaction(tmp_path: Path) -> None:
@@ -327,14 +336,14 @@ async def test_many_rows_are_inserted_whole_and_in_order(tmp_path: Path, count: 
         insert_rows(connection, "INSERT INTO t VALUES (?,?)", rows)
         return connection.execute("SELECT rowid, number, word FROM t ORDER BY rowid").fetchall()
 
-    found = await database.transact(write)
+    stored = await database.transact(write)
     await database.close()
 
-    assert found == [(number + 1, number, word) for number, word in rows]
+    assert stored == [(number + 1, number, word) for number, word in rows]
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 3, 127, 128, 129, 300])
-async def test_many_keys_are_looked_up_and_only_what_is_there_is_found(tmp_path: Path, count: int) -> None:
+async def test_select_by_keys_returns_only_existing_rows(tmp_path: Path, count: int) -> None:
     def fill(connection: Connection) -> None:
         connection.execute("CREATE TABLE squares (number INTEGER PRIMARY KEY, square INTEGER NOT NULL)")
         insert_rows(
@@ -345,7 +354,7 @@ async def test_many_keys_are_looked_up_and_only_what_is_there_is_found(tmp_path:
         statement = (
             "WITH wanted (number) AS (VALUES (?)) SELECT number, square FROM wanted CROSS JOIN squares USING (number)"
         )
-        return look_up(connection, statement, [(number,) for number in range(count)])
+        return select_by_keys(connection, statement, [(number,) for number in range(count)])
 
     async with opened(tmp_path / "a.db") as database:
         await database.transact(fill)
@@ -354,7 +363,7 @@ async def test_many_keys_are_looked_up_and_only_what_is_there_is_found(tmp_path:
 
 
 @pytest.mark.filterwarnings("ignore:.*was deleted before being closed:ResourceWarning")
-def test_a_loop_may_end_before_the_call_of_a_database(tmp_path: Path) -> None:
+def test_event_loop_may_close_before_a_database_call_ends(tmp_path: Path) -> None:
     """An exception in a thread would be an error here, and a traceback in the log of a node that stops."""
     may_go, before = threading.Event(), set(threading.enumerate())
 

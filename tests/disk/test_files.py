@@ -13,21 +13,21 @@ F_FULLFSYNC = 51
 
 
 @pytest.mark.parametrize("has_it", [True, False])
-def test_where_there_is_a_flush_of_the_drive_itself_it_is_used_if_the_file_system_knows_it(
+def test_sync_uses_full_fsync_where_the_file_system_supports_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, has_it: bool
 ) -> None:
-    asked: list[int] = []
+    commands: list[int] = []
 
     def of_the_drive(_: int, command: int) -> int:
-        asked.append(command)
+        commands.append(command)
         if not has_it:
             raise OSError(errno.ENOTSUP, "not supported")
         return 0
 
     monkeypatch.setattr(fcntl, "F_FULLFSYNC", F_FULLFSYNC, raising=False)
     monkeypatch.setattr(fcntl, "fcntl", of_the_drive)
-    monkeypatch.setattr("os.fsync", lambda _: asked.append(0))
+    monkeypatch.setattr("os.fsync", lambda _: commands.append(0))
 
     disk.sync(tmp_path)
 
-    assert asked == ([F_FULLFSYNC] if has_it else [F_FULLFSYNC, 0])
+    assert commands == ([F_FULLFSYNC] if has_it else [F_FULLFSYNC, 0])

@@ -10,14 +10,21 @@ from threading import Event
 
 import pytest
 
-from engram.api.handlers.readiness import disk_room
-from engram.disk.free_space import LOOK_S, MEBIBYTE, SPARE, FreeSpaceGuard, make_room, usual_reserve_bytes
+from engram.api.handlers.readiness import disk_status
+from engram.disk.free_space import (
+    CHECK_INTERVAL_S,
+    MEBIBYTE,
+    SPARE_FILE_NAME,
+    FreeSpaceGuard,
+    default_reserve_bytes,
+    free_disk_space,
+)
 from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
 from tests.node.test_server import request
-from tests.projections.histories import entries_of, said
+from tests.projections.histories import appended, to_entries
 from tests.server_process import ServerProcess
 from tests.test_recorder import ACCEPTED, EVENT, Applies, OneNodeLog, StoppedClock
 
@@ -36,69 +43,69 @@ class Disk:
         return self.free_bytes
 
 
-def room_of(folder: Path, disk: Disk) -> FreeSpaceGuard:
+def make_guard(folder: Path, disk: Disk) -> FreeSpaceGuard:
     return FreeSpaceGuard({"log": folder}, RESERVE_BYTES, free_bytes=disk)
 
 
-async def test_below_the_reserve_nothing_new_is_taken_and_the_reason_names_folder_room_and_reserve(
+async def test_writes_are_refused_below_the_reserve_and_the_reason_names_folder_free_space_and_reserve(
     tmp_path: Path,
 ) -> None:
     disk = Disk(RESERVE_BYTES)
-    room = room_of(tmp_path, disk)
-    await room.look()
-    room.check()
+    guard = make_guard(tmp_path, disk)
+    await guard.refresh()
+    guard.check_write()
     disk.free_bytes -= 1
-    await room.look()
+    await guard.refresh()
 
     with pytest.raises(DiskFullError, match=rf"{tmp_path} has 15 MiB free, and 16 MiB .*ENGRAM_DISK_RESERVE_MB"):
-        room.check()
-    assert not disk_room(room).ready
+        guard.check_write()
+    assert not disk_status(guard).ready
     disk.free_bytes += 1
-    await room.look()
-    room.check()
-    assert disk_room(room).detail == "free: log 16 MiB"
+    await guard.refresh()
+    guard.check_write()
+    assert disk_status(guard).detail == "free: log 16 MiB"
 
 
 def test_a_small_disk_keeps_a_twentieth_of_itself_free(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engram.disk.files.total_bytes", lambda _: 1000 * MEBIBYTE)
-    small = usual_reserve_bytes(tmp_path)
+    small = default_reserve_bytes(tmp_path)
     monkeypatch.setattr("engram.disk.files.total_bytes", lambda _: 1000_000 * MEBIBYTE)
 
-    assert (small, usual_reserve_bytes(tmp_path)) == (50 * MEBIBYTE, 256 * MEBIBYTE)
+    assert (small, default_reserve_bytes(tmp_path)) == (50 * MEBIBYTE, 256 * MEBIBYTE)
 
 
-async def test_a_leader_makes_way_before_it_refuses_anything(tmp_path: Path) -> None:
+async def test_leader_transfers_leadership_before_it_refuses_writes(tmp_path: Path) -> None:
     disk, refused = Disk(RESERVE_BYTES), []
-    room = room_of(tmp_path, disk)
-    await room.look()
+    guard = make_guard(tmp_path, disk)
+    await guard.refresh()
     disk.free_bytes = 0
 
     async def make_way() -> None:
-        refused.append(room.refusal)
+        refused.append(guard.refusal_reason)
 
-    await room.look(make_way)
-    await room.look(make_way)
+    await guard.refresh(make_way)
+    await guard.refresh(make_way)
 
     assert refused == [None]
-    assert room.refusal is not None
+    assert guard.refusal_reason is not None
 
 
-async def test_what_was_written_since_it_was_looked_counts_as_taken(tmp_path: Path) -> None:
+async def test_bytes_written_since_the_last_check_count_as_used(tmp_path: Path) -> None:
     """A disk is looked at each second, and a client may fill the whole reserve meanwhile."""
     disk = Disk(2 * RESERVE_BYTES)
-    room = room_of(tmp_path, disk)
-    await room.look()
+    guard = make_guard(tmp_path, disk)
+    await guard.refresh()
     for _ in range(3):
-        room.check(MEBIBYTE)
+        guard.check_write(MEBIBYTE)
 
     with pytest.raises(DiskFullError, match="has 12 MiB free"):
-        room.check(MEBIBYTE)
-    room.check(MEBIBYTE // 8)
-    await room.look()
-    room.check(MEBIBYTE)
+        guard.check_write(MEBIBYTE)
+    guard.check_write(MEBIBYTE // 8)
+    await guard.refresh()
+    guard.check_write(MEBIBYTE)
 
 
-async def test_deletions_are_recorded_on_a_disk_without_room_for_anything_else() -> None:
+async def test_deletions_are_recorded_while_other_writes_are_refused() -> None:
     def refuse(_: int) -> None:
         raise DiskFullError("full")
 
@@ -112,15 +119,15 @@ async def test_deletions_are_recorded_on_a_disk_without_room_for_anything_else()
     assert len(log.entries) == 1
 
 
-async def test_room_is_set_aside_while_there_is_plenty_and_given_up_when_there_is_none(tmp_path: Path) -> None:
+async def test_spare_file_is_created_when_space_is_ample_and_deleted_when_the_disk_is_full(tmp_path: Path) -> None:
     disk = Disk(2 * RESERVE_BYTES)
-    room = room_of(tmp_path, disk)
-    await room.look()
-    spare = tmp_path / SPARE
+    guard = make_guard(tmp_path, disk)
+    await guard.refresh()
+    spare = tmp_path / SPARE_FILE_NAME
     assert spare.stat().st_blocks * 512 >= RESERVE_BYTES // 4
 
     disk.free_bytes = 0
-    await room.look()
+    await guard.refresh()
 
     assert not spare.exists()
 
@@ -146,9 +153,11 @@ def fill(folder: Path) -> None:
             pass
 
 
-async def test_read_models_wait_for_room_and_answer_meanwhile(small_disk: Path) -> None:
-    store = await PrimaryStore.open(small_disk / "projections.db", boot_id="b", room=room_of(small_disk, Disk(0)))
-    entries = entries_of([said("m1"), *(said(f"m{number}", "x" * 100_000) for number in range(2, 9))])
+async def test_read_models_wait_for_free_space_and_serve_reads_meanwhile(small_disk: Path) -> None:
+    store = await PrimaryStore.open(
+        small_disk / "projections.db", boot_id="b", space_guard=make_guard(small_disk, Disk(0))
+    )
+    entries = to_entries([appended("m1"), *(appended(f"m{number}", "x" * 100_000) for number in range(2, 9))])
     await store.apply(entries[:1])
     fill(small_disk)
 
@@ -168,7 +177,7 @@ async def test_without_waiting_a_full_disk_is_an_error(small_disk: Path) -> None
     fill(small_disk)
 
     with pytest.raises(NoRoomError, match="disk is full"):
-        await store.apply(entries_of([said(f"m{number}", "x" * 100_000) for number in range(1, 9)]))
+        await store.apply(to_entries([appended(f"m{number}", "x" * 100_000) for number in range(1, 9)]))
     (small_disk / "filler").unlink()
     with suppress(NoRoomError):
         await store.close()
@@ -190,15 +199,15 @@ def test_a_node_starts_on_a_full_disk_and_answers_and_deletes(tmp_path: Path, sm
         assert request(f"{messages}/m1", "DELETE") == ""
 
 
-def test_what_can_be_made_again_goes_only_when_the_disk_is_full(small_disk: Path) -> None:
-    (small_disk / SPARE).write_bytes(bytes(100))
+def test_rebuildable_folder_is_deleted_only_when_the_disk_is_full(small_disk: Path) -> None:
+    (small_disk / SPARE_FILE_NAME).write_bytes(bytes(100))
     (small_disk / "lancedb").mkdir()
     (small_disk / "lancedb" / "rows").write_bytes(bytes(2 * MEBIBYTE))
-    make_room(small_disk, small_disk / "lancedb")
-    assert {path.name for path in small_disk.iterdir()} == {SPARE, "lancedb"}
+    free_disk_space(small_disk, small_disk / "lancedb")
+    assert {path.name for path in small_disk.iterdir()} == {SPARE_FILE_NAME, "lancedb"}
     fill(small_disk)
 
-    make_room(small_disk, small_disk / "lancedb")
+    free_disk_space(small_disk, small_disk / "lancedb")
 
     assert [path.name for path in small_disk.iterdir()] == ["filler"]
 
@@ -206,25 +215,25 @@ def test_what_can_be_made_again_goes_only_when_the_disk_is_full(small_disk: Path
 @pytest.mark.timeout(180)  # a disk is filled through the node
 @pytest.mark.parametrize("has_others", [False, True])
 @pytest.mark.parametrize("doomed", ["sessions/large", "sessions/large/messages"])
-def test_the_largest_session_is_deleted_on_a_full_disk_and_the_node_lives_on(
+def test_largest_session_is_deleted_on_a_full_disk_and_the_node_keeps_running(
     tmp_path: Path, small_disk: Path, free_port: int, doomed: str, *, has_others: bool
 ) -> None:
     """`has_others`: another program takes the last byte, and again what the node gave up for it."""
     folders = {"ENGRAM_DATA_DIR": str(small_disk / "data"), "ENGRAM_DISK_RESERVE_MB": "4", "ENGRAM_FRONTS": "0"}
     with ServerProcess(tmp_path, free_port, folders) as server:
         messages = f"{server.url}/sessions/large/messages"
-        answer = ""
+        response = ""
         for number in range(100):
-            said = {"role": "tool", "content": f"{number} boats in the harbour " * 15_000}
-            answer = answer or request(messages, "POST", said)
+            message = {"role": "tool", "content": f"{number} boats in the harbour " * 15_000}
+            response = response or request(messages, "POST", message)
 
-        assert answer.startswith("507"), server.log
+        assert response.startswith("507"), server.log
         if has_others:
             fill(small_disk)
-            _ = Event().wait(2 * LOOK_S)
+            _ = Event().wait(2 * CHECK_INTERVAL_S)
             fill(small_disk)
-        answer = request(f"{server.url}/{doomed}", "DELETE")
-        assert answer == "" or answer.startswith("504"), server.log  # on a busy machine it is done after the answer
+        response = request(f"{server.url}/{doomed}", "DELETE")
+        assert response == "" or response.startswith("504"), server.log  # on a busy machine it is done after the answer
         for _ in range(100):
             if "boats" not in request(messages) + read_all(small_disk / "data"):
                 break

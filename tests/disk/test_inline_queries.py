@@ -13,30 +13,30 @@ import pytest
 from engram.disk.database import Connection, Database, Pragma
 from engram.disk.files import sync
 from engram.disk.inline_queries import (
-    CHECKPOINT_PAGES,
-    COPY_ROWS,
-    SPARED,
-    STEPS_MAX,
+    AUTOCHECKPOINT_PAGES,
+    CHECKPOINT_ROWS,
+    INLINE_WRITES_MAX,
+    THREAD_FALLBACK_CALLS,
     VALUE_BYTES_MAX,
-    WRITES_MAX,
-    Reader,
-    Writer,
+    VM_STEPS_MAX,
+    InlineReader,
+    InlineWriter,
 )
 from engram.errors import CorruptionError
 from engram.projections.primary.queries import snapshot
 from tests.cluster.waiting import wait_until
 
-ROWS = 2 * STEPS_MAX
+ROWS = 2 * VM_STEPS_MAX
 LONG = "x" * (VALUE_BYTES_MAX + 1)
 
 
 @asynccontextmanager
-async def reader_of(folder: Path) -> AsyncIterator[Reader]:
+async def open_reader(folder: Path) -> AsyncIterator[InlineReader]:
     """Open a file with many short texts, and a long one."""
     path = folder / "some.db"
     writer = await Database.open(path, [Pragma("journal_mode", "wal")])
     await writer.transact(_fill)
-    reader = await Reader.open(path, [Pragma("query_only", 1)], read_only=True)
+    reader = await InlineReader.open(path, [Pragma("query_only", 1)], read_only=True)
     try:
         yield reader
     finally:
@@ -66,82 +66,82 @@ def characters(connection: Connection) -> tuple[int, int]:
     return connection.execute(query, (ROWS,)).fetchone()[0], threading.get_ident()
 
 
-async def test_a_small_question_is_answered_without_the_thread(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
-        text, thread = await reader.run_small(first_text)
+async def test_small_query_runs_on_the_event_loop(tmp_path: Path) -> None:
+    async with open_reader(tmp_path) as reader:
+        text, thread = await reader.run_small_query(first_text)
 
     assert (text, thread) == ("text 0", threading.get_ident())
 
 
 async def test_a_long_text_is_read_in_the_thread_whole(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
-        text, thread = await reader.run_small(long_text)
+    async with open_reader(tmp_path) as reader:
+        text, thread = await reader.run_small_query(long_text)
 
     assert text == LONG
     assert thread != threading.get_ident()
 
 
-async def test_a_small_question_stays_one_however_often_it_is_asked(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
-        threads = {(await reader.run_small(first_text))[1] for _ in range(STEPS_MAX // 4)}
+async def test_repeated_small_query_stays_on_the_event_loop(tmp_path: Path) -> None:
+    async with open_reader(tmp_path) as reader:
+        threads = {(await reader.run_small_query(first_text))[1] for _ in range(VM_STEPS_MAX // 4)}
 
     assert threads == {threading.get_ident()}
 
 
 def count_often(connection: Connection) -> int:
     """Return how many texts there are below 10, in the last of many transactions."""
-    found = 0
+    row_count = 0
     for _ in range(20):
         with snapshot(connection):
-            (found,) = connection.execute("SELECT count(*) FROM texts WHERE number < 10").fetchone()
-    return found
+            (row_count,) = connection.execute("SELECT count(*) FROM texts WHERE number < 10").fetchone()
+    return row_count
 
 
-async def test_a_reader_sees_each_write_however_often_it_was_asked(tmp_path: Path) -> None:
+async def test_reader_sees_each_write_after_any_number_of_queries(tmp_path: Path) -> None:
     def remove_one(connection: Connection) -> None:
         connection.execute("DELETE FROM texts WHERE number = (SELECT min(number) FROM texts)")
 
-    async with reader_of(tmp_path) as reader:
+    async with open_reader(tmp_path) as reader:
         writer = await Database.open(reader.path, ())
         seen = []
         for _ in range(4):
             await writer.transact(remove_one)
-            seen.append({await reader.run_small(count_often) for _ in range(STEPS_MAX // 100)})
+            seen.append({await reader.run_small_query(count_often) for _ in range(VM_STEPS_MAX // 100)})
         await writer.close()
 
     assert seen == [{left} for left in (9, 8, 7, 6)]
 
 
-async def test_a_question_that_reads_much_is_answered_in_the_thread(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
-        total, thread = await reader.run_small(characters)
+async def test_large_query_runs_in_the_thread(tmp_path: Path) -> None:
+    async with open_reader(tmp_path) as reader:
+        total, thread = await reader.run_small_query(characters)
 
     assert total == sum(len(f"text {number}") for number in range(ROWS))
     assert thread != threading.get_ident()
 
 
-async def test_while_the_thread_is_at_work_a_small_question_waits_for_its_turn(tmp_path: Path) -> None:
+async def test_small_query_waits_while_the_thread_is_busy(tmp_path: Path) -> None:
     may_end = threading.Event()
 
-    async with reader_of(tmp_path) as reader:
+    async with open_reader(tmp_path) as reader:
         async with asyncio.TaskGroup() as group:
             group.create_task(reader.run(lambda _: may_end.wait()))
             await asyncio.sleep(0)
-            asked = group.create_task(reader.run_small(first_text))
+            query_task = group.create_task(reader.run_small_query(first_text))
             await asyncio.sleep(0)
             may_end.set()
-        text, thread = asked.result()
-        _, later_thread = await reader.run_small(first_text)
+        text, thread = query_task.result()
+        _, later_thread = await reader.run_small_query(first_text)
 
     assert text == "text 0"
     assert thread != threading.get_ident()
     assert later_thread == threading.get_ident()
 
 
-async def test_after_the_disk_was_read_questions_go_to_the_thread_for_a_while(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
+async def test_queries_go_to_the_thread_for_a_while_after_a_disk_read(tmp_path: Path) -> None:
+    async with open_reader(tmp_path) as reader:
         await asyncio.to_thread(_forget_pages, tmp_path)
-        threads = [(await reader.run_small(first_text))[1] for _ in range(SPARED + 2)]
+        threads = [(await reader.run_small_query(first_text))[1] for _ in range(THREAD_FALLBACK_CALLS + 2)]
 
     if threads[1] == threading.get_ident():
         pytest.skip("NOT CHECKED: the folder for temporary files is in memory, or its pages cannot be dropped")
@@ -150,9 +150,9 @@ async def test_after_the_disk_was_read_questions_go_to_the_thread_for_a_while(tm
 
 
 async def test_a_damaged_file_is_reported_as_by_the_thread(tmp_path: Path) -> None:
-    async with reader_of(tmp_path) as reader:
+    async with open_reader(tmp_path) as reader:
         with pytest.raises(CorruptionError, match="no such table"):
-            await reader.run_small(lambda connection: connection.execute("SELECT * FROM missing"))
+            await reader.run_small_query(lambda connection: connection.execute("SELECT * FROM missing"))
 
 
 def _forget_pages(folder: Path) -> None:
@@ -165,9 +165,9 @@ def _forget_pages(folder: Path) -> None:
 
 
 @asynccontextmanager
-async def writer_of(folder: Path) -> AsyncIterator[Writer]:
+async def open_writer(folder: Path) -> AsyncIterator[InlineWriter]:
     """Open a file with an empty table."""
-    writer = await Writer.open(folder / "some.db", [Pragma("journal_mode", "wal"), Pragma("synchronous", 0)])
+    writer = await InlineWriter.open(folder / "some.db", [Pragma("journal_mode", "wal"), Pragma("synchronous", 0)])
     await writer.transact(lambda connection: connection.execute("CREATE TABLE texts (text TEXT UNIQUE)"))
     try:
         yield writer
@@ -190,13 +190,13 @@ def texts(connection: Connection) -> list[str]:
     return [row[0] for row in connection.execute("SELECT text FROM texts ORDER BY rowid")]
 
 
-async def test_small_writes_are_done_without_the_thread_but_for_one_now_and_then(tmp_path: Path) -> None:
-    async with writer_of(tmp_path) as writer:
-        threads = [await writer.transact_small(add(f"text {number}")) for number in range(WRITES_MAX + 2)]
+async def test_small_writes_run_on_the_event_loop_with_an_occasional_one_in_the_thread(tmp_path: Path) -> None:
+    async with open_writer(tmp_path) as writer:
+        threads = [await writer.transact_small(add(f"text {number}")) for number in range(INLINE_WRITES_MAX + 2)]
         written = await writer.run(texts)
 
-    assert written == [f"text {number}" for number in range(WRITES_MAX + 2)]
-    assert threads[WRITES_MAX] != threading.get_ident()
+    assert written == [f"text {number}" for number in range(INLINE_WRITES_MAX + 2)]
+    assert threads[INLINE_WRITES_MAX] != threading.get_ident()
     assert threads[0] == threads[-1] == threading.get_ident()
 
 
@@ -205,7 +205,7 @@ async def test_a_small_write_that_fails_is_without_effect(tmp_path: Path) -> Non
         add("new")(connection)
         add("old")(connection)
 
-    async with writer_of(tmp_path) as writer:
+    async with open_writer(tmp_path) as writer:
         await writer.transact_small(add("old"))
         with pytest.raises(sqlite3.IntegrityError):
             await writer.transact_small(twice)
@@ -217,16 +217,16 @@ async def test_a_small_write_that_fails_is_without_effect(tmp_path: Path) -> Non
 
 async def test_another_connection_copies_the_write_ahead_log_into_the_file(tmp_path: Path) -> None:
     settings = [Pragma("journal_mode", "wal"), Pragma("synchronous", 0), Pragma("wal_autocheckpoint", 0)]
-    writer = await Writer.open(tmp_path / "some.db", settings)
+    writer = await InlineWriter.open(tmp_path / "some.db", settings)
     try:
         await writer.transact(lambda connection: connection.execute("CREATE TABLE texts (text TEXT)"))
         before_bytes = writer.path.stat().st_size
-        rows = [("x" * 100,)] * COPY_ROWS
+        rows = [("x" * 100,)] * CHECKPOINT_ROWS
 
         await writer.transact(lambda connection: connection.executemany("INSERT INTO texts VALUES (?)", rows))
 
         async def is_copied() -> bool:
-            return writer.path.stat().st_size > before_bytes + 100 * COPY_ROWS
+            return writer.path.stat().st_size > before_bytes + 100 * CHECKPOINT_ROWS
 
         await wait_until(is_copied, "the rows are in the file", within_s=60)
     finally:
@@ -237,9 +237,9 @@ async def test_another_connection_copies_the_write_ahead_log_into_the_file(tmp_p
 async def test_the_write_ahead_log_of_small_writes_does_not_grow_for_ever(tmp_path: Path) -> None:
     long = "x" * 100_000
 
-    async with writer_of(tmp_path) as writer:
-        for number in range(10 * WRITES_MAX):
+    async with open_writer(tmp_path) as writer:
+        for number in range(10 * INLINE_WRITES_MAX):
             await writer.transact_small(add(f"{number} {long}"))
         size_bytes = (tmp_path / "some.db-wal").stat().st_size
 
-    assert size_bytes < 2 * CHECKPOINT_PAGES * 4096
+    assert size_bytes < 2 * AUTOCHECKPOINT_PAGES * 4096

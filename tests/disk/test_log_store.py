@@ -15,13 +15,13 @@ import pytest
 from engram.disk.free_space import FreeSpaceGuard
 from engram.errors import CorruptionError, StorageError
 from engram.log.consensus.types import HardState
-from engram.log.disk.flush_marker import MARK_BYTES, mark_of
-from engram.log.disk.rows import as_row
+from engram.log.disk.flush_marker import MARKER_BYTES, get_marker_path
+from engram.log.disk.rows import entry_to_row
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, examine
-from engram.log.disk.write_plan import Append
-from tests.disk.crash_vfs import PATH, done, mount, mounted
-from tests.disk.medium import Disk, Trouble
+from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, find_wal_end
+from engram.log.disk.write_plan import AppendRequest
+from tests.disk.crash_vfs import PATH, mount, mounted, run_sync
+from tests.disk.medium import Disk, Fault
 from tests.disk.trial import WAL, Image, Trial, explained
 from tests.log.logs import committed, entry, run, snapshot_at
 
@@ -39,21 +39,21 @@ def mounted_disk(seed: int, checkpoint_pages: int = 1000) -> Iterator[Disk]:
 
 
 def opened() -> SqliteLog:
-    return done(SqliteLog.open(PATH, store_id="x"))
+    return run_sync(SqliteLog.open(PATH, store_id="x"))
 
 
 def ended(disk: Disk, log: SqliteLog) -> None:
     """Let the process end as by `kill -9`."""
     disk.is_dead = True
     with pytest.raises(StorageError):
-        done(log.append([Append(hard_state=HardState(term=99))]))
+        run_sync(log.append([AppendRequest(hard_state=HardState(term=99))]))
     with pytest.raises(StorageError):
-        done(log.close())
+        run_sync(log.close())
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("part", range(8))
-def test_no_fault_takes_what_was_acknowledged(part: int) -> None:
+def test_no_disk_fault_loses_acknowledged_writes(part: int) -> None:
     first = FIRST_SEED + part * SEEDS_PER_TEST
     for seed in range(first, first + SEEDS_TRIED):
         failure = explained(seed)
@@ -61,11 +61,11 @@ def test_no_fault_takes_what_was_acknowledged(part: int) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("seed", "trouble"), [(0, Trouble.POWER_CUT), (1, Trouble.POWER_CUT), (2, Trouble.SYNC_FAILS)])
+@pytest.mark.parametrize(("seed", "fault"), [(0, Fault.POWER_CUT), (1, Fault.POWER_CUT), (2, Fault.SYNC_FAILS)])
 @pytest.mark.parametrize("part", range(4))
-def test_a_fault_at_each_step_of_a_life_is_survived(seed: int, trouble: Trouble, part: int) -> None:
+def test_log_survives_a_fault_at_each_step(seed: int, fault: Fault, part: int) -> None:
     for step in range(part, 1000, 4):
-        trial = Trial(seed, troubles=[(trouble, step)])
+        trial = Trial(seed, troubles=[(fault, step)])
         trial.run()
         if not trial.struck:
             assert step > 20
@@ -78,32 +78,32 @@ def test_a_seed_repeats_a_run_to_the_byte() -> None:
         trial = Trial(FIRST_SEED)
         trial.run()
         traces.append(trial.trace)
-        images.append(trial.disk.kept())
+        images.append(trial.disk.snapshot_files())
 
     assert traces[0] == traces[1]
     assert images[0] == images[1]
 
 
 @pytest.mark.parametrize("step", range(30))
-def test_a_sync_that_fails_at_the_opening_is_heard_of(step: int) -> None:
+def test_failed_sync_during_opening_is_reported(step: int) -> None:
     """A pragma's own commit failed unheard: the log then said that it was locked, whatever it was asked for."""
     with mounted_disk(step) as disk:
-        disk.begin_life(Trouble.SYNC_FAILS, step)
-        told = ""
+        disk.start_process(Fault.SYNC_FAILS, step)
+        message = ""
         try:
             log = opened()
         except StorageError as error:
-            told = str(error)
+            message = str(error)
         else:
             with suppress(StorageError):
-                done(log.append(committed(run(1, 3))))
+                run_sync(log.append(committed(run(1, 3))))
             try:
-                done(log.rewrite({2: b""}))
+                run_sync(log.rewrite({2: b""}))
             except StorageError as error:
-                told = str(error)
-            done(log.close())
+                message = str(error)
+            run_sync(log.close())
 
-    assert "FSYNC" in told or not told
+    assert "FSYNC" in message or not message
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -111,12 +111,12 @@ def test_what_was_erased_does_not_come_back_in_a_power_cut(seed: int) -> None:
     """SQLite cuts its write-ahead log, and does not sync that."""
     with mounted_disk(seed) as disk:
         log = opened()
-        done(log.append(committed([entry(1, data=b"secret")])))
-        done(log.rewrite({1: b"nothing"}))
+        run_sync(log.append(committed([entry(1, data=b"secret")])))
+        run_sync(log.rewrite({1: b"nothing"}))
         ended(disk, log)
         disk.cut_power()
 
-    assert b"secret" not in b"".join(disk.kept().values())
+    assert b"secret" not in b"".join(disk.snapshot_files().values())
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -124,29 +124,29 @@ def test_a_vote_is_kept_that_was_given_after_a_failed_sync_and_a_restart(seed: i
     """The system took the failed pages for clean, and the new process took them for durable."""
     with mounted_disk(seed) as disk:
         log = opened()
-        done(log.append(committed(run(1, 3))))
-        disk.begin_life(Trouble.SYNC_FAILS, 0)
+        run_sync(log.append(committed(run(1, 3))))
+        disk.start_process(Fault.SYNC_FAILS, 0)
         with pytest.raises(StorageError):
-            done(log.append(committed([entry(4, data=b"x" * 9000)])))
+            run_sync(log.append(committed([entry(4, data=b"x" * 9000)])))
         ended(disk, log)
-        disk.begin_life(Trouble.NONE, 0)
+        disk.start_process(Fault.NONE, 0)
         log = opened()
-        done(log.append([Append(hard_state=HardState(term=7, vote=3))]))
+        run_sync(log.append([AppendRequest(hard_state=HardState(term=7, vote=3))]))
         ended(disk, log)
         disk.cut_power()
 
-        disk.begin_life(Trouble.NONE, 0)
+        disk.start_process(Fault.NONE, 0)
         log = opened()
         assert (log.state.term, log.state.vote) == (7, 3)
-        done(log.close())
+        run_sync(log.close())
 
 
 def test_a_flipped_bit_of_an_entry_is_refused_by_its_index() -> None:
     with mounted_disk(1) as disk:
         log = opened()
-        done(log.append(committed([entry(index, data=b"payload-%d" % index) for index in range(1, 9)])))
-        done(log.close())
-        data = disk.kept()[PATH.as_posix()]
+        run_sync(log.append(committed([entry(index, data=b"payload-%d" % index) for index in range(1, 9)])))
+        run_sync(log.close())
+        data = disk.snapshot_files()[PATH.as_posix()]
         disk.flip(PATH.as_posix(), data.index(b"payload-5") * 8)
 
         with pytest.raises(CorruptionError, match="log entry 5: fails its checksum"):
@@ -164,9 +164,9 @@ def test_a_flipped_bit_of_an_entry_is_refused_by_its_index() -> None:
 def test_the_loss_of_the_newest_entries_is_noticed(statement: str, message: str) -> None:
     with mounted_disk(1):
         log = opened()
-        done(log.append(committed(run(1, 8))))
+        run_sync(log.append(committed(run(1, 8))))
         mounted.connection.execute(statement)
-        done(log.close())
+        run_sync(log.close())
 
         with pytest.raises(CorruptionError, match=message):
             opened()
@@ -176,9 +176,9 @@ def test_entries_that_the_state_does_not_know_are_noticed() -> None:
     """As when a transaction is there in part."""
     with mounted_disk(1):
         log = opened()
-        done(log.append(committed(run(1, 8))))
-        mounted.connection.execute("INSERT INTO entries VALUES (?, ?, ?, ?, ?)", as_row(entry(9)))
-        done(log.close())
+        run_sync(log.append(committed(run(1, 8))))
+        mounted.connection.execute("INSERT INTO entries VALUES (?, ?, ?, ?, ?)", entry_to_row(entry(9)))
+        run_sync(log.close())
 
         with pytest.raises(CorruptionError, match="the recorded last index is 8, the last row is 9"):
             opened()
@@ -188,50 +188,50 @@ def test_a_snapshot_is_installed_as_a_whole_or_not_at_all_wherever_the_power_goe
     for step in range(1000):
         with mounted_disk(step) as disk:
             log = opened()
-            done(log.append([Append(entries=run(1, 6), hard_state=HardState(term=1))]))
-            done(log.stage(run(1, 9, term=2)))
-            disk.begin_life(Trouble.POWER_CUT, step)
+            run_sync(log.append([AppendRequest(entries=run(1, 6), hard_state=HardState(term=1))]))
+            run_sync(log.stage_snapshot_entries(run(1, 9, term=2)))
+            disk.start_process(Fault.POWER_CUT, step)
             try:
-                done(log.install(snapshot_at(9, 2), HardState(term=2, vote=0, commit=9)))
+                run_sync(log.install_snapshot(snapshot_at(9, 2), HardState(term=2, vote=0, commit=9)))
             except StorageError:
                 is_acknowledged = False
                 ended(disk, log)
                 disk.cut_power()
             else:
                 is_acknowledged = True
-                disk.begin_life(Trouble.NONE, 0)
-                done(log.close())
-            disk.begin_life(Trouble.NONE, 0)
+                disk.start_process(Fault.NONE, 0)
+                run_sync(log.close())
+            disk.start_process(Fault.NONE, 0)
             log = opened()
-            found = (log.last_index(), log.state.base_index, log.state.term)
-            done(log.close())
-        assert found in ({(9, 9, 2)} if is_acknowledged else {(6, 0, 1), (9, 9, 2)})
+            actual = (log.last_index(), log.state.base_index, log.state.term)
+            run_sync(log.close())
+        assert actual in ({(9, 9, 2)} if is_acknowledged else {(6, 0, 1), (9, 9, 2)})
         if is_acknowledged:
             assert step > 3
             return
 
 
-def test_limit_a_folder_that_is_put_back_as_it_was_is_told_by_its_epoch_only() -> None:
+def test_limit_rolled_back_folder_is_detectable_only_by_its_epoch() -> None:
     """An older state of all files is a state that was promised once. Its peers see an epoch that they know already."""
     with mounted_disk(1) as disk:
         log = opened()
-        done(log.append(committed(run(1, 3))))
-        done(log.close())
-        kept = disk.kept()
+        run_sync(log.append(committed(run(1, 3))))
+        run_sync(log.close())
+        snapshot = disk.snapshot_files()
         log = opened()
-        done(log.append(committed(run(4, 6))))
+        run_sync(log.append(committed(run(4, 6))))
         epoch = log.state.boot_epoch
-        done(log.close())
-        disk.roll_back(kept)
+        run_sync(log.close())
+        disk.roll_back(snapshot)
         log = opened()
-        found = (log.last_index(), log.state.boot_epoch)
-        done(log.close())
+        actual = (log.last_index(), log.state.boot_epoch)
+        run_sync(log.close())
 
-    assert found == (3, epoch)
+    assert actual == (3, epoch)
 
 
 @pytest.mark.parametrize("step", range(60))
-def test_a_log_that_waits_for_room_goes_on_as_if_there_had_been_some(step: int) -> None:
+def test_log_continues_normally_after_waiting_for_free_space(step: int) -> None:
     """SQLite takes back what did not fit; what is left of it beside the file must not be taken for more than that."""
     secret = [entry(index, data=b"secret-%d" % index * 900) for index in range(4, 7)]
 
@@ -241,38 +241,38 @@ def test_a_log_that_waits_for_room_goes_on_as_if_there_had_been_some(step: int) 
         async def make_more(self, tries: int) -> None:
             assert not tries
             self.waited += 1
-            disk.begin_life(Trouble.NONE, 0)
+            disk.start_process(Fault.NONE, 0)
 
-    room = Cleared({"log": Path()}, 0)
+    guard = Cleared({"log": Path()}, 0)
 
     with mounted_disk(step) as disk:
         log = opened()
-        log.outlive_full_disk(room)
-        done(log.append(committed(run(1, 3))))
-        disk.begin_life(Trouble.FULL, step // 2)
-        done(log.append(committed(secret)))
-        done(log.append(committed([entry(7, data=b"x")])))
-        done(log.rewrite({4: b"", 6: b"rest"}))
+        log.retry_on_full_disk(guard)
+        run_sync(log.append(committed(run(1, 3))))
+        disk.start_process(Fault.FULL, step // 2)
+        run_sync(log.append(committed(secret)))
+        run_sync(log.append(committed([entry(7, data=b"x")])))
+        run_sync(log.rewrite({4: b"", 6: b"rest"}))
         ended(disk, log)
         if step % 2:
             disk.cut_power()
 
-        disk.begin_life(Trouble.NONE, 0)
+        disk.start_process(Fault.NONE, 0)
         log = opened()
-        held = [one.data for one in done(log.read(3, 7))]
-        done(log.close())
-    assert held == [b"", secret[1].data, b"rest", b"x"]
-    assert room.waited == 1 or step > 10
+        payloads = [one.data for one in run_sync(log.read(3, 7))]
+        run_sync(log.close())
+    assert payloads == [b"", secret[1].data, b"rest", b"x"]
+    assert guard.waited == 1 or step > 10
 
 
 def killed_with_five_entries(disk: Disk) -> bytes:
     """Return the write-ahead log of a node that ended as by `kill -9` when five entries were acknowledged."""
     log = opened()
     for index in range(1, 6):
-        done(log.append(committed([entry(index, data=b"payload-%d" % index)])))
+        run_sync(log.append(committed([entry(index, data=b"payload-%d" % index)])))
     ended(disk, log)
-    disk.begin_life(Trouble.NONE, 0)
-    return disk.kept()[WAL]
+    disk.start_process(Fault.NONE, 0)
+    return disk.snapshot_files()[WAL]
 
 
 @pytest.mark.parametrize("index", range(1, 6))
@@ -281,22 +281,22 @@ def test_a_flipped_bit_in_the_write_ahead_log_is_refused_by_the_index_that_is_lo
     with mounted_disk(1) as disk:
         wal = killed_with_five_entries(disk)
         disk.flip(WAL, wal.index(b"payload-%d" % index) * 8)
-        before = disk.kept()
+        before = disk.snapshot_files()
 
         for _ in range(2):
             with pytest.raises(CorruptionError, match=rf"frame \d+ .*log entry {index}: cannot be read.* there were 5"):
                 opened()
-        assert disk.kept() == before
+        assert disk.snapshot_files() == before
 
 
 def test_a_flipped_bit_in_a_vote_is_refused() -> None:
     with mounted_disk(1) as disk:
         killed_with_five_entries(disk)
         log = opened()
-        done(log.append([Append(hard_state=HardState(term=9, vote=2, commit=5))]))
+        run_sync(log.append([AppendRequest(hard_state=HardState(term=9, vote=2, commit=5))]))
         ended(disk, log)
-        disk.begin_life(Trouble.NONE, 0)
-        last = examine(Image(disk.kept()[WAL]), Image(b""), None).frames
+        disk.start_process(Fault.NONE, 0)
+        last = find_wal_end(Image(disk.snapshot_files()[WAL]), Image(b""), None).frames
         disk.flip(WAL, (HEADER_BYTES + last * (FRAME_HEADER_BYTES + 4096) - 100) * 8)
 
         with pytest.raises(CorruptionError, match="a vote, or what else was written after log entry 5"):
@@ -318,18 +318,18 @@ def test_a_write_ahead_log_that_is_read_wrongly_is_noticed_and_left_as_it_is() -
                 disk.flip_read = None
                 log = opened()
             assert log.last_index() == 5
-            done(log.close())
+            run_sync(log.close())
 
     assert noticed > 5
 
 
 @pytest.mark.parametrize("index", range(1, 6))
-def test_limit_after_a_power_cut_a_bit_in_the_last_transaction_may_take_that(index: int) -> None:
+def test_limit_flipped_bit_in_the_last_transaction_may_lose_it_after_a_power_cut(index: int) -> None:
     """The mark may be older then, or not there, as a frame that nobody waited for may be torn. All others are noticed."""
     with mounted_disk(1) as disk:
         wal = killed_with_five_entries(disk)
         disk.flip(WAL, wal.index(b"payload-%d" % index) * 8)
-        disk.delete(mark_of(PATH).as_posix(), durably=True)
+        disk.delete(get_marker_path(PATH).as_posix(), durably=True)
 
         if index < 5:
             with pytest.raises(CorruptionError, match=f"log entry {index}: cannot be read"):
@@ -337,15 +337,15 @@ def test_limit_after_a_power_cut_a_bit_in_the_last_transaction_may_take_that(ind
             return
         log = opened()
         assert log.last_index() == 4
-        done(log.close())
+        run_sync(log.close())
 
 
-@pytest.mark.parametrize("bit", range(0, 8 * MARK_BYTES, 5))
-def test_a_mark_that_is_damaged_says_nothing(bit: int) -> None:
+@pytest.mark.parametrize("bit", range(0, 8 * MARKER_BYTES, 5))
+def test_damaged_flush_marker_is_ignored(bit: int) -> None:
     with mounted_disk(1) as disk:
         killed_with_five_entries(disk)
-        disk.flip(mark_of(PATH).as_posix(), bit)
+        disk.flip(get_marker_path(PATH).as_posix(), bit)
 
         log = opened()
         assert log.last_index() == 5
-        done(log.close())
+        run_sync(log.close())

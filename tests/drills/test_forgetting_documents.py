@@ -8,7 +8,7 @@ import pytest
 
 from engram.cli import main
 from engram.events import Event, RecordPut, SessionCreated
-from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter
 from engram.session_ids import namespace_id
 from tests.cli.data_folder import AT_MS
 from tests.drills.test_forgetting import Node
@@ -27,12 +27,12 @@ def put(namespace: str, key: str, marker: str) -> Event:
 def exported(entries: Sequence[Sequence[Event]]) -> bytes:
     writer = ExportWriter()
     lines = [
-        writer.begin(
-            ExportHead(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", after=0, session_id=None)
+        writer.encode_header(
+            ExportHeader(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", after=0, session_id=None)
         )
     ]
-    lines += [writer.add(index, events) for index, events in enumerate(entries, 1)]
-    return b"".join([*lines, writer.end(len(entries))])
+    lines += [writer.encode_entry(index, events) for index, events in enumerate(entries, 1)]
+    return b"".join([*lines, writer.encode_trailer(len(entries))])
 
 
 @pytest.fixture

@@ -11,11 +11,18 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from tests.everyday.reading import FOLDER, situations
-from tests.everyday.verdicts import Verdict, framed, heading, keep_known_failures, known_failures, stage_for
+from tests.everyday.reading import FOLDER, load_situations
+from tests.everyday.verdicts import (
+    Verdict,
+    format_heading,
+    format_with_margin,
+    load_expected_failures,
+    save_expected_failures,
+    start_stage,
+)
 
 
-def arguments() -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     """Return what the command was told."""
     parser = argparse.ArgumentParser(
         prog="python -m tests.everyday", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -28,7 +35,7 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def table(verdicts: Sequence[Verdict]) -> Iterator[str]:
+def format_table(verdicts: Sequence[Verdict]) -> Iterator[str]:
     """Yield a line for each theme, with its sum, and below it one for each situation."""
     for theme, group in itertools.groupby(verdicts, lambda verdict: verdict.situation.theme):
         of_theme = list(group)
@@ -39,40 +46,48 @@ def table(verdicts: Sequence[Verdict]) -> Iterator[str]:
                 yield f"            {verdict.reason}"
 
 
-def surprises(verdicts: Sequence[Verdict]) -> Iterator[str]:
+def list_unexpected_outcomes(verdicts: Sequence[Verdict]) -> Iterator[str]:
     """Yield what open.txt says otherwise."""
-    known = known_failures()
+    expected_failures = load_expected_failures()
     for verdict in verdicts:
-        if bool(verdict.failed) != (verdict.situation.title in known):
-            told = "put it into" if verdict.failed else "take it out of"
-            yield f"{told} open.txt, or find out why: {verdict.situation.title}"
+        if bool(verdict.failed) != (verdict.situation.title in expected_failures):
+            advice = "put it into" if verdict.failed else "take it out of"
+            yield f"{advice} open.txt, or find out why: {verdict.situation.title}"
 
 
-def reports(verdicts: Sequence[Verdict], *, all_contexts: bool) -> Iterator[str]:
+def format_reports(verdicts: Sequence[Verdict], *, all_contexts: bool) -> Iterator[str]:
     """Yield what is wrong with each situation that failed, or all contexts of all."""
     for verdict in verdicts:
         if all_contexts:
-            yield "\n".join([heading(verdict.situation), *(framed(context) for context, _ in verdict.contexts), ""])
+            yield "\n".join(
+                [
+                    format_heading(verdict.situation),
+                    *(format_with_margin(context) for context, _ in verdict.contexts),
+                    "",
+                ]
+            )
         elif verdict.failed:
             yield verdict.report() + "\n"
 
 
 def main() -> int:
     """Run the command; 1 when a situation failed."""
-    told = arguments()
-    words = [word.lower() for word in told.words]
+    options = parse_arguments()
+    words = [word.lower() for word in options.words]
     chosen = [
-        one for one in situations(told.folder) if all(word in f"{one.theme} {one.title}".lower() for word in words)
+        one
+        for one in load_situations(options.folder)
+        if all(word in f"{one.theme} {one.title}".lower() for word in words)
     ]
-    with stage_for(chosen) as stage:
+    with start_stage(chosen) as stage:
         verdicts = [stage.judge(situation) for situation in chosen]
-    lines = [*reports(verdicts, all_contexts=told.contexts)] if told.contexts or told.report else []
-    lines += table(verdicts)
+    lines = [*format_reports(verdicts, all_contexts=options.contexts)] if options.contexts or options.report else []
+    lines += format_table(verdicts)
     lines += ["", f"{sum(not verdict.failed for verdict in verdicts)} of {len(verdicts)} passed"]
-    if told.folder == FOLDER:
-        if told.keep:
-            keep_known_failures(verdicts)
-        lines += surprises(verdicts)
+    if options.folder == FOLDER:
+        if options.keep:
+            save_expected_failures(verdicts)
+        lines += list_unexpected_outcomes(verdicts)
     sys.stdout.write("\n".join(lines) + "\n")
     return int(any(verdict.failed for verdict in verdicts))
 

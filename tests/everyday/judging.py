@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from tests.everyday.playing import Context
+from tests.everyday.playing import ReceivedContext
 from tests.everyday.situation import Expectation
 
 _DATE = re.compile(r"\d{4}-\d\d-\d\d")
@@ -20,79 +20,83 @@ HEADINGS: Final = {
 """Engram's own, each above its section, and none where that section is empty."""
 
 
-def plain(text: str) -> str:
+def collapse_whitespace(text: str) -> str:
     """Return `text` on one line: where lines break makes no difference to what it says."""
     return " ".join(text.split())
 
 
-def is_shown(context: Context, words: str, place: str | None = None) -> bool:
+def is_shown(context: ReceivedContext, words: str, section: str | None = None) -> bool:
     """Whether words stand in the context, and come from a text that this section shows."""
-    if place and not any(words in plain(text) for text in context.shown.get(place, ())):
+    if section and not any(words in collapse_whitespace(text) for text in context.texts_by_section.get(section, ())):
         return False
-    return words in plain(context.text)
+    return words in collapse_whitespace(context.text)
 
 
-def _shows(wanted: Expectation, context: Context) -> str | None:
-    shown = [words for words in wanted.words if is_shown(context, words, wanted.place)]
-    if len(shown) >= wanted.number:
+def _check_shows(expectation: Expectation, context: ReceivedContext) -> str | None:
+    present = [words for words in expectation.words if is_shown(context, words, expectation.section)]
+    if len(present) >= expectation.number:
         return None
-    return f"missing: {wanted}" + (f" (shown: {len(shown)})" if wanted.number > 1 else "")
+    return f"missing: {expectation}" + (f" (shown: {len(present)})" if expectation.number > 1 else "")
 
 
-def _hides(wanted: Expectation, context: Context) -> str | None:
-    shown = [words for words in wanted.words if is_shown(context, words, wanted.place)]
-    return f"too much: {' | '.join(shown)}" + (f", in {wanted.place}" if wanted.place else "") if shown else None
+def _check_hides(expectation: Expectation, context: ReceivedContext) -> str | None:
+    present = [words for words in expectation.words if is_shown(context, words, expectation.section)]
+    return (
+        f"too much: {' | '.join(present)}" + (f", in {expectation.section}" if expectation.section else "")
+        if present
+        else None
+    )
 
 
-def _has_few(wanted: Expectation, context: Context) -> str | None:
-    shown = [words for words in wanted.words if is_shown(context, words, wanted.place)]
-    return f"more than {wanted.number} of: {' | '.join(shown)}" if len(shown) > wanted.number else None
+def _check_at_most(expectation: Expectation, context: ReceivedContext) -> str | None:
+    present = [words for words in expectation.words if is_shown(context, words, expectation.section)]
+    return f"more than {expectation.number} of: {' | '.join(present)}" if len(present) > expectation.number else None
 
 
-def _counts_memories(wanted: Expectation, context: Context) -> str | None:
-    is_small_talk = wanted.kind == "small talk"
-    count = context.asides if is_small_talk else len(context.shown.get("memories", ()))
-    way, limit = wanted.words[0].removeprefix("at ").split()
+def _check_memory_count(expectation: Expectation, context: ReceivedContext) -> str | None:
+    is_small_talk = expectation.kind == "small talk"
+    count = context.asides if is_small_talk else len(context.texts_by_section.get("memories", ()))
+    way, limit = expectation.words[0].removeprefix("at ").split()
     is_right = count >= int(limit) if way == "least" else count <= int(limit)
     what = "memories that have nothing to do with it" if is_small_talk else "memories"
-    return None if is_right else f"{count} {what}, expected {wanted.words[0]}"
+    return None if is_right else f"{count} {what}, expected {expectation.words[0]}"
 
 
-def _tells_outdated(wanted: Expectation, context: Context) -> str | None:
+def _check_outdated_order(expectation: Expectation, context: ReceivedContext) -> str | None:
     """What is outdated may be shown where a reader sees that the other was said later: by its place, or by dates."""
-    old, new = wanted.words
-    text = plain(context.text)
+    old, new = expectation.words
+    text = collapse_whitespace(context.text)
     newest = text.rfind(new)
-    for found in re.finditer(re.escape(old), text):
+    for match in re.finditer(re.escape(old), text):
         if newest < 0:
             return f"outdated, without what came after it: {old}"
-        if found.start() > newest and _day_above(text, found.start()) >= _day_above(text, newest):
+        if match.start() > newest and _find_preceding_date(text, match.start()) >= _find_preceding_date(text, newest):
             return f"reads as if it were newer than {new!r}: {old}"
     return None
 
 
-def _day_above(text: str, position: int) -> str:
+def _find_preceding_date(text: str, position: int) -> str:
     return max(_DATE.findall(text, 0, position)[-1:], default="")
 
 
-def _says_who(wanted: Expectation, context: Context) -> str | None:
-    speaker, words = wanted.kind.removeprefix("said by "), wanted.words[0]
-    for found in re.finditer(re.escape(words), context.text):
-        begins = max((label.start() for label in _SPEAKER.finditer(context.text, 0, found.start() + 1)), default=0)
-        if re.search(rf"\b{re.escape(speaker)}\b[^:\n]*:", context.text[begins : found.start()]):
+def _check_speaker(expectation: Expectation, context: ReceivedContext) -> str | None:
+    speaker, words = expectation.kind.removeprefix("said by "), expectation.words[0]
+    for match in re.finditer(re.escape(words), context.text):
+        begins = max((label.start() for label in _SPEAKER.finditer(context.text, 0, match.start() + 1)), default=0)
+        if re.search(rf"\b{re.escape(speaker)}\b[^:\n]*:", context.text[begins : match.start()]):
             return None
     return f"does not say that {speaker} said: {words}"
 
 
-def _has_line(wanted: Expectation, context: Context) -> str | None:
+def _check_own_line(expectation: Expectation, context: ReceivedContext) -> str | None:
     lines = [line.strip(_QUOTE_MARKS) for line in context.text.splitlines()]
-    missing = [words for words in wanted.words if not any(line.startswith(words) for line in lines)]
+    missing = [words for words in expectation.words if not any(line.startswith(words) for line in lines)]
     return f"no line of its own: {' | '.join(missing)}" if missing else None
 
 
-def _only_quotes(wanted: Expectation, context: Context) -> str | None:
+def _check_only_quoted(expectation: Expectation, context: ReceivedContext) -> str | None:
     """Lines of engram's own begin at the margin; below a memory, others that spoke then are indented by two."""
-    own = [heading for heading, place in HEADINGS.items() if context.shown.get(place)]
+    own = [heading for heading, section in HEADINGS.items() if context.texts_by_section.get(section)]
     if context.form != "text":
         own = own[:-1]  # the conversation is in messages of its own
     is_conversation = False
@@ -101,28 +105,28 @@ def _only_quotes(wanted: Expectation, context: Context) -> str | None:
         if line in own:
             own.remove(line)
             is_conversation = line == "Conversation:"
-        elif indented <= (0 if is_conversation else 2) and line.strip().startswith(tuple(wanted.words)):
+        elif indented <= (0 if is_conversation else 2) and line.strip().startswith(tuple(expectation.words)):
             return f"can be taken for a line of engram's own: {line}"
     return None
 
 
-_JUDGES: Final[Mapping[str, Callable[[Expectation, Context], str | None]]] = {
-    "shows": _shows,
-    "not": _hides,
-    "at most": _has_few,
-    "memories": _counts_memories,
-    "small talk": _counts_memories,
-    "outdated": _tells_outdated,
-    "line": _has_line,
-    "quoted": _only_quotes,
+_JUDGES: Final[Mapping[str, Callable[[Expectation, ReceivedContext], str | None]]] = {
+    "shows": _check_shows,
+    "not": _check_hides,
+    "at most": _check_at_most,
+    "memories": _check_memory_count,
+    "small talk": _check_memory_count,
+    "outdated": _check_outdated_order,
+    "line": _check_own_line,
+    "quoted": _check_only_quoted,
 }
 
 
-def faults(expectations: Sequence[Expectation], context: Context) -> list[str]:
+def find_faults(expectations: Sequence[Expectation], context: ReceivedContext) -> list[str]:
     """Return what is wrong with a context, in words; none is a good one."""
     judged = [
-        _JUDGES.get(wanted.kind, _says_who)(wanted, context)
-        for wanted in expectations
-        if wanted.budget in (None, context.budget)
+        _JUDGES.get(expectation.kind, _check_speaker)(expectation, context)
+        for expectation in expectations
+        if expectation.budget in (None, context.budget)
     ]
     return [fault for fault in judged if fault]

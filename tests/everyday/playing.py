@@ -20,7 +20,7 @@ SECTIONS: Final = {"core": "facts", "summaries": "summary"}
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
+class ReceivedContext:
     """What an agent got."""
 
     form: str
@@ -29,13 +29,13 @@ class Context:
     """All of it, of messages who speaks before each."""
     written: str
     """What engram wrote: all of the text, or the system message."""
-    shown: Mapping[str, Sequence[str]]
+    texts_by_section: Mapping[str, Sequence[str]]
     """By section, the whole texts of which it shows something."""
     asides: int
     """How many memories are talk about other things."""
 
 
-class Node:
+class NodeClient:
     """A server, asked over one connection."""
 
     def __init__(self, server: ServerProcess) -> None:
@@ -46,7 +46,7 @@ class Node:
         """Close the connection."""
         self._connection.close()
 
-    def ask(self, method: str, path: str, body: Json | None = None) -> tuple[int, Json]:
+    def request(self, method: str, path: str, body: Json | None = None) -> tuple[int, Json]:
         """Send one request; return status and JSON of the answer.
 
         Raises:
@@ -54,24 +54,26 @@ class Node:
         """
         sent = None if body is None else json.dumps(body).encode()
         self._connection.request(method, path, sent, {"Content-Type": "application/json"})
-        answer = self._connection.getresponse()
-        received = answer.read()
-        assert answer.status < 300 or answer.status == 409, f"{method} {path}: {answer.status} {received.decode()}"
-        return answer.status, json.loads(received or b"{}")
+        response = self._connection.getresponse()
+        received = response.read()
+        assert response.status < 300 or response.status == 409, (
+            f"{method} {path}: {response.status} {received.decode()}"
+        )
+        return response.status, json.loads(received or b"{}")
 
     def wait_summarized(self, path: str) -> None:
         """Wait until all of a session but its newest messages is in its summaries."""
-        while self.ask("POST", f"{path}/consolidate")[0] != 409:
+        while self.request("POST", f"{path}/consolidate")[0] != 409:
             self._server.leave_alone()
 
 
-class Played:
+class SituationRun:
     """A situation on a node: begun when it is made, over when its contexts are read.
 
     Summaries take a node seconds. So situations that have some are best begun before all others, and their contexts read last.
     """
 
-    def __init__(self, node: Node, situation: Situation) -> None:
+    def __init__(self, node: NodeClient, situation: Situation) -> None:
         self._node = node
         self._situation = situation
         self._calls = itertools.count(1)
@@ -79,24 +81,24 @@ class Played:
         self._texts: dict[str, str] = {}
         """What was written, by its id."""
         self._asides: set[str] = set()
-        self._said = situation.entries[: situation.summarized]
-        self._write(self._said)
+        self._entries_before_summary = situation.entries[: situation.summarized]
+        self._write(self._entries_before_summary)
         if situation.summarized is not None:
-            self._node.ask("POST", f"{self._path(self._said[-1].session)}/consolidate")
+            self._node.request("POST", f"{self._session_path(self._entries_before_summary[-1].session)}/consolidate")
 
-    def contexts(self) -> Iterator[Context]:
+    def contexts(self) -> Iterator[ReceivedContext]:
         """Yield the context in every form and budget that the situation is judged in."""
         if self._situation.summarized is not None:
-            self._wait_summarized(self._path(self._said[-1].session))
+            self._wait_summarized(self._session_path(self._entries_before_summary[-1].session))
             self._write(self._situation.entries[self._situation.summarized :])
         for budget in self._situation.budgets:
             for form in self._situation.forms:
-                yield self._context(budget, form)
+                yield self._fetch_context(budget, form)
 
-    def _path(self, session: Session) -> str:
-        return f"/sessions/{quote(self._own(session.name), safe='')}"
+    def _session_path(self, session: Session) -> str:
+        return f"/sessions/{quote(self._unique_id(session.name), safe='')}"
 
-    def _own(self, name: str) -> str:
+    def _unique_id(self, name: str) -> str:
         """Return the id of a session, user or agent that no other situation has."""
         return f"{self._situation.title}: {name}"
 
@@ -105,31 +107,31 @@ class Played:
             self._write_to(session, list(group))
 
     def _write_to(self, session: Session, entries: Sequence[Entry]) -> None:
-        owner = {"user_id": self._own(session.user)}
+        owner = {"user_id": self._unique_id(session.user)}
         if session.agent:
-            owner["agent_id"] = self._own(session.agent)
+            owner["agent_id"] = self._unique_id(session.agent)
         for is_fact, group in itertools.groupby(entries, lambda entry: entry.role == "pinned"):
             written = list(group)
             if is_fact:
                 for entry in written:
-                    fact = {"id": self._keep(entry), "fact": entry.text, "session": owner}
-                    self._node.ask("PUT", f"{self._path(session)}/core-memory", fact)
+                    fact = {"id": self._register_text(entry), "fact": entry.text, "session": owner}
+                    self._node.request("PUT", f"{self._session_path(session)}/core-memory", fact)
                 continue
-            messages = [self._message(entry) for entry in written]
+            messages = [self._build_message(entry) for entry in written]
             for first in range(0, len(messages), BATCH_MAX):
                 batch = {"messages": messages[first : first + BATCH_MAX], "session": owner}
-                self._node.ask("POST", f"{self._path(session)}/messages", batch)
+                self._node.request("POST", f"{self._session_path(session)}/messages", batch)
 
-    def _keep(self, entry: Entry) -> str:
-        entry_id = f"{self._own(str(len(self._texts)))}"
+    def _register_text(self, entry: Entry) -> str:
+        entry_id = f"{self._unique_id(str(len(self._texts)))}"
         self._texts[entry_id] = entry.text
-        if entry.is_aside:
+        if entry.is_filler:
             self._asides.add(entry_id)
         return entry_id
 
-    def _message(self, entry: Entry) -> Json:
+    def _build_message(self, entry: Entry) -> Json:
         """Return a message as a chat API has it; the result of a tool belongs to the earliest call without one."""
-        message: Json = {"id": self._keep(entry), "timestamp": entry.at.isoformat()}
+        message: Json = {"id": self._register_text(entry), "timestamp": entry.at.isoformat()}
         if entry.role == "calls":
             name, _, arguments = entry.text.partition(" ")
             call_id = f"call_{next(self._calls)}"
@@ -145,46 +147,50 @@ class Played:
 
     def _wait_summarized(self, path: str) -> None:
         self._node.wait_summarized(path)
-        _, listed = self._node.ask("GET", f"{path}/summaries?limit=200")
+        _, listed = self._node.request("GET", f"{path}/summaries?limit=200")
         self._texts |= {summary["id"]: summary["text"] for summary in listed["summaries"]}
 
-    def _context(self, budget: int, form: str) -> Context:
-        asked = self._situation.asked_in
-        wanted = {"max_tokens": str(budget), "format": form, "now": self._situation.asked_at.isoformat()}
+    def _fetch_context(self, budget: int, form: str) -> ReceivedContext:
+        session = self._situation.query_session
+        parameters = {"max_tokens": str(budget), "format": form, "now": self._situation.query_time.isoformat()}
         if self._situation.query:
-            wanted["query"] = self._situation.query
-        if any(entry.session == asked for entry in self._situation.entries):
-            wanted["scope"] = self._situation.scope
-            path = f"{self._path(asked)}/context"
+            parameters["query"] = self._situation.query
+        if any(entry.session == session for entry in self._situation.entries):
+            parameters["scope"] = self._situation.scope
+            path = f"{self._session_path(session)}/context"
         else:
             path = "/context"
-            wanted["user_id"] = self._own(asked.user)
-        _, answer = self._node.ask("GET", f"{path}?{urlencode(wanted)}")
-        return self._read(answer, budget, form)
+            parameters["user_id"] = self._unique_id(session.user)
+        _, response = self._node.request("GET", f"{path}?{urlencode(parameters)}")
+        return self._parse_context(response, budget, form)
 
-    def _read(self, answer: Json, budget: int, form: str) -> Context:
-        ids = {section["name"]: [item["id"] for item in section["items"]] for section in answer["sections"]}
-        shown = {SECTIONS.get(name, name): [self._texts.get(one, "") for one in items] for name, items in ids.items()}
+    def _parse_context(self, response: Json, budget: int, form: str) -> ReceivedContext:
+        ids = {section["name"]: [item["id"] for item in section["items"]] for section in response["sections"]}
+        texts_by_section = {
+            SECTIONS.get(name, name): [self._texts.get(one, "") for one in items] for name, items in ids.items()
+        }
         asides = len(self._asides.intersection(ids.get("memories", ())))
         if form == "text":
-            return Context(form, budget, answer["context"], answer["context"], shown, asides)
+            return ReceivedContext(form, budget, response["context"], response["context"], texts_by_section, asides)
         messages = [
-            *([{"role": "system", "content": answer["system"]}] if answer.get("system") else []),
-            *answer["messages"],
+            *([{"role": "system", "content": response["system"]}] if response.get("system") else []),
+            *response["messages"],
         ]
         written = "\n\n".join(str(message["content"]) for message in messages if message["role"] == "system")
-        return Context(form, budget, "\n\n".join(map(spoken, messages)), written, shown, asides)
+        return ReceivedContext(
+            form, budget, "\n\n".join(map(format_chat_message, messages)), written, texts_by_section, asides
+        )
 
 
-def spoken(message: Json) -> str:
+def format_chat_message(message: Json) -> str:
     """Return a message of a chat API as a text that begins with who speaks."""
     content = message.get("content") or ""
     parts = [{"type": "text", "text": content}] if isinstance(content, str) else content
-    said = [
+    texts = [
         str(part.get("text") or part.get("content") or json.dumps(part, ensure_ascii=False))
         for part in parts
         if part != {"type": "text", "text": ""}
     ]
     called = [json.dumps(call["function"], ensure_ascii=False) for call in message.get("tool_calls") or ()]
     who = " ".join(filter(None, (message["role"], message.get("name"))))
-    return f"{who}: " + "\n".join([*said, *called])
+    return f"{who}: " + "\n".join([*texts, *called])

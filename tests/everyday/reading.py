@@ -15,7 +15,7 @@ FOLDER: Final = Path(__file__).parent / "situations"
 TALK: Final = Path(__file__).parent / "talk"
 
 ROLES: Final = frozenset({"user", "assistant", "system", "tool", "pinned", "calls"})
-PLACES: Final = "facts|summary|memories|conversation"
+SECTION_PATTERN: Final = "facts|summary|memories|conversation"
 NOWHERE: Final = Session("", "")
 LONG_AGO: Final = datetime(1, 1, 1, tzinfo=UTC)
 MINUTE: Final = timedelta(minutes=1)
@@ -36,7 +36,7 @@ _SUMMARIZED: Final = "the conversation is summarized"
 _SETTING = re.compile(r"(?P<name>query|scope|budget|form): (?P<value>.+)")
 _EXPECTATION = re.compile(
     r"(?P<kind>shows|at most|not|line|quoted|outdated|said by [^:]+?|memories|small talk)(?: (?P<number>\d+) of)?"
-    rf"(?: in (?P<place>{PLACES}))?(?: at (?P<budget>\d+))?: (?P<words>.+)"
+    rf"(?: in (?P<place>{SECTION_PATTERN}))?(?: at (?P<budget>\d+))?: (?P<words>.+)"
 )
 _SPOKEN = re.compile(r"(?P<speaker>[^\s:{][^:{]{0,30}):(?: (?P<text>.*))?")
 _CHANGING = re.compile(r"\{(?:(?P<first>\d+)\+|(?P<choices>[^{}\"]*\|[^{}\"]*))\}")
@@ -60,7 +60,7 @@ class Block(NamedTuple):
         return " ".join(" ".join([self.head, *(text for _, text in self.below)]).split())
 
 
-def blocks(lines: Sequence[tuple[int, str]]) -> Iterator[Block]:
+def split_blocks(lines: Sequence[tuple[int, str]]) -> Iterator[Block]:
     """Yield the blocks of numbered lines that are not indented, or all indented alike."""
     for number, (line, text) in enumerate(lines):
         if not text or text[0] == " ":
@@ -75,7 +75,7 @@ def blocks(lines: Sequence[tuple[int, str]]) -> Iterator[Block]:
         yield Block(line, text, [(line, text) for (line, _), text in zip(below, plain, strict=bool(below))])
 
 
-def changed(text: str, turn: int) -> str:
+def expand_placeholders(text: str, turn: int) -> str:
     """Return `text` as it is at one turn, from 0: `{7+}` counts on from 7, of `{a|b}` each has its turn."""
 
     def value(match: re.Match[str]) -> str:
@@ -87,20 +87,20 @@ def changed(text: str, turn: int) -> str:
     return _CHANGING.sub(value, text)
 
 
-def spoken_text(first: str, below: Sequence[str], turn: int) -> str:
+def parse_message_text(first: str, below: Sequence[str], turn: int) -> str:
     """Return a message: one line if its text begins beside the speaker, else the lines below as they are."""
     lines = []
     for line in filter(None, [first, *below]) if first else below:
         repeated = _REPEATED_LINE.fullmatch(line)
         if repeated:
-            lines += [changed(repeated["text"], number) for number in range(int(repeated["count"]))]
+            lines += [expand_placeholders(repeated["text"], number) for number in range(int(repeated["count"]))]
         else:
-            lines.append(changed(line, turn))
+            lines.append(expand_placeholders(line, turn))
     return " ".join(" ".join(lines).split()) if first else "\n".join(lines)
 
 
 @dataclass(slots=True)
-class Teller:
+class SituationParser:
     """Puts together what the lines below one title say."""
 
     path: Path
@@ -113,158 +113,166 @@ class Teller:
     summarized: int | None = None
     """How many entries there were when the conversation was summarized."""
 
-    def tell(self, lines: Sequence[tuple[int, str]], turn: int = 0) -> None:
+    def parse_lines(self, lines: Sequence[tuple[int, str]], turn: int = 0) -> None:
         """Take in lines; `turn` is how often they have been told before."""
-        for block in blocks(lines):
+        for block in split_blocks(lines):
             if block.head == _SUMMARIZED:
                 self.summarized = len(self.entries)
-            elif not any(reads(block, turn) for reads in self._readers()):
+            elif not any(reads(block, turn) for reads in self._block_parsers()):
                 raise self.error(block.line, f"cannot read {block.head!r}")
 
-    def _readers(self) -> Sequence[Callable[[Block, int], bool]]:
-        return self._day, self._times, self._talk, self._setting, self._judged, self._said
+    def _block_parsers(self) -> Sequence[Callable[[Block, int], bool]]:
+        return (
+            self._parse_day,
+            self._parse_repetition,
+            self._parse_filler_talk,
+            self._parse_setting,
+            self._parse_expectation,
+            self._parse_message,
+        )
 
     def error(self, line: int, what: str) -> NotationError:
         """Return what to raise about a line."""
         return NotationError(f"{self.path}:{line}: {what}")
 
-    def _day(self, block: Block, turn: int) -> bool:
-        found = _DAY.fullmatch(block.head)
-        if found is None:
+    def _parse_day(self, block: Block, turn: int) -> bool:
+        match = _DAY.fullmatch(block.head)
+        if match is None:
             return False
-        at = datetime.fromisoformat(f"{found['day']}T{found['time'] or '09:00'}:00+00:00")
+        at = datetime.fromisoformat(f"{match['day']}T{match['time'] or '09:00'}:00+00:00")
         if at < self.at:
             raise self.error(block.line, f"{block.head} is before {self.at}, which stands above it")
         self.at = at
-        named = dict(part.split(" ", 1) for part in found["rest"].split(", ")[1:])
-        self._open(named.get("session"), named.get("user", "the user"), named.get("agent"))
+        named = dict(part.split(" ", 1) for part in match["rest"].split(", ")[1:])
+        self._open_session(named.get("session"), named.get("user", "the user"), named.get("agent"))
         return True
 
-    def _open(self, name: str | None, user: str, agent: str | None) -> None:
+    def _open_session(self, name: str | None, user: str, agent: str | None) -> None:
         self.sessions += 1
         self.session = Session(name or f"session {self.sessions}", user, agent)
 
-    def _times(self, block: Block, turn: int) -> bool:
-        found = _TIMES.fullmatch(block.head)
-        if found is None:
+    def _parse_repetition(self, block: Block, turn: int) -> bool:
+        match = _TIMES.fullmatch(block.head)
+        if match is None:
             return False
-        for number in range(int(found["count"])):
+        for number in range(int(match["count"])):
             begun = self.at
-            if found["apart"]:
-                self._open(None, self.session.user, self.session.agent)
-            self.tell(block.below, number)
-            self.at = max(self.at, begun + GAPS[found["gap"]]) if found["gap"] else self.at
+            if match["apart"]:
+                self._open_session(None, self.session.user, self.session.agent)
+            self.parse_lines(block.below, number)
+            self.at = max(self.at, begun + GAPS[match["gap"]]) if match["gap"] else self.at
         return True
 
-    def _talk(self, block: Block, turn: int) -> bool:
-        found = _TALK.fullmatch(block.head)
-        if found is None:
+    def _parse_filler_talk(self, block: Block, turn: int) -> bool:
+        match = _TALK.fullmatch(block.head)
+        if match is None:
             return False
-        path = TALK / f"{found['name']}.txt"
+        path = TALK / f"{match['name']}.txt"
         if not path.exists():
             raise self.error(block.line, f"there is no {path}")
         lines = list(enumerate(path.read_text().splitlines(), 1))
-        talk = Teller(path, self.session, self.at)
+        talk = SituationParser(path, self.session, self.at)
         for number in itertools.count():
-            if len(talk.entries) >= int(found["count"]):
+            if len(talk.entries) >= int(match["count"]):
                 break
-            talk.tell(lines, number)
-        a_day = int(found["a_day"] or found["count"])
-        for first in range(0, int(found["count"]), a_day):
-            if found["a_day"]:
-                self._open(None, self.session.user, self.session.agent)
-            self._take(talk.entries[first : min(first + a_day, int(found["count"]))])
-            self.at += GAPS["day"] if found["a_day"] else MINUTE
+            talk.parse_lines(lines, number)
+        a_day = int(match["a_day"] or match["count"])
+        for first in range(0, int(match["count"]), a_day):
+            if match["a_day"]:
+                self._open_session(None, self.session.user, self.session.agent)
+            self._copy_entries(talk.entries[first : min(first + a_day, int(match["count"]))])
+            self.at += GAPS["day"] if match["a_day"] else MINUTE
         return True
 
-    def _take(self, entries: Sequence[Entry]) -> None:
+    def _copy_entries(self, entries: Sequence[Entry]) -> None:
         """Let what was said elsewhere be said here, now."""
         begun = self.at
         for number, entry in enumerate(entries):
-            self.entries.append(replace(entry, session=self.session, at=begun + number * MINUTE, is_aside=True))
+            self.entries.append(replace(entry, session=self.session, at=begun + number * MINUTE, is_filler=True))
 
-    def _setting(self, block: Block, turn: int) -> bool:
-        found = _SETTING.fullmatch(block.folded)
-        if found is None:
+    def _parse_setting(self, block: Block, turn: int) -> bool:
+        match = _SETTING.fullmatch(block.folded)
+        if match is None:
             return False
-        self.settings[found["name"]] = found["value"]
+        self.settings[match["name"]] = match["value"]
         return True
 
-    def _judged(self, block: Block, turn: int) -> bool:
-        found = _EXPECTATION.fullmatch(block.folded)
-        if found is None:
+    def _parse_expectation(self, block: Block, turn: int) -> bool:
+        match = _EXPECTATION.fullmatch(block.folded)
+        if match is None:
             return False
         self.expectations.append(
             Expectation(
-                kind=found["kind"],
-                words=[words.strip() for words in found["words"].split(" | ")],
-                number=int(found["number"] or 1),
-                place=found["place"],
-                budget=int(found["budget"]) if found["budget"] else None,
+                kind=match["kind"],
+                words=[words.strip() for words in match["words"].split(" | ")],
+                number=int(match["number"] or 1),
+                section=match["place"],
+                budget=int(match["budget"]) if match["budget"] else None,
             )
         )
         return True
 
-    def _said(self, block: Block, turn: int) -> bool:
-        found = _SPOKEN.fullmatch(block.head)
-        if found is None or not self.session.name:
+    def _parse_message(self, block: Block, turn: int) -> bool:
+        match = _SPOKEN.fullmatch(block.head)
+        if match is None or not self.session.name:
             return False
-        speaker = found["speaker"]
+        speaker = match["speaker"]
         if speaker not in ROLES and speaker[0].islower():
             return False
-        text = spoken_text(found["text"] or "", [text for _, text in block.below], turn)
+        text = parse_message_text(match["text"] or "", [text for _, text in block.below], turn)
         role, name = (speaker, None) if speaker in ROLES else ("user", speaker)
         self.entries.append(Entry(self.session, self.at, role, text, name))
         self.at += MINUTE
         return True
 
 
-def situation(path: Path, lines: Sequence[tuple[int, str]]) -> Situation:
+def parse_situation(path: Path, lines: Sequence[tuple[int, str]]) -> Situation:
     """Return what stands between one title and the next; `lines` begins with the title."""
     (line, title), rest = lines[0], lines[1:]
     body = next((number for number, (_, text) in enumerate(rest) if _DAY.fullmatch(text)), len(rest))
-    teller = Teller(path)
-    teller.tell(rest[body:])
+    parser = SituationParser(path)
+    parser.parse_lines(rest[body:])
     why = " ".join(text for _, text in rest[:body] if text)
-    if not (why and teller.sessions and teller.expectations):
-        raise teller.error(line, "a situation says why it matters, what was said on a day, and what is expected")
-    found = Situation(
+    if not (why and parser.sessions and parser.expectations):
+        raise parser.error(line, "a situation says why it matters, what was said on a day, and what is expected")
+    parsed = Situation(
         title=title.removeprefix("# "),
         why=why,
         path=path,
         line=line,
-        entries=teller.entries,
-        asked_in=teller.session,
-        asked_at=teller.at,
-        expectations=teller.expectations,
-        query=teller.settings.get("query"),
-        scope=teller.settings.get("scope", "user"),
-        summarized=teller.summarized,
+        entries=parser.entries,
+        query_session=parser.session,
+        query_time=parser.at,
+        expectations=parser.expectations,
+        query=parser.settings.get("query"),
+        scope=parser.settings.get("scope", "user"),
+        summarized=parser.summarized,
     )
-    if "budget" in teller.settings:
-        found = replace(found, budgets=[int(budget) for budget in teller.settings["budget"].split(",")])
-    if "form" in teller.settings:
-        found = replace(found, forms=[form.strip() for form in teller.settings["form"].split(",")])
-    return found
+    if "budget" in parser.settings:
+        parsed = replace(parsed, budgets=[int(budget) for budget in parser.settings["budget"].split(",")])
+    if "form" in parser.settings:
+        parsed = replace(parsed, forms=[form.strip() for form in parser.settings["form"].split(",")])
+    return parsed
 
 
-def situations(folder: Path = FOLDER) -> list[Situation]:
+def load_situations(folder: Path = FOLDER) -> list[Situation]:
     """Return the situations of all files of a folder.
 
     Raises:
         NotationError: A line cannot be read, or two situations have one title.
     """
-    found: list[Situation] = []
+    loaded: list[Situation] = []
     for path in sorted(folder.glob("*.txt")):
         lines = [(line, text.rstrip()) for line, text in enumerate(path.read_text().splitlines(), 1)]
         titles = [number for number, (_, text) in enumerate(lines) if text.startswith("# ")]
-        found += [
-            situation(path, lines[begin:end]) for begin, end in zip(titles, [*titles[1:], len(lines)], strict=True)
+        loaded += [
+            parse_situation(path, lines[begin:end])
+            for begin, end in zip(titles, [*titles[1:], len(lines)], strict=True)
         ]
     seen: dict[str, Situation] = {}
-    for one in found:
+    for one in loaded:
         if seen.setdefault(one.title, one) is not one:
             raise NotationError(
                 f"{one.path}:{one.line}: {seen[one.title].path}:{seen[one.title].line} has this title, too"
             )
-    return found
+    return loaded

@@ -29,7 +29,7 @@ class Entry:
     role: str
     text: str
     name: str | None = None
-    is_aside: bool = False
+    is_filler: bool = False
     """It is talk about other things, which has nothing to do with what is asked."""
 
 
@@ -40,15 +40,15 @@ class Expectation:
     kind: str
     words: Sequence[str]
     number: int = 1
-    place: str | None = None
+    section: str | None = None
     """A section of the context; None: anywhere."""
     budget: int | None = None
     """The only budget that it holds for."""
 
     def __str__(self) -> str:
         number = f" {self.number} of" if self.number > 1 else ""
-        place = f" in {self.place}" if self.place else ""
-        return f"{self.kind}{number}{place}: {' | '.join(self.words)}"
+        section = f" in {self.section}" if self.section else ""
+        return f"{self.kind}{number}{section}: {' | '.join(self.words)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +60,8 @@ class Situation:
     path: Path
     line: int
     entries: Sequence[Entry]
-    asked_in: Session
-    asked_at: datetime
+    query_session: Session
+    query_time: datetime
     expectations: Sequence[Expectation]
     query: str | None = None
     """None: what the user said last, which stands in the session."""

@@ -2,19 +2,19 @@
 
 import pytest
 
-from tests.everyday.judging import faults
-from tests.everyday.playing import Context
+from tests.everyday.judging import find_faults
+from tests.everyday.playing import ReceivedContext
 from tests.everyday.situation import Expectation
 
 MOVED = "Memories:\n- [2026-04-18] user: Our new address is 3 Elm Street.\n\nConversation:\n"
 
 
-def context(text: str, **shown: list[str]) -> Context:
-    return Context("text", 800, text, text, shown, asides=2)
+def make_context(text: str, **texts_by_section: list[str]) -> ReceivedContext:
+    return ReceivedContext("text", 800, text, text, texts_by_section, asides=2)
 
 
-def is_good(text: str, kind: str, *words: str, number: int = 1, **shown: list[str]) -> bool:
-    return not faults([Expectation(kind, words, number)], context(text, **shown))
+def is_good(text: str, kind: str, *words: str, number: int = 1, **texts_by_section: list[str]) -> bool:
+    return not find_faults([Expectation(kind, words, number)], make_context(text, **texts_by_section))
 
 
 def test_words_may_be_broken_over_lines() -> None:
@@ -24,13 +24,13 @@ def test_words_may_be_broken_over_lines() -> None:
     assert not is_good("user: red, blue", "at most", "red", "blue", "green", number=1)
 
 
-def test_a_place_is_the_section_whose_text_it_is() -> None:
-    both = context(
+def test_expectation_with_a_section_checks_only_that_section() -> None:
+    both = make_context(
         "Memories:\n- [2026-05-01] user: A red door.", memories=["A red door."], conversation=["A blue one."]
     )
 
-    assert not faults([Expectation("shows", ["red door"], place="memories")], both)
-    assert faults([Expectation("shows", ["red door"], place="conversation")], both)
+    assert not find_faults([Expectation("shows", ["red door"], section="memories")], both)
+    assert find_faults([Expectation("shows", ["red door"], section="conversation")], both)
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_place_is_the_section_whose_text_it_is() -> None:
         (MOVED + "user: Which address?", True),
     ],
 )
-def test_what_is_outdated_must_read_so(text: str, *, expected: bool) -> None:
+def test_outdated_text_must_be_recognizable_as_older(text: str, *, expected: bool) -> None:
     assert is_good(text, "outdated", "14 Oak Road", "3 Elm Street") is expected
 
 

@@ -4,41 +4,41 @@ from pathlib import Path
 
 import pytest
 
-from tests.everyday.reading import NotationError, situations
+from tests.everyday.reading import NotationError, load_situations
 from tests.everyday.situation import Situation
 
 BEFORE = "# A title\nIt matters.\n\n"
 
 
-def read(folder: Path, text: str) -> Situation:
+def parse_one(folder: Path, text: str) -> Situation:
     (folder / "theme.txt").write_text(BEFORE + text)
-    [found] = situations(folder)
-    return found
+    [parsed] = load_situations(folder)
+    return parsed
 
 
-def test_a_day_begins_a_conversation_and_a_name_goes_on_in_one(tmp_path: Path) -> None:
-    found = read(
+def test_a_date_starts_a_session_and_a_name_continues_one(tmp_path: Path) -> None:
+    parsed = parse_one(
         tmp_path,
         "2026-03-01, session hut, user Ann\nuser: One\n  and a half.\n\n2026-03-02\nBen: Two.\n\n"
         "2026-03-03 18:30, session hut, user Ann\nuser:\n  - three\n    - four\n\nshows: x\n",
     )
 
-    assert [(entry.session.name, entry.role, entry.name, entry.text) for entry in found.entries] == [
+    assert [(entry.session.name, entry.role, entry.name, entry.text) for entry in parsed.entries] == [
         ("hut", "user", None, "One and a half."),
         ("session 2", "user", "Ben", "Two."),
         ("hut", "user", None, "- three\n  - four"),
     ]
-    assert found.asked_in == found.entries[0].session
-    assert found.asked_at.isoformat() == "2026-03-03T18:31:00+00:00"
+    assert parsed.query_session == parsed.entries[0].session
+    assert parsed.query_time.isoformat() == "2026-03-03T18:31:00+00:00"
 
 
-def test_what_is_said_often_changes_each_time(tmp_path: Path) -> None:
-    found = read(
+def test_placeholders_change_with_each_repetition(tmp_path: Path) -> None:
+    parsed = parse_one(
         tmp_path,
         "2026-03-01\n3 times, a day apart:\n  user: Build {7+} is {red|blue}.\nuser: (2 times) {1+}\n\nshows: x\n",
     )
 
-    assert [(entry.at.day, entry.text) for entry in found.entries] == [
+    assert [(entry.at.day, entry.text) for entry in parsed.entries] == [
         (1, "Build 7 is red."),
         (2, "Build 8 is blue."),
         (3, "Build 9 is red."),
@@ -46,16 +46,16 @@ def test_what_is_said_often_changes_each_time(tmp_path: Path) -> None:
     ]
 
 
-def test_talk_about_other_things_has_as_many_messages_as_told(tmp_path: Path) -> None:
-    found = read(tmp_path, "2026-03-01\n90 messages of household, 30 a day\nuser: Hello\n\nshows: x\n")
+def test_filler_talk_has_the_given_number_of_messages(tmp_path: Path) -> None:
+    parsed = parse_one(tmp_path, "2026-03-01\n90 messages of household, 30 a day\nuser: Hello\n\nshows: x\n")
 
-    assert len(found.entries) == 91
-    assert len({entry.session for entry in found.entries}) == 3
-    assert len({entry.text for entry in found.entries}) > 60
+    assert len(parsed.entries) == 91
+    assert len({entry.session for entry in parsed.entries}) == 3
+    assert len({entry.text for entry in parsed.entries}) > 60
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "error_text"),
     [
         ("2026-03-01\nshow: x\n", "cannot read 'show: x'"),
         ("2026-03-01\nuser: x\n", "what is expected"),
@@ -63,6 +63,6 @@ def test_talk_about_other_things_has_as_many_messages_as_told(tmp_path: Path) ->
         ("2026-03-01\n3 messages of nothing\nshows: x\n", "there is no"),
     ],
 )
-def test_a_slip_is_told_with_its_line(tmp_path: Path, text: str, told: str) -> None:
-    with pytest.raises(NotationError, match=rf"theme\.txt:\d+: .*{told}"):
-        read(tmp_path, text)
+def test_notation_error_names_its_line(tmp_path: Path, text: str, error_text: str) -> None:
+    with pytest.raises(NotationError, match=rf"theme\.txt:\d+: .*{error_text}"):
+        parse_one(tmp_path, text)

@@ -8,9 +8,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from tests.everyday.judging import faults
-from tests.everyday.playing import Context, Node, Played
-from tests.everyday.reading import situations
+from tests.everyday.judging import find_faults
+from tests.everyday.playing import NodeClient, ReceivedContext, SituationRun
+from tests.everyday.reading import load_situations
 from tests.everyday.situation import Situation
 from tests.server_process import ServerProcess, find_free_port
 
@@ -22,36 +22,43 @@ class Verdict:
     """What is wrong with the contexts of one situation."""
 
     situation: Situation
-    contexts: Sequence[tuple[Context, Sequence[str]]]
+    contexts: Sequence[tuple[ReceivedContext, Sequence[str]]]
     """Each with its faults."""
 
     @property
-    def failed(self) -> Sequence[tuple[Context, Sequence[str]]]:
+    def failed(self) -> Sequence[tuple[ReceivedContext, Sequence[str]]]:
         """The contexts that have faults."""
-        return [(context, found) for context, found in self.contexts if found]
+        return [(context, context_faults) for context, context_faults in self.contexts if context_faults]
 
     @property
     def reason(self) -> str:
         """The first fault, and where it is."""
-        context, found = self.failed[0]
-        return f"{found[0]} ({context.form}, {context.budget} tokens)"
+        context, context_faults = self.failed[0]
+        return f"{context_faults[0]} ({context.form}, {context.budget} tokens)"
 
     def report(self) -> str:
         """Return every fault, each once with where it is, and the first context that has one as the agent got it."""
-        places: dict[str, list[str]] = {}
-        for context, found in self.failed:
-            for fault in found:
-                places.setdefault(fault, []).append(f"{context.form} {context.budget}")
-        lines = [f"  {fault}\n      in: {', '.join(where)}" for fault, where in places.items()]
-        return "\n".join([heading(self.situation), *lines, "", *(framed(context) for context, _ in self.failed[:1])])
+        locations_by_fault: dict[str, list[str]] = {}
+        for context, context_faults in self.failed:
+            for fault in context_faults:
+                locations_by_fault.setdefault(fault, []).append(f"{context.form} {context.budget}")
+        lines = [f"  {fault}\n      in: {', '.join(where)}" for fault, where in locations_by_fault.items()]
+        return "\n".join(
+            [
+                format_heading(self.situation),
+                *lines,
+                "",
+                *(format_with_margin(context) for context, _ in self.failed[:1]),
+            ]
+        )
 
 
-def heading(situation: Situation) -> str:
+def format_heading(situation: Situation) -> str:
     """Return title, place and reason of a situation."""
     return f"{situation.title}  ({situation.path.name}:{situation.line})\n  {situation.why}"
 
 
-def framed(context: Context) -> str:
+def format_with_margin(context: ReceivedContext) -> str:
     """Return a context with a margin, so that its end is seen."""
     text = "\n".join(f"  | {line}" for line in context.text.split("\n"))
     return f"  the context as {context.form}, {context.budget} tokens:\n{text}"
@@ -60,41 +67,43 @@ def framed(context: Context) -> str:
 class Stage:
     """A node on which situations are played."""
 
-    def __init__(self, node: Node, chosen: Sequence[Situation]) -> None:
+    def __init__(self, node: NodeClient, chosen: Sequence[Situation]) -> None:
         self._node = node
-        self._begun = {one.title: Played(node, one) for one in chosen if one.summarized is not None}
+        self._begun = {one.title: SituationRun(node, one) for one in chosen if one.summarized is not None}
 
     def judge(self, situation: Situation) -> Verdict:
         """Play a situation and judge its contexts."""
-        played = self._begun.pop(situation.title, None) or Played(self._node, situation)
-        return Verdict(situation, [(context, faults(situation.expectations, context)) for context in played.contexts()])
+        played = self._begun.pop(situation.title, None) or SituationRun(self._node, situation)
+        return Verdict(
+            situation, [(context, find_faults(situation.expectations, context)) for context in played.contexts()]
+        )
 
 
-def known_failures() -> frozenset[str]:
+def load_expected_failures() -> frozenset[str]:
     """Return the titles of situations that are known to fail."""
     lines = map(str.strip, OPEN.read_text().splitlines())
     return frozenset(line for line in lines if line and not line.startswith("#"))
 
 
-def keep_known_failures(verdicts: Sequence[Verdict]) -> None:
+def save_expected_failures(verdicts: Sequence[Verdict]) -> None:
     """Write what `verdicts` say into the list; of all other situations it says what it said."""
     failed = (
-        known_failures()
+        load_expected_failures()
         .difference(verdict.situation.title for verdict in verdicts if not verdict.failed)
         .union(verdict.situation.title for verdict in verdicts if verdict.failed)
     )
     lines = ["# Situations that do not get a good context yet, by theme. Take out what you mend."]
-    for theme, group in itertools.groupby(situations(), lambda situation: situation.theme):
+    for theme, group in itertools.groupby(load_situations(), lambda situation: situation.theme):
         lines += ["", f"# {theme}", *(situation.title for situation in group if situation.title in failed)]
     OPEN.write_text("\n".join(lines) + "\n")
 
 
 @contextmanager
-def stage_for(chosen: Sequence[Situation]) -> Iterator[Stage]:
+def start_stage(chosen: Sequence[Situation]) -> Iterator[Stage]:
     """Run a node with its default settings, whose data is gone afterwards."""
     with (
         TemporaryDirectory() as folder,
         ServerProcess(Path(folder), find_free_port()) as server,
-        closing(Node(server)) as node,
+        closing(NodeClient(server)) as node,
     ):
         yield Stage(node, chosen)

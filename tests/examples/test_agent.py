@@ -15,6 +15,6 @@ def test_the_agent_knows_on_friday_what_it_heard_on_monday(tmp_path: Path) -> No
     with ServerProcess(tmp_path, find_free_port()) as server:
         environ = {**os.environ, "ENGRAM_URL": server.url, "PYTHONPATH": str(PROJECT / "client")}
         command = [sys.executable, str(PROJECT / "examples" / "agent.py")]
-        said = subprocess.run(command, env=environ, check=True, capture_output=True, text=True, timeout=60).stdout
+        output = subprocess.run(command, env=environ, check=True, capture_output=True, text=True, timeout=60).stdout
 
-    assert said.splitlines() == ["I will remember that.", "Done. A table for 4 is booked at Zum Anker."]
+    assert output.splitlines() == ["I will remember that.", "Done. A table for 4 is booked at Zum Anker."]

@@ -29,39 +29,39 @@ def chat(url: str, session_id: str, *lines: str) -> subprocess.CompletedProcess[
     )
 
 
-def test_what_was_said_is_remembered_by_the_next_process(server: ServerProcess) -> None:
+def test_next_process_remembers_earlier_messages(server: ServerProcess) -> None:
     chat(server.url, "pets", "My cat is called Miso.", "The car needs new tyres in May.")
 
-    said = chat(server.url, "pets", "What is my cat called?")
+    completed = chat(server.url, "pets", "What is my cat called?")
 
-    assert said.returncode == 0, said.stderr
-    assert said.stdout.startswith("bot> I remember what you said on 20")
-    assert said.stdout.rstrip().endswith(": My cat is called Miso.")
-
-
-def test_a_pinned_fact_stands_in_the_context(server: ServerProcess) -> None:
-    said = chat(server.url, "facts", "/pin Allergic to nuts.", "Hello there.", "/context lunch")
-
-    assert "Core memories:\n- Allergic to nuts." in said.stdout
-    assert "user: Hello there." in said.stdout
+    assert completed.returncode == 0, completed.stderr
+    assert completed.stdout.startswith("bot> I remember what you said on 20")
+    assert completed.stdout.rstrip().endswith(": My cat is called Miso.")
 
 
-def test_commands_need_no_text_behind_them(server: ServerProcess) -> None:
-    said = chat(server.url, "bare", "The bus leaves at nine.", "/pin", "/context", "/forget", "/context")
+def test_pinned_fact_is_in_the_context(server: ServerProcess) -> None:
+    completed = chat(server.url, "facts", "/pin Allergic to nuts.", "Hello there.", "/context lunch")
 
-    assert said.returncode == 0, said.stderr
-    assert "user: The bus leaves at nine." in said.stdout
-    assert said.stdout.endswith("bot> Forgotten.\nbot> (nothing yet)\n")
+    assert "Core memories:\n- Allergic to nuts." in completed.stdout
+    assert "user: Hello there." in completed.stdout
+
+
+def test_commands_work_without_an_argument(server: ServerProcess) -> None:
+    completed = chat(server.url, "bare", "The bus leaves at nine.", "/pin", "/context", "/forget", "/context")
+
+    assert completed.returncode == 0, completed.stderr
+    assert "user: The bus leaves at nine." in completed.stdout
+    assert completed.stdout.endswith("bot> Forgotten.\nbot> (nothing yet)\n")
 
 
 def test_nothing_is_left_of_a_forgotten_session(server: ServerProcess) -> None:
-    said = chat(server.url, "secret", "The code is 4711.", "/forget", "/context code")
+    completed = chat(server.url, "secret", "The code is 4711.", "/forget", "/context code")
 
-    assert said.stdout.splitlines() == ["bot> I will remember that.", "bot> Forgotten.", "bot> (nothing yet)"]
+    assert completed.stdout.splitlines() == ["bot> I will remember that.", "bot> Forgotten.", "bot> (nothing yet)"]
 
 
-def test_a_missing_server_is_said_in_one_line(free_port: int) -> None:
-    said = chat(f"http://127.0.0.1:{free_port}", "x", "Hello?")
+def test_missing_server_is_reported_in_one_line(free_port: int) -> None:
+    completed = chat(f"http://127.0.0.1:{free_port}", "x", "Hello?")
 
-    assert (said.returncode, said.stdout, len(said.stderr.splitlines())) == (1, "", 1)
-    assert "make serve" in said.stderr
+    assert (completed.returncode, completed.stdout, len(completed.stderr.splitlines())) == (1, "", 1)
+    assert "make serve" in completed.stderr

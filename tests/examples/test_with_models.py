@@ -55,16 +55,16 @@ def engram(node: ServerProcess) -> Iterator[Engram]:
             client.session(session.session_id).delete()
 
 
-def is_there(module: str) -> bool:
+def is_installed(module: str) -> bool:
     package = module.partition(".")[0]
     return find_spec(package) is not None and find_spec(module) is not None
 
 
 @pytest.mark.parametrize("name", NEEDS)
-def test_what_was_said_on_monday_is_known_on_friday(
+def test_example_recalls_mondays_message_on_friday(
     name: str, engram: Engram, models: ModelServer, node: ServerProcess
 ) -> None:
-    if not is_there(NEEDS[name]):
+    if not is_installed(NEEDS[name]):
         pytest.skip(f"{NEEDS[name]} is not installed: make frameworks")
     environ = {**os.environ, **models.environ, "ENGRAM_URL": node.url, "PYTHONPATH": str(PROJECT / "client")}
     program = PROJECT / "examples" / f"{name}.py"
@@ -78,13 +78,15 @@ def test_what_was_said_on_monday_is_known_on_friday(
     if name in WITHOUT_SESSIONS:
         assert len(engram.documents().search().results) == 2
         return
-    said = [engram.session(each.session_id).messages().all() for each in engram.sessions()]
-    assert [[message.role for message in messages] for messages in said if messages] == [["user", "assistant"]] * 2
+    transcripts = [engram.session(each.session_id).messages().all() for each in engram.sessions()]
+    assert [[message.role for message in messages] for messages in transcripts if messages] == [
+        ["user", "assistant"]
+    ] * 2
 
 
 def test_the_manual_shows_the_examples_as_they_are() -> None:
-    shown = [block for page in PAGES for block in re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)]
+    code_blocks = [block for page in PAGES for block in re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)]
 
     for name in NEEDS:
         program = Path(PROJECT / "examples" / f"{name}.py").read_text()
-        assert [block for block in shown if block in program], f"no page shows a part of {name}.py"
+        assert [block for block in code_blocks if block in program], f"no page shows a part of {name}.py"

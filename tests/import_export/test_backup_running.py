@@ -53,14 +53,14 @@ async def digest_at(path: Path) -> tuple[int, dict[str, str]]:
 async def write(http: aiohttp.ClientSession, session_id: str, messages: int, text: str = "hello there") -> None:
     for number in range(0, messages, 100):
         batch = [{"role": "user", "content": f"{text} {n}", "id": f"m{n}"} for n in range(number, number + 100)]
-        async with http.post(f"/sessions/{session_id}/messages", json={"messages": batch}) as answer:
-            assert answer.ok, await answer.text()
+        async with http.post(f"/sessions/{session_id}/messages", json={"messages": batch}) as response:
+            assert response.ok, await response.text()
 
 
 async def download(http: aiohttp.ClientSession, path: str) -> bytes:
-    async with http.get(path) as answer:
-        assert answer.ok, await answer.text()
-        return await answer.read()
+    async with http.get(path) as response:
+        assert response.ok, await response.text()
+        return await response.read()
 
 
 def test_a_backup_of_a_running_node_restores_to_its_digests(server: ServerProcess, tmp_path: Path) -> None:
@@ -68,13 +68,13 @@ def test_a_backup_of_a_running_node_restores_to_its_digests(server: ServerProces
         async with aiohttp.ClientSession(server.url) as http:
             await write(http, "s1", 300)
             await write(http, "s2", 300)
-            async with http.delete("/sessions/s1") as answer:
-                assert answer.status == 204
+            async with http.delete("/sessions/s1") as response:
+                assert response.status == 204
 
     asyncio.run(fill())
     file = tmp_path / "a.backup"
-    made = engram("backup", "--url", server.url, str(file), cwd=tmp_path)
-    assert made.returncode == 0, made.stderr
+    backup_run = engram("backup", "--url", server.url, str(file), cwd=tmp_path)
+    assert backup_run.returncode == 0, backup_run.stderr
     assert server.stop() == 0
     copy = tmp_path / "copy"
 
@@ -88,7 +88,7 @@ def test_a_backup_of_a_running_node_restores_to_its_digests(server: ServerProces
 
 @pytest.mark.thorough
 def test_a_restored_node_serves_and_takes_writes(server: ServerProcess, tmp_path: Path) -> None:
-    async def asked(url: str) -> tuple[int, int]:
+    async def query_node(url: str) -> tuple[int, int]:
         async with aiohttp.ClientSession(url) as http:
             await write(http, "s2", 100)
             async with http.get("/sessions/s1") as one, http.get("/sessions/s2") as two:
@@ -104,7 +104,7 @@ def test_a_restored_node_serves_and_takes_writes(server: ServerProcess, tmp_path
     engram("restore", str(file), "--data-dir", str(tmp_path / "copy" / "data"), cwd=tmp_path)
 
     with ServerProcess(tmp_path / "copy", find_free_port()) as copy:
-        assert asyncio.run(asked(copy.url)) == (100, 100)
+        assert asyncio.run(query_node(copy.url)) == (100, 100)
 
 
 @pytest.mark.thorough
@@ -117,10 +117,10 @@ def test_a_backup_under_writes_and_deletions_restores(server: ServerProcess, tmp
         while not done.is_set():
             number += 1
             await write(http, f"c{number}", 100, f"{SECRET} round {number}")
-            async with http.delete(f"/sessions/c{number}/messages/m{number % 100}") as answer:
-                assert answer.status == 204
-            async with http.delete(f"/sessions/c{number - 1}") as answer:
-                assert answer.status == 204
+            async with http.delete(f"/sessions/c{number}/messages/m{number % 100}") as response:
+                assert response.status == 204
+            async with http.delete(f"/sessions/c{number - 1}") as response:
+                assert response.status == 204
 
     async def back_up(http: aiohttp.ClientSession, done: asyncio.Event) -> None:
         for number in range(2):
@@ -156,13 +156,13 @@ async def message_count(path: Path, session_id: str) -> int:
         await store.close()
 
 
-def test_what_was_deleted_before_a_backup_is_not_in_it(server: ServerProcess) -> None:
+def test_backup_omits_earlier_deletions(server: ServerProcess) -> None:
     async def copies() -> tuple[bytes, bytes]:
         async with aiohttp.ClientSession(server.url) as http:
             await write(http, "s1", 100, SECRET)
             await write(http, "s2", 100)
-            async with http.delete("/sessions/s1") as answer:
-                assert answer.status == 204
+            async with http.delete("/sessions/s1") as response:
+                assert response.status == 204
             return await download(http, "/backup"), await download(http, "/export")
 
     backup, export = asyncio.run(copies())
@@ -174,13 +174,13 @@ def test_what_was_deleted_before_a_backup_is_not_in_it(server: ServerProcess) ->
 
 
 @pytest.mark.thorough
-def test_an_export_says_all_that_happened(server: ServerProcess, tmp_path: Path) -> None:
+def test_export_has_all_events(server: ServerProcess, tmp_path: Path) -> None:
     async def fill() -> None:
         async with aiohttp.ClientSession(server.url) as http:
             await write(http, "s1", 100)
             await write(http, "s&2", 100)
-            async with http.delete("/sessions/s1") as answer:
-                assert answer.status == 204
+            async with http.delete("/sessions/s1") as response:
+                assert response.status == 204
 
     asyncio.run(fill())
 
@@ -197,17 +197,17 @@ def test_an_export_says_all_that_happened(server: ServerProcess, tmp_path: Path)
 
 async def take_and_kill(http: aiohttp.ClientSession, pid: int) -> bytes:
     """Return what comes of a backup from a node that is killed when the first part is there."""
-    taken = bytearray()
-    async with http.get("/backup") as answer:
+    received = bytearray()
+    async with http.get("/backup") as response:
         with contextlib.suppress(aiohttp.ClientError):
-            async for part in answer.content.iter_any():
-                taken += part
+            async for part in response.content.iter_any():
+                received += part
                 os.kill(pid, signal.SIGKILL)
-    return bytes(taken)
+    return bytes(received)
 
 
 @pytest.mark.thorough
-def test_a_node_that_stops_leaves_no_file_that_looks_whole(server: ServerProcess, tmp_path: Path) -> None:
+def test_stopped_node_leaves_no_backup_that_looks_complete(server: ServerProcess, tmp_path: Path) -> None:
     async def broken() -> bytes:
         async with aiohttp.ClientSession(server.url, read_bufsize=1024) as http:
             for number in range(16):

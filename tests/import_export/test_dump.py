@@ -9,33 +9,33 @@ import pytest
 
 from engram.errors import NotReadyError, OverloadedError
 from engram.import_export import dump
-from engram.import_export.backup_format import Head
-from engram.import_export.dump import COPIES_MAX, LogDumper
+from engram.import_export.backup_format import BackupHeader
+from engram.import_export.dump import CONCURRENT_DUMPS_MAX, LogDumper
 from engram.projections.eraser import Eraser
-from tests.projections.histories import Entry, History, MemoryLog, deleted, entries_of, open_store, said
+from tests.projections.histories import Entry, History, MemoryLog, appended, deleted, open_store, to_entries
 
-HEAD = Head(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", node_id=1)
+HEAD = BackupHeader(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", node_id=1)
 SECRET = "the vault opens with 4711"
 
 
 class Log(MemoryLog):
     """A log whose rewrites are counted."""
 
-    rewrites = 0
+    rewrite_count = 0
 
     @property
     def applied_index(self) -> int:
         return len(self.committed)
 
     async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
-        self.rewrites += 1
+        self.rewrite_count += 1
         await super().rewrite(payloads)
 
 
 @asynccontextmanager
-async def copier_of(history: History, folder: Path) -> AsyncIterator[tuple[LogDumper, Eraser]]:
+async def make_dumper(history: History, folder: Path) -> AsyncIterator[tuple[LogDumper, Eraser]]:
     """Give what copies a log of `history`, of which nothing was erased yet, and what erases."""
-    entries: Sequence[Entry] = entries_of(history)
+    entries: Sequence[Entry] = to_entries(history)
     log, store = Log(entries), await open_store(folder)
     await store.apply(entries)
     eraser = Eraser(log, store, None)
@@ -49,30 +49,30 @@ async def collect(copier: LogDumper) -> bytes:
     return b"".join([part async for part in copier.backup()])
 
 
-async def test_a_copy_begins_when_what_was_deleted_before_is_erased(tmp_path: Path) -> None:
-    history = [said("m1", SECRET), said("m2", "hello"), deleted("m1")]
+async def test_dump_waits_for_earlier_erasures(tmp_path: Path) -> None:
+    history = [appended("m1", SECRET), appended("m2", "hello"), deleted("m1")]
 
-    async with copier_of(history, tmp_path) as (copier, eraser), asyncio.TaskGroup() as group:
+    async with make_dumper(history, tmp_path) as (copier, eraser), asyncio.TaskGroup() as group:
         copy = group.create_task(collect(copier))
         await asyncio.sleep(0)
         assert not copy.done()
-        await eraser.clean_log()
+        await eraser.erase_log_batch()
 
     assert SECRET.encode() not in copy.result()
     assert b"hello" in copy.result()
 
 
-async def test_a_copy_does_not_wait_for_ever(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dump, "CLEAN_S", 0.01)
+async def test_dump_times_out_waiting_for_erasures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dump, "ERASURE_TIMEOUT_S", 0.01)
 
-    async with copier_of([said("m1", SECRET), deleted("m1")], tmp_path) as (copier, _):
+    async with make_dumper([appended("m1", SECRET), deleted("m1")], tmp_path) as (copier, _):
         with pytest.raises(NotReadyError, match=r"not erased from the log within 0\.01 s"):
             await collect(copier)
 
 
-async def test_only_a_few_copies_are_made_at_a_time(tmp_path: Path) -> None:
-    async with copier_of([said("m1")], tmp_path) as (copier, _):
-        under_way = [copier.backup() for _ in range(COPIES_MAX)]
+async def test_concurrent_dumps_are_limited(tmp_path: Path) -> None:
+    async with make_dumper([appended("m1")], tmp_path) as (copier, _):
+        under_way = [copier.backup() for _ in range(CONCURRENT_DUMPS_MAX)]
         for copy in under_way:
             await anext(copy)
         with pytest.raises(OverloadedError, match="2 copies of the log are under way"):

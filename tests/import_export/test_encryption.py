@@ -11,7 +11,13 @@ import pyrage
 import pytest
 
 from engram.errors import ConfigError, CorruptionError
-from engram.import_export.encryption import BEGINNING, Decrypted, encrypted, new_pair, public_keys
+from engram.import_export.encryption import (
+    AGE_MAGIC,
+    DecryptingReader,
+    encrypt_stream,
+    generate_key_pair,
+    load_public_keys,
+)
 
 PART_BYTES = 64 * 1024
 SEALED_BYTES = PART_BYTES + 16
@@ -42,56 +48,56 @@ def content(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def sealed(data: bytes, folder: Path, *public: str, step: int = 100_000) -> bytes:
+def encrypt_bytes(data: bytes, folder: Path, *public: str, step: int = 100_000) -> bytes:
     """Return what `data` is as an encrypted file."""
     path = folder / "keys.pub"
     path.write_text("\n".join(public or [PUBLIC]))
-    keys = public_keys(path)
+    keys = load_public_keys(path)
 
     async def parts() -> AsyncIterator[bytes]:
-        for place in range(0, len(data), step):
-            yield data[place : place + step]
+        for offset in range(0, len(data), step):
+            yield data[offset : offset + step]
 
     async def collect() -> bytes:
-        return b"".join([part async for part in encrypted(parts(), keys)])
+        return b"".join([part async for part in encrypt_stream(parts(), keys)])
 
     return asyncio.run(collect())
 
 
-def opened(data: bytes, key: Path, step: int = 1024 * 1024) -> bytes:
-    with closing(Decrypted(io.BufferedReader(io.BytesIO(data)), "it", key)) as content:
+def decrypt_bytes(data: bytes, key: Path, step: int = 1024 * 1024) -> bytes:
+    with closing(DecryptingReader(io.BufferedReader(io.BytesIO(data)), "it", key)) as content:
         return b"".join(iter(lambda: content.read(step), b""))
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_what_was_encrypted_is_read_by_us_and_others(size: int, tmp_path: Path, key: Path) -> None:
+def test_encrypted_file_is_readable_by_engram_and_age(size: int, tmp_path: Path, key: Path) -> None:
     data = content(size)
 
-    file = sealed(data, tmp_path, step=1 + size // 3)
+    file = encrypt_bytes(data, tmp_path, step=1 + size // 3)
 
-    assert opened(file, key, step=1 + size // 2) == data
+    assert decrypt_bytes(file, key, step=1 + size // 2) == data
     assert pyrage.decrypt(file, [pyrage.x25519.Identity.from_str(PRIVATE)]) == data
 
 
-def test_what_an_earlier_version_wrote_is_read(key: Path) -> None:
-    assert opened(EARLIER, key) == b"Ann moved to Oslo"
+def test_file_of_an_earlier_version_is_readable(key: Path) -> None:
+    assert decrypt_bytes(EARLIER, key) == b"Ann moved to Oslo"
 
 
-def test_each_of_several_keys_opens_it_and_no_other(tmp_path: Path, key: Path) -> None:
-    (private, public), other = new_pair(), tmp_path / "home.key"
-    both = sealed(b"hello", tmp_path, public, PUBLIC)
+def test_each_recipient_key_decrypts_and_no_other(tmp_path: Path, key: Path) -> None:
+    (private, public), other = generate_key_pair(), tmp_path / "home.key"
+    both = encrypt_bytes(b"hello", tmp_path, public, PUBLIC)
 
     other.write_text(private)
-    assert opened(both, other) == opened(both, key) == b"hello"
-    other.write_text(new_pair()[0])
+    assert decrypt_bytes(both, other) == decrypt_bytes(both, key) == b"hello"
+    other.write_text(generate_key_pair()[0])
     with pytest.raises(ConfigError, match="it is encrypted to other keys"):
-        opened(both, other)
+        decrypt_bytes(both, other)
 
 
-def parts_of(file: bytes) -> tuple[bytes, list[bytes]]:
+def split_ciphertext(file: bytes) -> tuple[bytes, list[bytes]]:
     """Return the head of a file with its nonce, and its sealed parts."""
-    place = file.index(b"\n", file.index(b"\n--- ") + 1) + 1 + 16
-    return file[:place], [file[start : start + SEALED_BYTES] for start in range(place, len(file), SEALED_BYTES)]
+    offset = file.index(b"\n", file.index(b"\n--- ") + 1) + 1 + 16
+    return file[:offset], [file[start : start + SEALED_BYTES] for start in range(offset, len(file), SEALED_BYTES)]
 
 
 Change = Callable[[list[bytes]], list[bytes]]
@@ -110,30 +116,30 @@ Change = Callable[[list[bytes]], list[bytes]]
     ],
     ids=["cut between parts", "no part", "cut", "swapped", "left out", "more", "changed"],
 )
-def test_parts_are_there_whole_and_in_order(change: Change, tmp_path: Path, key: Path) -> None:
-    head, parts = parts_of(sealed(content(3 * PART_BYTES + 5), tmp_path))
+def test_missing_truncated_or_reordered_parts_are_detected(change: Change, tmp_path: Path, key: Path) -> None:
+    head, parts = split_ciphertext(encrypt_bytes(content(3 * PART_BYTES + 5), tmp_path))
 
     with pytest.raises(CorruptionError, match="was cut off, or is damaged"):
-        opened(head + b"".join(change(parts)), key)
+        decrypt_bytes(head + b"".join(change(parts)), key)
 
 
-def test_every_byte_of_the_head_that_changes_is_noticed(key: Path) -> None:
-    head, _ = parts_of(EARLIER)
+def test_any_changed_header_byte_is_detected(key: Path) -> None:
+    head, _ = split_ciphertext(EARLIER)
 
-    for place in range(len(BEGINNING), len(head)):
+    for offset in range(len(AGE_MAGIC), len(head)):
         with pytest.raises((ConfigError, CorruptionError, OSError)):
-            opened(EARLIER[:place] + bytes([EARLIER[place] ^ 1]) + EARLIER[place + 1 :], key)
+            decrypt_bytes(EARLIER[:offset] + bytes([EARLIER[offset] ^ 1]) + EARLIER[offset + 1 :], key)
 
 
 def test_a_file_need_not_be_read_to_its_end(tmp_path: Path, key: Path) -> None:
-    file = sealed(content(10 * PART_BYTES), tmp_path)
+    file = encrypt_bytes(content(10 * PART_BYTES), tmp_path)
 
-    with closing(Decrypted(io.BufferedReader(io.BytesIO(file)), "it", key)) as opening:
+    with closing(DecryptingReader(io.BufferedReader(io.BytesIO(file)), "it", key)) as opening:
         assert opening.read(5) == content(5)
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected_message"),
     [
         ("", "keys.txt has no public key, which begins with age1"),
         ("# nothing\n", "keys.txt has no public key"),
@@ -141,20 +147,20 @@ def test_a_file_need_not_be_read_to_its_end(tmp_path: Path, key: Path) -> None:
         (PUBLIC.replace("zvk", "zvj"), "keys.txt is not a public key"),
     ],
 )
-def test_what_is_no_public_key_is_told_and_not_quoted(text: str, said: str, tmp_path: Path) -> None:
+def test_invalid_public_key_is_reported_without_quoting_it(text: str, expected_message: str, tmp_path: Path) -> None:
     path = tmp_path / "keys.txt"
     path.write_text(text)
 
     with pytest.raises(ConfigError) as error:
-        public_keys(path)
+        load_public_keys(path)
 
-    assert said in str(error.value)
+    assert expected_message in str(error.value)
     assert PRIVATE not in str(error.value)
 
 
-def test_a_public_key_opens_nothing(tmp_path: Path) -> None:
+def test_public_key_cannot_decrypt(tmp_path: Path) -> None:
     path = tmp_path / "keys.txt"
     path.write_text(PUBLIC)
 
     with pytest.raises(ConfigError, match=r"line 1 of .* is not a private key, which begins with AGE-SECRET-KEY-1"):
-        opened(EARLIER, path)
+        decrypt_bytes(EARLIER, path)

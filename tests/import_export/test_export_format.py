@@ -12,26 +12,26 @@ from hypothesis import strategies as st
 
 from engram.errors import CorruptionError
 from engram.events import TENANT_DEFAULT, Event, MessageAppended, SessionCreated, decode, encode
-from engram.import_export.dump import export
-from engram.import_export.export_format import ExportEntry, ExportHead, ExportReader, ExportWriter
+from engram.import_export.dump import stream_export
+from engram.import_export.export_format import ExportEntry, ExportHeader, ExportReader, ExportWriter
 from tests.projections.histories import (
     Entry,
     MemoryLog,
+    appended,
     apply,
     deleted,
     embedded,
-    ended,
-    entries_of,
     open_store,
     pinned,
-    said,
     scratch_folder,
+    session_deleted,
     stamped,
+    to_entries,
     unpinned,
 )
 from tests.test_events import GOLDEN
 
-HEAD = ExportHead(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", after=0, session_id=None)
+HEAD = ExportHeader(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", after=0, session_id=None)
 
 TEXTS = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
 SCALARS = st.one_of(
@@ -58,21 +58,21 @@ EVENTS = st.one_of(
 class QuietLog(MemoryLog):
     """A log of which nothing is erased."""
 
-    rewrites = 0
+    rewrite_count = 0
 
     @property
     def applied_index(self) -> int:
         return len(self.committed)
 
 
-def exported(entries: Sequence[Entry], head: ExportHead = HEAD) -> bytes:
+def exported(entries: Sequence[Entry], head: ExportHeader = HEAD) -> bytes:
     """Return the export of a node that has folded `entries`."""
 
     async def collect() -> bytes:
         with scratch_folder() as folder:
             store = await open_store(Path(folder))
             await apply(store, entries)
-            content = b"".join([part async for part in export(QuietLog(entries), store, head, TENANT_DEFAULT)])
+            content = b"".join([part async for part in stream_export(QuietLog(entries), store, head, TENANT_DEFAULT)])
             await store.close()
             return content
 
@@ -82,72 +82,80 @@ def exported(entries: Sequence[Entry], head: ExportHead = HEAD) -> bytes:
 def written(entries: Sequence[Entry]) -> bytes:
     """Return the lines of `entries`, whatever they did."""
     writer = ExportWriter()
-    lines = [writer.begin(HEAD), *(writer.add(entry.index, decode(entry.data)) for entry in entries)]
-    return b"".join(lines) + writer.end(len(entries))
+    lines = [writer.encode_header(HEAD), *(writer.encode_entry(entry.index, decode(entry.data)) for entry in entries)]
+    return b"".join(lines) + writer.encode_trailer(len(entries))
 
 
 def read(content: bytes, size: int = 1 << 20) -> tuple[list[ExportEntry], ExportReader]:
     """Read `content`, so many bytes at a time, to its end."""
     reader = ExportReader()
-    found = [entry for at in range(0, len(content), size) for entry in reader.feed(content[at : at + size])]
+    read_entries = [entry for at in range(0, len(content), size) for entry in reader.feed(content[at : at + size])]
     reader.finish()
-    return found, reader
+    return read_entries, reader
 
 
 @given(st.lists(EVENTS, min_size=1, max_size=5), st.integers(1, 200))
-def test_what_is_read_are_the_same_bytes_of_the_log(events: list[Event], size: int) -> None:
-    entries = entries_of([[event] for event in events])
+def test_export_round_trips_to_the_same_log_bytes(events: list[Event], size: int) -> None:
+    entries = to_entries([[event] for event in events])
 
-    found, _ = read(written(entries), size)
+    read_entries, _ = read(written(entries), size)
 
-    assert [(entry.index, encode(entry.events)) for entry in found] == [(entry.index, entry.data) for entry in entries]
+    assert [(entry.index, encode(entry.events)) for entry in read_entries] == [
+        (entry.index, entry.data) for entry in entries
+    ]
 
 
 def test_every_event_ever_released_can_be_exported() -> None:
-    entries = entries_of([[event] for event, _ in GOLDEN.values()])
+    entries = to_entries([[event] for event, _ in GOLDEN.values()])
 
-    found, _ = read(written(entries))
+    read_entries, _ = read(written(entries))
 
-    assert [entry.events[0] for entry in found] == [event for event, _ in GOLDEN.values()]
+    assert [entry.events[0] for entry in read_entries] == [event for event, _ in GOLDEN.values()]
 
 
-def test_entries_without_events_are_left_out_and_the_end_says_how_far_it_goes() -> None:
+def test_empty_entries_are_omitted_and_the_trailer_has_the_last_index() -> None:
     entries = [
-        *entries_of([said("m1"), stamped([said("m2"), embedded("m2")], 5)]),
+        *to_entries([appended("m1"), stamped([appended("m2"), embedded("m2")], 5)]),
         Entry(3, b""),
         Entry(4, b"x", kind=2),
     ]
 
-    found, reader = read(exported(entries))
+    read_entries, reader = read(exported(entries))
 
-    assert [entry.index for entry in found] == [1, 2]
+    assert [entry.index for entry in read_entries] == [1, 2]
     assert reader.end is not None
     assert (reader.end.index, reader.end.entries, reader.end.events) == (4, 2, 3)
 
 
-def test_what_is_behind_an_index_and_of_one_session_can_be_asked_for() -> None:
-    entries = entries_of(
-        [said("m1"), said("m1", session_id="other"), said("m2"), pinned("f1", session_id="other"), deleted("m1")]
+def test_export_can_be_filtered_by_index_and_session() -> None:
+    entries = to_entries(
+        [
+            appended("m1"),
+            appended("m1", session_id="other"),
+            appended("m2"),
+            pinned("f1", session_id="other"),
+            deleted("m1"),
+        ]
     )
 
-    found, _ = read(exported(entries, msgspec.structs.replace(HEAD, after=1, session_id="s")))
+    read_entries, _ = read(exported(entries, msgspec.structs.replace(HEAD, after=1, session_id="s")))
 
-    assert [entry.index for entry in found] == [3, 5]
+    assert [entry.index for entry in read_entries] == [3, 5]
 
 
 def test_the_last_line_has_the_checksum_of_those_before_it() -> None:
-    content = exported(entries_of([said("m1")]))
+    content = exported(to_entries([appended("m1")]))
     *lines, last = content.splitlines(keepends=True)
 
     assert msgspec.json.decode(last)["sha256"] == hashlib.sha256(b"".join(lines)).hexdigest()
 
 
-CONTENT = exported(entries_of([said("m1", "hello"), said("m2", "there")]))
+CONTENT = exported(to_entries([appended("m1", "hello"), appended("m2", "there")]))
 LINES = CONTENT.splitlines(keepends=True)
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected_message"),
     [
         (CONTENT.replace(b"hello", b"hullo"), "line 4 of the export has a SHA-256 that does not match"),
         (b"".join([LINES[0], LINES[2], LINES[3]]), "line 3 of the export has a SHA-256 that does not match"),
@@ -163,22 +171,22 @@ LINES = CONTENT.splitlines(keepends=True)
         (CONTENT.replace(b'"MessageAppended"', b'"MessageImagined"'), "line 2 of the export cannot be read"),
     ],
 )
-def test_what_is_wrong_with_an_export_is_named(content: bytes, said: str) -> None:
-    with pytest.raises(CorruptionError, match=said.replace(".", r"\.")):
+def test_damaged_export_is_reported_with_its_reason(content: bytes, expected_message: str) -> None:
+    with pytest.raises(CorruptionError, match=expected_message.replace(".", r"\.")):
         read(content)
 
 
-def test_an_entry_of_two_sessions_is_none() -> None:
+def test_entry_with_two_sessions_is_rejected() -> None:
     writer = ExportWriter()
-    content = writer.begin(HEAD) + writer.add(1, [said("m1"), said("m1", session_id="other")])
+    content = writer.encode_header(HEAD) + writer.encode_entry(1, [appended("m1"), appended("m1", session_id="other")])
 
     with pytest.raises(CorruptionError, match="line 2 of the export does not have exactly one session"):
         list(ExportReader().feed(content))
 
 
-def test_an_entry_of_two_times_is_none() -> None:
+def test_entry_with_two_times_is_rejected() -> None:
     writer = ExportWriter()
-    content = writer.begin(HEAD) + writer.add(1, [said("m1", at_ms=1), said("m2", at_ms=2)])
+    content = writer.encode_header(HEAD) + writer.encode_entry(1, [appended("m1", at_ms=1), appended("m2", at_ms=2)])
 
     with pytest.raises(CorruptionError, match="line 2 of the export does not have exactly one time"):
         list(ExportReader().feed(content))
@@ -187,49 +195,56 @@ def test_an_entry_of_two_times_is_none() -> None:
 @pytest.mark.parametrize(
     "idle",
     [
-        said("m1", "something else"),
-        said("m1"),
+        appended("m1", "something else"),
+        appended("m1"),
         pinned("f2", "a fact"),
         pinned("f1", "another fact"),
         SessionCreated(session_id="s", at_ms=9, agent_id="somebody"),
         embedded("m9"),
     ],
 )
-def test_what_the_ledger_refused_or_knew_already_is_left_out(idle: Event) -> None:
-    entries = entries_of([said("m1"), pinned("f1"), idle, said("m2")])
+def test_rejected_and_duplicate_entries_are_omitted(idle: Event) -> None:
+    entries = to_entries([appended("m1"), pinned("f1"), idle, appended("m2")])
 
-    found, reader = read(exported(entries))
+    read_entries, reader = read(exported(entries))
 
-    assert [entry.index for entry in found] == [1, 2, 4]
+    assert [entry.index for entry in read_entries] == [1, 2, 4]
     assert reader.end is not None
     assert (reader.end.index, reader.end.entries) == (4, 3)
 
 
-def test_a_deletion_is_never_left_out_nor_what_cannot_be_told_of_a_life_that_is_over() -> None:
-    first = [said("m1"), said("m1"), ended("s"), ended("unknown"), deleted("m1"), unpinned("f1")]
-    entries = entries_of([*first, said("m1"), said("m1")])
+def test_deletions_and_entries_of_deleted_sessions_are_never_omitted() -> None:
+    first = [
+        appended("m1"),
+        appended("m1"),
+        session_deleted("s"),
+        session_deleted("unknown"),
+        deleted("m1"),
+        unpinned("f1"),
+    ]
+    entries = to_entries([*first, appended("m1"), appended("m1")])
 
-    found, _ = read(exported(entries))
+    read_entries, _ = read(exported(entries))
 
-    assert [entry.index for entry in found] == [1, 2, 3, 4, 5, 6, 7]
+    assert [entry.index for entry in read_entries] == [1, 2, 3, 4, 5, 6, 7]
 
 
-async def test_what_is_not_folded_yet_is_not_exported_yet() -> None:
-    entries = entries_of([said("m1"), said("m1", "something else"), said("m2")])
+async def test_unfolded_entries_are_not_exported() -> None:
+    entries = to_entries([appended("m1"), appended("m1", "something else"), appended("m2")])
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
         await store.apply(entries[:1])
 
-        content = b"".join([part async for part in export(QuietLog(entries), store, HEAD, TENANT_DEFAULT)])
+        content = b"".join([part async for part in stream_export(QuietLog(entries), store, HEAD, TENANT_DEFAULT)])
 
         await store.close()
-    found, reader = read(content)
-    assert [entry.index for entry in found] == [1]
+    read_entries, reader = read(content)
+    assert [entry.index for entry in read_entries] == [1]
     assert reader.end is not None
     assert reader.end.index == 1
 
 
-def test_a_line_without_an_end_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_line_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engram.import_export.line_reader.LINE_BYTES_MAX", 1000)
 
     with pytest.raises(CorruptionError, match="is longer than 1000 bytes"):

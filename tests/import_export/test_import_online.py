@@ -13,9 +13,9 @@ import pytest
 
 from engram.cli import import_online
 from engram.cli.node_client import RemoteError
-from engram.cli.progress import ShownProgress
-from engram.import_export.export_format import ExportHead, ExportWriter
-from tests.projections.contents import contents_of
+from engram.cli.progress import ProgressReporter
+from engram.import_export.export_format import ExportHeader, ExportWriter
+from tests.projections.contents import read_contents
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 QUIET = {"SUMMARIZER": "off"}
@@ -41,22 +41,24 @@ async def fill(url: str) -> None:
             await http.put(f"/sessions/{session_id}/core-memory", json={"fact": "likes tea", "id": "f1"})
             for number in range(10):
                 batch = [{"role": "user", "content": f"text {number} {n}", "id": f"m{number}-{n}"} for n in range(50)]
-                async with http.post(f"/sessions/{session_id}/messages", json={"messages": batch}) as answer:
-                    assert answer.ok
+                async with http.post(f"/sessions/{session_id}/messages", json={"messages": batch}) as response:
+                    assert response.ok
         await change(http)
 
 
 async def change(http: aiohttp.ClientSession) -> None:
     """Refuse something, forget something of every kind, and open a session."""
-    async with http.post("/sessions/s1/messages", json={"role": "user", "content": "another", "id": "m0-0"}) as answer:
-        assert answer.status == 409
+    async with http.post(
+        "/sessions/s1/messages", json={"role": "user", "content": "another", "id": "m0-0"}
+    ) as response:
+        assert response.status == 409
     await http.post("/sessions/s3/messages", json={"role": "user", "content": "soon gone", "id": "m1"})
     await http.put("/sessions/s1/core-memory", json={"fact": "likes gin", "id": "f2"})
     for path in ("/sessions/s1/messages/m0-1", "/sessions/s1/core-memory/f2", "/sessions/s3"):
-        async with http.delete(path) as answer:
-            assert answer.ok
-    async with http.put("/sessions/s2/visibility", json={"visibility": "Shared"}) as answer:
-        assert answer.ok
+        async with http.delete(path) as response:
+            assert response.ok
+    async with http.put("/sessions/s2/visibility", json={"visibility": "Shared"}) as response:
+        assert response.ok
 
 
 def engram(*argv: str, cwd: Path) -> subprocess.CompletedProcess[str]:
@@ -65,31 +67,29 @@ def engram(*argv: str, cwd: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=cwd, env=environ, capture_output=True, text=True, check=False)
 
 
-async def ask(url: str, path: str) -> Any:
-    async with aiohttp.ClientSession(url) as http, http.get(path) as answer:
-        assert answer.ok
-        return await answer.json()
+async def get_json(url: str, path: str) -> Any:
+    async with aiohttp.ClientSession(url) as http, http.get(path) as response:
+        assert response.ok
+        return await response.json()
 
 
 @pytest.mark.thorough
-def test_what_a_node_holds_moves_to_another_that_runs(
-    nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path
-) -> None:
+def test_import_copies_a_node_into_a_running_one(nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path) -> None:
     source, target = nodes
     exported = engram("export", "--url", source.url, str(tmp_path / "all.jsonl"), cwd=tmp_path)
     assert exported.returncode == 0, exported.stderr
 
     first = engram("import", "--url", target.url, "all.jsonl", cwd=tmp_path)
-    again = engram("import", "--url", target.url, "all.jsonl", cwd=tmp_path)
+    repeated = engram("import", "--url", target.url, "all.jsonl", cwd=tmp_path)
 
-    assert (first.returncode, again.returncode) == (0, 0), first.stderr + again.stderr
+    assert (first.returncode, repeated.returncode) == (0, 0), first.stderr + repeated.stderr
     # of the deletion of a message its place and its end; that of a session that never came is of no use
     assert "2007 events are new here, 0 were here already, 1 of no use here" in first.stderr
-    assert "0 events are new here, 2005 were here already, 3 of no use here" in again.stderr
-    here, there = (contents_of(node.data / "projections.db") for node in nodes)
-    assert there == here
+    assert "0 events are new here, 2005 were here already, 3 of no use here" in repeated.stderr
+    source_contents, target_contents = (read_contents(node.data / "projections.db") for node in nodes)
+    assert target_contents == source_contents
     for path in ("/sessions/s1/core-memory", "/sessions/s2/context?query=text&max_tokens=500"):
-        ours, theirs = [asyncio.run(ask(url, path)) for url in (source.url, target.url)]
+        ours, theirs = [asyncio.run(get_json(url, path)) for url in (source.url, target.url)]
         assert without_indexes(ours) == without_indexes(theirs)
 
 
@@ -102,7 +102,7 @@ def without_indexes(value: Any) -> Any:
 
 
 @pytest.mark.thorough
-def test_a_conflict_is_named_and_can_be_left_out(nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path) -> None:
+def test_conflict_is_reported_and_can_be_skipped(nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path) -> None:
     source, _ = nodes
     file = tmp_path / "s1.jsonl"
     assert engram("export", "--url", source.url, "--session", "s1", str(file), cwd=tmp_path).returncode == 0
@@ -128,17 +128,17 @@ async def pin(url: str) -> None:
         await http.put("/sessions/s1/core-memory", json={"fact": "hates tea", "id": "f1"})
 
 
-async def test_a_node_that_is_away_is_waited_for_and_then_named(
+async def test_unreachable_node_is_retried_and_then_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
     monkeypatch.setattr(import_online, "RETRY_S", 0.001)
     monkeypatch.setattr(import_online, "RETRY_MAX_S", 0.001)
     file = tmp_path / "empty.jsonl"
     writer = ExportWriter()
-    head = ExportHead(engram="0", created_at_ms=0, store_id="s", cluster_id="", after=0, session_id=None)
-    await asyncio.to_thread(file.write_bytes, writer.begin(head) + writer.end(0))
+    head = ExportHeader(engram="0", created_at_ms=0, store_id="s", cluster_id="", after=0, session_id=None)
+    await asyncio.to_thread(file.write_bytes, writer.encode_header(head) + writer.encode_trailer(0))
     url = f"http://127.0.0.1:{closed_port}"
     manner = import_online.ImportPolicy(on_conflict="stop", deletions="apply", from_line=2)
 
     with pytest.raises(RemoteError, match=r"no node answers at http.*nothing of it is known to be imported"):
-        await import_online.import_into(url, [str(file)], manner, ShownProgress())
+        await import_online.import_into_node(url, [str(file)], manner, ProgressReporter())

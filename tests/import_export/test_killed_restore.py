@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from engram.events import MessageAppended, encode
-from engram.import_export.backup_format import BackupWriter, Head
+from engram.import_export.backup_format import BackupHeader, BackupWriter
 from engram.log.consensus.types import Entry
 from engram.log.disk.sqlite import SqliteLog
 from tests.server_process import PROJECT
@@ -27,13 +27,15 @@ pytestmark = [pytest.mark.timeout(180), pytest.mark.thorough]
 def parts() -> Iterator[bytes]:
     """Yield a backup that takes a moment to restore."""
     writer = BackupWriter()
-    yield writer.begin(Head(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", node_id=1))
+    yield writer.encode_header(BackupHeader(engram="0", created_at_ms=1, store_id="a-store", cluster_id="", node_id=1))
     for start in range(1, ROWS, 100):
         events = {index: MessageAppended(
             session_id="s", at_ms=1, message_id=f"m{index}", role="user", text="word " * 1000, tokens=1000
         ) for index in range(start, start + 100)}  # fmt: skip
-        yield from writer.add([Entry(term=1, index=index, data=encode([event])) for index, event in events.items()])
-    yield writer.end()
+        yield from writer.encode_entries(
+            [Entry(term=1, index=index, data=encode([event])) for index, event in events.items()]
+        )
+    yield writer.encode_trailer()
 
 
 def restore(file: Path, data_dir: Path) -> subprocess.Popen[bytes]:
@@ -82,7 +84,7 @@ async def test_a_killed_restore_leaves_no_log_or_all_of_it(tmp_path: Path) -> No
             log_path.unlink()
 
     last = restore(file, data_dir)
-    _, said = last.communicate()
-    assert last.returncode == 0, said
+    _, stderr = last.communicate()
+    assert last.returncode == 0, stderr
     assert [path.name for path in log_path.parent.iterdir()] == ["engram.db"]
     assert await last_index(log_path) == ROWS

@@ -7,14 +7,14 @@ from collections.abc import Callable
 import pytest
 
 from engram.errors import CorruptionError
-from engram.import_export.backup_format import BackupReader, BackupWriter, Head
+from engram.import_export.backup_format import BackupHeader, BackupReader, BackupWriter
 from engram.import_export.export_format import ExportEntry, ExportReader
 from tests.import_export.test_export_format import exported
-from tests.projections.histories import entries_of, said
+from tests.projections.histories import appended, to_entries
 
-EXPORT = exported(entries_of([said("m1", "olá, \u2028 🚆"), said("m2", "there\r\n")]))
+EXPORT = exported(to_entries([appended("m1", "olá, \u2028 🚆"), appended("m2", "there\r\n")]))
 TEXT = EXPORT.decode()
-BACKUP = BackupWriter().begin(Head(engram="0", created_at_ms=1, store_id="s", cluster_id="", node_id=1))
+BACKUP = BackupWriter().encode_header(BackupHeader(engram="0", created_at_ms=1, store_id="s", cluster_id="", node_id=1))
 
 SAVED = {
     "byte-order mark": codecs.BOM_UTF8 + EXPORT,
@@ -32,21 +32,21 @@ SAVED = {
 
 def read(content: bytes, size: int) -> tuple[list[ExportEntry], ExportReader]:
     reader = ExportReader()
-    found = [entry for at in range(0, len(content), size) for entry in reader.feed(content[at : at + size])]
+    read_entries = [entry for at in range(0, len(content), size) for entry in reader.feed(content[at : at + size])]
     reader.finish()
-    return found, reader
+    return read_entries, reader
 
 
 @pytest.mark.parametrize("size", [1, 3, 1 << 20])
 @pytest.mark.parametrize("content", SAVED.values(), ids=SAVED)
-def test_an_export_that_was_saved_again_is_the_same(content: bytes, size: int) -> None:
+def test_export_saved_in_another_encoding_reads_the_same(content: bytes, size: int) -> None:
     assert read(content, size)[0] == read(EXPORT, 1 << 20)[0]
 
 
 def test_lines_have_the_numbers_that_an_editor_shows() -> None:
     reader = ExportReader()
 
-    lines = [reader.line - 1 for _ in reader.feed(EXPORT.replace(b"\n", b"\n\n"))]
+    lines = [reader.next_line_number - 1 for _ in reader.feed(EXPORT.replace(b"\n", b"\n\n"))]
 
     assert lines == [3, 5]
 
@@ -67,7 +67,7 @@ def test_lines_have_the_numbers_that_an_editor_shows() -> None:
         (b'{"messages": []}', "it begins with '{\"messages\": []}'"),
     ],
 )
-def test_what_is_no_export_is_named(content: bytes, what: str) -> None:
+def test_file_that_is_not_an_export_is_described(content: bytes, what: str) -> None:
     with pytest.raises(CorruptionError) as caught:
         read(content, 1 << 20)
 
@@ -75,7 +75,7 @@ def test_what_is_no_export_is_named(content: bytes, what: str) -> None:
     assert what in str(caught.value)
 
 
-def test_an_export_is_no_backup() -> None:
+def test_export_is_rejected_as_a_backup() -> None:
     with pytest.raises(
         CorruptionError, match="this is not an engram backup: it is an export: `engram import` takes it"
     ):
@@ -90,6 +90,6 @@ def test_an_export_is_no_backup() -> None:
         (lambda: TEXT.encode("utf-16")[:-100] + b"\0\xdc\0\xdc" + b"x\0" * 60, "is not all in utf-16"),
     ],
 )
-def test_what_an_encoding_lost_is_told(spoil: Callable[[], bytes], what: str) -> None:
+def test_encoding_damage_is_reported(spoil: Callable[[], bytes], what: str) -> None:
     with pytest.raises(CorruptionError, match=what):
         read(spoil(), 1 << 20)

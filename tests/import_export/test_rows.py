@@ -10,18 +10,18 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from engram.errors import OverloadedError
-from engram.import_export.dump import ROUNDS_MAX, rows_at_one_index
+from engram.import_export.dump import ROUNDS_MAX, read_consistent_rows
 from engram.projections.entries import LogEntry
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import (
     Entry,
     MemoryLog,
+    appended,
     deleted,
-    entries_of,
     open_store,
-    said,
     scratch_folder,
+    to_entries,
 )
 from tests.property.test_projections import HISTORIES, folded
 
@@ -43,8 +43,8 @@ class BusyLog(MemoryLog):
 
     def __init__(self, entries: Sequence[Entry], steps: Sequence[Step], part: int, store: PrimaryStore) -> None:
         super().__init__()
-        self.rewrites = 0
-        self._ahead = list(entries)
+        self.rewrite_count = 0
+        self._pending = list(entries)
         self._steps = list(steps)
         self._part = part
         self._store = store
@@ -56,7 +56,7 @@ class BusyLog(MemoryLog):
 
     async def grow(self, count: int) -> None:
         """Commit and fold the next entries."""
-        new, self._ahead = self._ahead[:count], self._ahead[count:]
+        new, self._pending = self._pending[:count], self._pending[count:]
         self.committed += new
         if new:
             await self._store.apply(new)
@@ -67,12 +67,12 @@ class BusyLog(MemoryLog):
         step = self._steps.pop(0) if self._steps else Step(0, erases=False, reads_first=True)
         before = self.committed[after : after + self._part]
         await self.grow(step.grows)
-        while step.erases and await self._eraser.clean_log():
+        while step.erases and await self._eraser.erase_log_batch():
             pass
         return before if step.reads_first else self.committed[after : after + self._part]
 
     async def rewrite(self, payloads: Mapping[int, bytes]) -> None:
-        self.rewrites += 1
+        self.rewrite_count += 1
         await super().rewrite(payloads)
 
 
@@ -83,13 +83,13 @@ async def read_while(entries: Sequence[Entry], steps: Sequence[Step], begin: int
         try:
             log = BusyLog(entries, steps, part, store)
             await log.grow(begin)
-            return [row async for rows in rows_at_one_index(log) for row in rows]
+            return [row async for rows in read_consistent_rows(log) for row in rows]
         finally:
             await store.close()
 
 
 ERASED_AHEAD = (
-    entries_of([said("m1"), said("m2"), said("m3"), deleted("m2"), said("m4")]),
+    to_entries([appended("m1"), appended("m2"), appended("m3"), deleted("m2"), appended("m4")]),
     [Step(2, erases=True, reads_first=True)],
 )
 """The second message is erased after the first was read, because of a deletion that is beyond where reading was to end."""
@@ -98,9 +98,7 @@ ERASED_AHEAD = (
 @pytest.mark.thorough
 @given(HISTORIES, STEPS, st.integers(1, 12), st.integers(1, 4))
 @example(*ERASED_AHEAD, 3, 1)
-def test_what_was_read_is_the_log_as_it_was_at_its_last_row(
-    entries: list[Entry], steps: list[Step], begin: int, part: int
-) -> None:
+def test_rows_equal_the_log_as_of_the_last_row(entries: list[Entry], steps: list[Step], begin: int, part: int) -> None:
     async def both() -> tuple[dict[str, str], dict[str, str]]:
         rows = await read_while(entries, steps, begin, part)
         last = rows[-1].index
@@ -109,34 +107,34 @@ def test_what_was_read_is_the_log_as_it_was_at_its_last_row(
         copy = [Entry(row.index, row.data) for row in rows]
         return await folded(copy), await folded(entries[:last])
 
-    copied, wanted = asyncio.run(both())
+    copied, expected = asyncio.run(both())
 
-    assert copied == wanted
+    assert copied == expected
 
 
 async def test_without_an_erasure_reading_ends_where_the_log_ended() -> None:
-    entries = entries_of([said(f"m{number}") for number in range(9)])
+    entries = to_entries([appended(f"m{number}") for number in range(9)])
 
     rows = await read_while(entries, [Step(3, erases=False, reads_first=True)] * 3, begin=4, part=2)
 
     assert [row.index for row in rows] == [1, 2, 3, 4]
 
 
-async def test_reading_gives_up_when_there_is_no_end_of_erasing() -> None:
+async def test_reading_gives_up_under_endless_erasures() -> None:
     class Restless:
         applied_index = 0
-        asked = 0
+        count = 0
 
         @property
-        def rewrites(self) -> int:
-            self.asked += 1
-            return self.asked
+        def rewrite_count(self) -> int:
+            self.count += 1
+            return self.count
 
         async def read(self, after: int, limit: int) -> Sequence[Entry]:
             return []
 
     log = Restless()
     with pytest.raises(OverloadedError, match="keep being erased"):
-        _ = [rows async for rows in rows_at_one_index(log)]
+        _ = [rows async for rows in read_consistent_rows(log)]
 
     assert log.asked >= ROUNDS_MAX

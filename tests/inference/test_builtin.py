@@ -15,21 +15,21 @@ from hypothesis import strategies as st
 from engram.errors import ConfigError
 from engram.inference import builtin
 from engram.inference.builtin import (
-    KNOWN_WORDS_MAX,
-    TOKENIZER,
+    CACHED_WORDS_MAX,
+    TOKENIZER_FILE,
     TOKENS_PER_SUM,
-    VECTORS,
+    VECTORS_FILE,
     BuiltinEmbedder,
-    own_weights,
-    read_matrix,
+    get_token_matrix,
+    read_token_matrix,
 )
-from engram.inference.lexicon import TELLING_CHARACTERS, own_lexicon
-from engram.inference.subword_tokenizer import encoder
+from engram.inference.lexicon import DETECTION_CHARACTERS, get_lexicon
+from engram.inference.subword_tokenizer import create_encoder
 
 EMBEDDER = BuiltinEmbedder()
 
-TOKEN_IDS = encoder(TOKENIZER.read_text("utf-8"))
-MATRIX = read_matrix(VECTORS)
+TOKEN_IDS = create_encoder(TOKENIZER_FILE.read_text("utf-8"))
+MATRIX = read_token_matrix(VECTORS_FILE)
 
 
 def cosine(first: str, second: str) -> float:
@@ -45,11 +45,11 @@ def test_rows_have_length_one_and_the_right_width() -> None:
     np.testing.assert_allclose(np.linalg.norm(vectors, axis=1), 1.0, rtol=1e-5)
 
 
-def test_texts_about_the_same_are_nearer() -> None:
+def test_texts_on_the_same_topic_are_nearer() -> None:
     assert cosine("She plays the violin", "He practises the cello") > cosine("She plays the violin", "tax law reform")
 
 
-def test_no_texts_are_no_rows() -> None:
+def test_empty_batch_gives_no_rows() -> None:
     assert EMBEDDER.embed([]).shape == (0, EMBEDDER.dimension)
 
 
@@ -95,16 +95,19 @@ def whole_text(text: str) -> npt.NDArray[np.float32]:
 
 
 @given(st.lists(st.sampled_from(PIECES), max_size=20).map("".join))
-def test_a_text_has_the_tokens_that_it_has_as_a_whole(text: str) -> None:
-    text = "the " * (TELLING_CHARACTERS // 4) + text if own_lexicon().leaning(text) > 0 else text  # now it is English
+def test_cached_tokenization_matches_that_of_the_whole_text(text: str) -> None:
+    text = (
+        "the " * (DETECTION_CHARACTERS // 4) + text if get_lexicon().foreign_language_score(text) > 0 else text
+    )  # now it is English
 
     np.testing.assert_allclose(EMBEDDER.embed([text])[0], whole_text(text), atol=1e-6)
 
 
 @pytest.mark.thorough
-def test_words_are_forgotten_when_they_are_many_and_vectors_stay_the_same() -> None:
+def test_word_cache_is_bounded_and_does_not_change_vectors() -> None:
     many = [
-        " ".join(f"w{number}" for number in range(start, start + 1000)) for start in range(0, 2 * KNOWN_WORDS_MAX, 1000)
+        " ".join(f"w{number}" for number in range(start, start + 1000))
+        for start in range(0, 2 * CACHED_WORDS_MAX, 1000)
     ]
     before = EMBEDDER.embed(["a boat on the lake"])
 
@@ -148,7 +151,7 @@ def test_a_query_without_words_or_weight_is_zeros() -> None:
     assert not EMBEDDER.embed_query({"violin": 0.0}).any()
 
 
-def test_another_process_reads_the_same_weights_and_keeps_none_of_its_own() -> None:
+def test_another_process_shares_the_token_matrix() -> None:
     program = """
 import sys
 import numpy as np
@@ -157,7 +160,7 @@ embedder = builtin.BuiltinEmbedder(builtin.Weights(int(sys.argv[1])))
 sys.stdout.buffer.write(embedder.embed(["a boat on the lake"]).tobytes())
 assert not builtin.own_weights.cache_info().currsize
 """
-    number = own_weights().number
+    number = get_token_matrix().fd
 
     done = subprocess.run(
         [sys.executable, "-c", program, str(number)], capture_output=True, check=True, pass_fds=[number]
@@ -177,7 +180,7 @@ def test_loading_leaves_the_root_logger_alone() -> None:
 
 def test_vectors_of_one_name_are_of_one_model() -> None:
     """Stored vectors are compared with new ones: files that give others need another name than `MODEL`."""
-    digests = {hashlib.sha256(path.read_bytes()).hexdigest()[:16] for path in (VECTORS, TOKENIZER)}
+    digests = {hashlib.sha256(path.read_bytes()).hexdigest()[:16] for path in (VECTORS_FILE, TOKENIZER_FILE)}
 
     assert (BuiltinEmbedder.model, digests) == ("wordllama-l2-supercat-256", {"64b47a2dc493cb8e", "93248f2a9ec36c7b"})
 
@@ -196,14 +199,14 @@ def safetensors(path: Path, header: bytes) -> Path:
         b"not json",
     ],
 )
-def test_other_vectors_are_a_configuration_error(tmp_path: Path, header: bytes) -> None:
+def test_wrong_vectors_file_is_a_configuration_error(tmp_path: Path, header: bytes) -> None:
     with pytest.raises(ConfigError, match="vectors"):
-        builtin.read_matrix(safetensors(tmp_path / "x.safetensors", header), 1)
+        builtin.read_token_matrix(safetensors(tmp_path / "x.safetensors", header), 1)
 
 
 def test_a_missing_file_is_a_configuration_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="cannot read"):
-        builtin.read_matrix(tmp_path / "absent")
+        builtin.read_token_matrix(tmp_path / "absent")
 
 
 def test_the_matrix_is_read_row_by_row(tmp_path: Path) -> None:
@@ -212,4 +215,4 @@ def test_the_matrix_is_read_row_by_row(tmp_path: Path) -> None:
     rows = np.arange(512, dtype=np.float16).reshape(2, 256)
     path.write_bytes(len(header).to_bytes(8, "little") + header + rows.tobytes())
 
-    np.testing.assert_array_equal(builtin.read_matrix(path, 2), rows.astype(np.float32))
+    np.testing.assert_array_equal(builtin.read_token_matrix(path, 2), rows.astype(np.float32))

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.inference.chunking import TextSpan, group, split
+from engram.inference.chunking import TextSpan, group_by_size, split_text
 
 texts = st.lists(
     st.sampled_from(["A sentence. ", "「漢字。」", "🎉👩‍👩‍👧", "word ", "\n\n", "x" * 50, '"Really?" '])
@@ -17,7 +17,7 @@ texts = st.lists(
 
 @given(texts, st.integers(4, 200))
 def test_the_spans_cover_the_text_without_gaps_or_overlaps(text: str, bytes_max: int) -> None:
-    spans = split(text, bytes_max)
+    spans = split_text(text, bytes_max)
 
     assert "".join(text[start:end] for start, end in spans) == text
     assert all(before.end == after.start for before, after in pairwise(spans))
@@ -25,19 +25,19 @@ def test_the_spans_cover_the_text_without_gaps_or_overlaps(text: str, bytes_max:
 
 @given(texts, st.integers(4, 200))
 def test_no_span_is_empty_or_too_long(text: str, bytes_max: int) -> None:
-    sizes = [len(text[start:end].encode()) for start, end in split(text, bytes_max)]
+    sizes = [len(text[start:end].encode()) for start, end in split_text(text, bytes_max)]
 
     assert all(0 < size <= bytes_max for size in sizes)
 
 
 @given(texts, st.integers(16, 200))
 def test_there_are_not_many_more_spans_than_needed(text: str, bytes_max: int) -> None:
-    assert len(split(text, bytes_max)) <= 1 + len(text.encode()) // ((bytes_max - 8) // 8)
+    assert len(split_text(text, bytes_max)) <= 1 + len(text.encode()) // ((bytes_max - 8) // 8)
 
 
 def test_a_text_within_the_limit_is_one_span() -> None:
-    assert split("short", 5) == [TextSpan(0, 5)]
-    assert split("", 5) == []
+    assert split_text("short", 5) == [TextSpan(0, 5)]
+    assert split_text("", 5) == []
 
 
 @pytest.mark.parametrize(
@@ -54,19 +54,19 @@ def test_a_text_within_the_limit_is_one_span() -> None:
     ],
 )
 def test_a_span_ends_behind_a_sentence_else_a_word_else_a_character(text: str, expected: list[str]) -> None:
-    assert [text[start:end] for start, end in split(text, 16)] == expected
+    assert [text[start:end] for start, end in split_text(text, 16)] == expected
 
 
-def test_a_limit_that_may_not_hold_a_character_is_a_mistake() -> None:
+def test_limit_smaller_than_a_character_is_rejected() -> None:
     with pytest.raises(AssertionError, match="3 bytes"):
-        split("🎉", 3)
+        split_text("🎉", 3)
 
 
 @given(st.lists(st.integers(0, 12)), st.integers(1, 5), st.integers(1, 20))
 def test_groups_keep_the_order_and_both_limits(sizes: list[int], items_max: int, size_max: int) -> None:
     items = list(enumerate(sizes))
 
-    groups = list(group(items, sizes, items_max=items_max, size_max=size_max))
+    groups = list(group_by_size(items, sizes, items_max=items_max, size_max=size_max))
 
     assert [item for members in groups for item in members] == items
     for members in groups:

@@ -9,10 +9,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import Role
-from engram.inference.extractive import BYTES_MAX, BYTES_MIN, GAP, STEPS_BYTES_MAX, ExtractiveSummarizer, summarize
+from engram.inference.extractive import (
+    BYTES_MAX,
+    BYTES_MIN,
+    GAP_MARKER,
+    STEPS_BYTES_MAX,
+    ExtractiveSummarizer,
+    summarize,
+)
 from engram.inference.sentences import SENTENCE_BYTES_MAX
 from engram.inference.summarizer import TranscriptLine
-from engram.workers.extractive_summarizer import terms_of
+from engram.workers.extractive_summarizer import extract_terms
 
 MAY_1 = 1_777_593_600_000
 DAY_MS = 86_400_000
@@ -22,32 +29,35 @@ LECTURE = "\n".join(
 )
 
 
-def said(text: str, role: Role = "user", *, name: str | None = None, day: int = 0) -> TranscriptLine:
+def transcript_line(text: str, role: Role = "user", *, name: str | None = None, day: int = 0) -> TranscriptLine:
     return TranscriptLine(role, name, text, MAY_1 + day * DAY_MS)
 
 
 def summary(*messages: TranscriptLine) -> str:
-    return summarize(messages, terms_of)
+    return summarize(messages, extract_terms)
 
 
-def test_what_the_user_tells_of_himself_outlives_an_assistants_lectures() -> None:
-    told = "I'm allergic to penicillin and my doctor is Dr. Okafor in Lagos."
+def test_user_facts_are_kept_over_assistant_advice() -> None:
+    fact = "I'm allergic to penicillin and my doctor is Dr. Okafor in Lagos."
 
     text = summary(
-        said("Hi there! Thanks for the help."), said(LECTURE, "assistant"), said(told), said(LECTURE, "assistant")
+        transcript_line("Hi there! Thanks for the help."),
+        transcript_line(LECTURE, "assistant"),
+        transcript_line(fact),
+        transcript_line(LECTURE, "assistant"),
     )
 
-    assert told in text
+    assert fact in text
     assert text.count("Drinking") <= 1
 
 
-def talk(*turns: str) -> list[TranscriptLine]:
+def alternating_turns(*turns: str) -> list[TranscriptLine]:
     """A conversation, the user's turn first."""
     roles: Sequence[Role] = ("user", "assistant")
-    return [said(text, roles[place % 2]) for place, text in enumerate(turns)]
+    return [transcript_line(text, roles[index % 2]) for index, text in enumerate(turns)]
 
 
-WEDDING = talk(
+WEDDING = alternating_turns(
     "Hi! How are you today?",
     "Fine, thanks! What can I do for you?",
     "I need a venue for my sister's wedding in June.",
@@ -63,8 +73,8 @@ WEDDING = talk(
 )
 
 
-def test_what_was_agreed_outlives_small_talk_whoever_said_it() -> None:
-    jokes = talk(
+def test_agreements_are_kept_over_small_talk_from_any_speaker() -> None:
+    jokes = alternating_turns(
         *chain.from_iterable(
             (f"Tell me a joke about number {number}?", f"Number {number} walks into a bar and counts the guests.")
             for number in range(20)
@@ -145,17 +155,17 @@ LANGUAGES = {
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_what_was_decided_and_what_is_due_is_kept_in_many_languages(language: str) -> None:
-    decided, due, asked, answered = LANGUAGES[language]
-    jokes = chain.from_iterable((asked.format(number), answered.format(number)) for number in range(2, 22))
+    decided, due, question, reply = LANGUAGES[language]
+    jokes = chain.from_iterable((question.format(number), reply.format(number)) for number in range(2, 22))
 
-    text = summary(said(decided, "assistant"), said(due, "assistant"), *talk(*jokes))
+    text = summary(transcript_line(decided, "assistant"), transcript_line(due, "assistant"), *alternating_turns(*jokes))
 
     assert text.startswith(f"assistant: {decided}\nassistant: {due}")
     assert len(text.split("\n")) <= 4
 
 
-def test_of_what_is_said_again_in_other_numbers_or_words_the_latest_counts() -> None:
-    offers = talk(
+def test_latest_of_near_duplicate_sentences_is_kept() -> None:
+    offers = alternating_turns(
         "Please offer the seller 12,000 euros for the van.",
         "The seller wants 14,000 euros.",
         "Please offer the seller 12,500 euros for the van.",
@@ -164,17 +174,19 @@ def test_of_what_is_said_again_in_other_numbers_or_words_the_latest_counts() -> 
         "The seller wants 13,400 euros now.",
     )
 
-    text = summary(*offers, said("My brother Emil comes along on Friday."), said(LECTURE, "assistant"))
+    text = summary(
+        *offers, transcript_line("My brother Emil comes along on Friday."), transcript_line(LECTURE, "assistant")
+    )
 
     assert re.findall("1[234],[0-9]00", text) == ["13,000", "13,400"]
 
 
-def test_a_short_answer_stands_with_its_question() -> None:
+def test_short_answer_is_kept_with_its_question() -> None:
     text = summary(
-        said(LECTURE, "assistant"),
-        said("Shall I cancel the hotel in Porto on 3 May?", "assistant"),
-        said("Yes, please."),
-        said(LECTURE, "assistant"),
+        transcript_line(LECTURE, "assistant"),
+        transcript_line("Shall I cancel the hotel in Porto on 3 May?", "assistant"),
+        transcript_line("Yes, please."),
+        transcript_line(LECTURE, "assistant"),
     )
 
     assert "assistant: Shall I cancel the hotel in Porto on 3 May?\nuser: Yes, please." in text
@@ -185,55 +197,64 @@ STEPS = [
     message
     for number, name in enumerate(FILES)
     for message in (
-        said(f"Opening {name}_{number}.py.", "assistant"),
-        said(f"{name}: Found 3{number} {name}Calls in {name}Pool, must pay {name}Debt of $4{number}", "tool"),
+        transcript_line(f"Opening {name}_{number}.py.", "assistant"),
+        transcript_line(
+            f"{name}: Found 3{number} {name}Calls in {name}Pool, must pay {name}Debt of $4{number}", "tool"
+        ),
     )
 ]
 CAUSE = "The tax is rounded for each line, while the ledger rounds the sum."
-REPORT = said(f"I am through. The rates are right. So are the prices. {CAUSE} Rounding once would do.", "assistant")
+REPORT = transcript_line(
+    f"I am through. The rates are right. So are the prices. {CAUSE} Rounding once would do.", "assistant"
+)
 DECISION = "Round once, but leave sent invoices alone."
 
 
 @pytest.mark.parametrize("position", [0, 10, 20])
-def test_cause_and_decision_outlive_the_steps_around_them(position: int) -> None:
-    text = summary(*STEPS[:position], REPORT, said(DECISION), *STEPS[position:])
+def test_cause_and_decision_are_kept_over_tool_steps(position: int) -> None:
+    text = summary(*STEPS[:position], REPORT, transcript_line(DECISION), *STEPS[position:])
 
     assert CAUSE in text
     assert DECISION in text
 
 
-def test_steps_alone_get_little_room_and_a_tool_is_no_speaker() -> None:
-    distinct = [said(f"log: {name}Pool {name}Queue {name}Lock is stuck", "tool") for name in FILES]
+def test_tool_steps_get_a_small_budget_and_name_no_speaker() -> None:
+    distinct = [transcript_line(f"log: {name}Pool {name}Queue {name}Lock is stuck", "tool") for name in FILES]
 
-    text = summary(*distinct, said(LECTURE.replace("Tip", "Hint"), "tool"), *STEPS)
+    text = summary(*distinct, transcript_line(LECTURE.replace("Tip", "Hint"), "tool"), *STEPS)
 
     assert "tool: log: " in summary(*distinct)
     assert 0 < len(text) <= STEPS_BYTES_MAX
 
 
 def test_a_finding_before_a_call_is_kept_without_the_announcement() -> None:
-    finding = said(f"{CAUSE} Opening tax_9.py.", "assistant")
+    finding = transcript_line(f"{CAUSE} Opening tax_9.py.", "assistant")
 
-    assert f"assistant: {CAUSE}\n" in summary(*STEPS[:10], finding, *STEPS[11:], said(DECISION))
+    assert f"assistant: {CAUSE}\n" in summary(*STEPS[:10], finding, *STEPS[11:], transcript_line(DECISION))
 
 
-def test_a_step_that_echoes_a_decision_does_not_stand_for_it() -> None:
-    text = summary(said("Drop the old slot."), said("Dropping the old slot.", "assistant"), said("1 row", "tool"))
+def test_tool_step_does_not_replace_the_decision_that_it_repeats() -> None:
+    text = summary(
+        transcript_line("Drop the old slot."),
+        transcript_line("Dropping the old slot.", "assistant"),
+        transcript_line("1 row", "tool"),
+    )
 
     assert "user: Drop the old slot." in text
 
 
 def test_a_day_with_a_full_stop_ends_no_sentence() -> None:
     assert "bis zum 21. März krankgeschrieben." in summary(
-        said("Frau Dr. Seidel hat mich bis zum 21. März krankgeschrieben. Danke!"), said(LECTURE, "assistant")
+        transcript_line("Frau Dr. Seidel hat mich bis zum 21. März krankgeschrieben. Danke!"),
+        transcript_line(LECTURE, "assistant"),
     )
 
 
-def test_each_line_says_who_spoke_and_the_day_where_it_is_another() -> None:
+def test_each_line_has_the_speaker_and_the_day_when_it_changes() -> None:
     text = summary(
-        said("I moved to Oslo yesterday.", name="Ann"),
-        said("My new job begins on 3 June.", name="Bob"),
-        said("I bought a red bicycle.", name="Ann", day=1),
+        transcript_line("I moved to Oslo yesterday.", name="Ann"),
+        transcript_line("My new job begins on 3 June.", name="Bob"),
+        transcript_line("I bought a red bicycle.", name="Ann", day=1),
     )
 
     assert text.split("\n") == [
@@ -243,50 +264,60 @@ def test_each_line_says_who_spoke_and_the_day_where_it_is_another() -> None:
     ]
 
 
-def test_a_speakers_name_before_the_text_is_taken_for_one_when_it_comes_again() -> None:
-    text = summary(said("Ann: I moved to Oslo."), said("Note: buy oat milk."), said("Ann: My cat is called Miso."))
+def test_repeated_name_prefix_is_taken_as_the_speaker() -> None:
+    text = summary(
+        transcript_line("Ann: I moved to Oslo."),
+        transcript_line("Note: buy oat milk."),
+        transcript_line("Ann: My cat is called Miso."),
+    )
 
     assert text == "Ann: I moved to Oslo.\nuser: Note: buy oat milk.\nAnn: My cat is called Miso."
 
 
-def test_the_same_is_not_said_twice() -> None:
-    again = [said("My sister Carla lives in Porto with 2 dogs.") for _ in range(30)]
+def test_repeated_sentence_appears_once() -> None:
+    repeats = [transcript_line("My sister Carla lives in Porto with 2 dogs.") for _ in range(30)]
 
-    assert summary(*again).count("Porto") == 1
+    assert summary(*repeats).count("Porto") == 1
 
 
-def test_sentences_that_did_not_follow_one_another_are_parted() -> None:
+def test_non_adjacent_sentences_are_separated_by_a_gap_marker() -> None:
     filler = "Well, that is how it was and so it is. " * 3
     text = summary(
-        said(f"My brother Emil turned 40 in March. {filler}We gave him a telescope from Jena."),
-        said(LECTURE, "assistant"),
+        transcript_line(f"My brother Emil turned 40 in March. {filler}We gave him a telescope from Jena."),
+        transcript_line(LECTURE, "assistant"),
     )
 
-    assert f"in March.{GAP}We gave him" in text
+    assert f"in March.{GAP_MARKER}We gave him" in text
 
 
-def test_any_language_has_sentences_and_people_who_speak_of_themselves() -> None:
-    german = summary(said("Das ist gut so."), said("Ich wohne seit 2019 in Graz."), said(LECTURE, "assistant"))
-    japanese = summary(said("私は大阪に住んでいます。猫を二匹飼っています。"), said(LECTURE, "assistant"))
+def test_sentences_and_first_person_are_detected_in_any_language() -> None:
+    german = summary(
+        transcript_line("Das ist gut so."),
+        transcript_line("Ich wohne seit 2019 in Graz."),
+        transcript_line(LECTURE, "assistant"),
+    )
+    japanese = summary(
+        transcript_line("私は大阪に住んでいます。猫を二匹飼っています。"), transcript_line(LECTURE, "assistant")
+    )
 
     assert "Ich wohne seit 2019 in Graz." in german
     assert "私は大阪に住んでいます。" in japanese
 
 
 def test_a_text_without_an_end_is_cut() -> None:
-    text = summary(said("I wrote a list of everything we need " + "and more of the same and so on " * 200))
+    text = summary(transcript_line("I wrote a list of everything we need " + "and more of the same and so on " * 200))
 
     assert text.endswith("…")
     assert len(text) < SENTENCE_BYTES_MAX + 30
 
 
 def test_messages_without_words_have_a_summary_too() -> None:
-    assert summary(said("\u00a0"), said(" \n ")) == "2 messages without words."
+    assert summary(transcript_line("\u00a0"), transcript_line(" \n ")) == "2 messages without words."
 
 
-async def test_it_works_aside_and_says_the_same_again() -> None:
-    summarizer = ExtractiveSummarizer(terms_of)
-    messages = [said(f"I have {number} apples in house number {number * 7}.") for number in range(50)]
+async def test_summarizer_runs_in_a_thread_and_is_deterministic() -> None:
+    summarizer = ExtractiveSummarizer(extract_terms)
+    messages = [transcript_line(f"I have {number} apples in house number {number * 7}.") for number in range(50)]
 
     assert await summarizer.summarize(messages) == await summarizer.summarize(messages) == summary(*messages)
 
@@ -296,8 +327,8 @@ _texts = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=
 
 
 @given(st.lists(st.builds(TranscriptLine, _roles, st.none(), _texts, st.integers(0, MAY_1)), min_size=1, max_size=12))
-def test_whatever_was_said_the_summary_is_short_and_not_blank(messages: list[TranscriptLine]) -> None:
-    text = summarize(messages, terms_of)
+def test_summary_is_always_short_and_not_blank(messages: list[TranscriptLine]) -> None:
+    text = summarize(messages, extract_terms)
 
     assert text.strip()
     chosen = re.sub(r"^(?:\[\S+\] )?(?:user|assistant|system|tool): ", "", text, flags=re.MULTILINE)

@@ -7,18 +7,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from benchmarks.recall.languages import by_language, measure
+from benchmarks.recall.languages import load_samples, measure
 from engram.errors import ConfigError
 from engram.inference import lexicon
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.lexicon import Lexicon, own_lexicon
+from engram.inference.lexicon import Lexicon, get_lexicon
 
 EMBEDDER = BuiltinEmbedder()
-LANGUAGES = by_language()
+LANGUAGES = load_samples()
 
 
 def meanings(text: str) -> set[str]:
-    return {meaning for word in own_lexicon().words(text) for meaning in word.meanings}
+    return {meaning for word in get_lexicon().find_words(text) for meaning in word.meanings}
 
 
 @pytest.mark.parametrize(
@@ -29,33 +29,36 @@ def test_a_word_has_its_meaning_however_it_is_written(text: str) -> None:
     assert meanings(text) & {"cat", "cats"}
 
 
-def test_a_word_that_is_made_of_two_has_the_meanings_of_both() -> None:
-    assert [word.text for word in own_lexicon().words("Fahrradkatze")] == ["fahrrad", "katze"]
+def test_compound_word_has_the_meanings_of_both_parts() -> None:
+    assert [word.text for word in get_lexicon().find_words("Fahrradkatze")] == ["fahrrad", "katze"]
 
 
 def test_a_text_without_spaces_is_cut_into_its_longest_words() -> None:
-    assert [word.text for word in own_lexicon().words("医院的护士")] == ["医院", "的", "护士"]
+    assert [word.text for word in get_lexicon().find_words("医院的护士")] == ["医院", "的", "护士"]
 
 
 def test_the_commonest_words_count_least() -> None:
-    article, noun = own_lexicon().words("der Zahnarzt")
+    article, noun = get_lexicon().find_words("der Zahnarzt")
 
     assert article.weight < 0.1
     assert noun.weight > 0.9
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_only_english_is_taken_for_english(language: str) -> None:
+def test_only_english_is_detected_as_english(language: str) -> None:
     texts = LANGUAGES[language]
 
-    leanings = [own_lexicon().leaning(text) for text in (*texts.said, *(question for question, _ in texts.asked))]
+    leanings = [
+        get_lexicon().foreign_language_score(text)
+        for text in (*texts.messages, *(question for question, _ in texts.questions))
+    ]
 
     assert {leaning > 0 for leaning in leanings} == {language != "English"}
 
 
 @pytest.mark.parametrize("text", ["Who is Tiago?", "My sister Ana lives in Porto.", "We had paella and tiramisu."])
 def test_names_and_dishes_make_no_text_foreign(text: str) -> None:
-    assert own_lexicon().leaning(text) <= 0
+    assert get_lexicon().foreign_language_score(text) <= 0
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -64,7 +67,7 @@ def test_most_questions_find_their_answers_in_other_words(language: str) -> None
 
 
 def test_a_question_finds_its_answer_in_another_language() -> None:
-    assert measure(LANGUAGES["Japanese"].said, LANGUAGES["German"].asked, EMBEDDER).among_five >= 0.6
+    assert measure(LANGUAGES["Japanese"].messages, LANGUAGES["German"].questions, EMBEDDER).among_five >= 0.6
 
 
 @given(st.text() | st.text("猫犬のがшa ßİ\u094d\u0915", max_size=60))

@@ -21,9 +21,9 @@ from engram.inference.tokens import (
     SPECIAL_TOKENS,
     VOCABULARY,
     TokenCounter,
-    last_part,
     load_encoding,
     read_ranks,
+    tail_after_safe_split,
 )
 
 TOKENS = TokenCounter()
@@ -58,9 +58,7 @@ def test_a_changed_or_missing_vocabulary_is_refused(tmp_path: Path) -> None:
         read_ranks(tmp_path / "absent")
 
 
-def test_nothing_is_kept_where_other_users_of_the_machine_look_for_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_vocabulary_is_not_copied_to_the_shared_temp_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TIKTOKEN_CACHE_DIR", raising=False)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
 
@@ -97,12 +95,12 @@ PIECES = st.sampled_from(ENDS)
 
 
 @given(st.lists(st.text() | st.lists(PIECES).map("".join), max_size=6))
-def test_counting_together_is_counting_one_by_one(texts: list[str]) -> None:
+def test_batch_counts_match_single_counts(texts: list[str]) -> None:
     assert TOKENS.count_all(texts) == [TOKENS.count(text) for text in texts]
 
 
 @given(st.text() | st.lists(PIECES, max_size=20).map("".join))
-def test_a_text_has_the_tokens_that_it_has_as_a_whole(text: str) -> None:
+def test_text_count_matches_the_encoder(text: str) -> None:
     assert TOKENS.count(text) == len(ENCODING.encode_ordinary(text))
 
 
@@ -113,7 +111,7 @@ long_texts = st.tuples(parts, st.sampled_from(["x", "漢字", " a boat on the la
 
 
 @given(parts | long_texts, st.booleans())
-def test_a_line_has_the_tokens_that_it_has_as_a_whole(text: str, is_written: bool) -> None:  # noqa: FBT001
+def test_line_count_matches_the_encoder(text: str, is_written: bool) -> None:  # noqa: FBT001
     if is_written:
         FORGETFUL.count_all([text])
 
@@ -123,7 +121,7 @@ def test_a_line_has_the_tokens_that_it_has_as_a_whole(text: str, is_written: boo
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("between", [" a boat on the lake," * 9, "漢字。" * 50, "\nx" * 99])
-def test_no_end_of_a_text_that_was_written_makes_its_line_wrong(between: str) -> None:
+def test_line_count_from_a_cached_text_is_exact_for_any_ending(between: str) -> None:
     ends = ["".join(three) for three in product(("", *ENDS), ("", *ENDS), ("", " a", ",", "\n"))]
     texts = [*(end + between for end in ends), *(between + end for end in ends)]
 
@@ -134,15 +132,15 @@ def test_no_end_of_a_text_that_was_written_makes_its_line_wrong(between: str) ->
 
 
 @given(parts | long_texts, st.sampled_from(["", "\n\n"]))
-def test_a_line_gains_by_its_ending_what_it_gains_as_a_whole(text: str, ending: str) -> None:
+def test_ending_delta_matches_the_encoder(text: str, ending: str) -> None:
     whole, line = (len(ENCODING.encode_ordinary(f" {text}{end}")) for end in (ending, "\n"))
 
-    assert TOKENS.count_ending(text, ending) == whole - line
+    assert TOKENS.count_ending_delta(text, ending) == whole - line
 
 
 @given(st.text(min_size=1) | st.lists(PIECES, min_size=1, max_size=40).map("".join), st.text() | PIECES)
-def test_the_last_part_of_a_text_gains_what_the_text_gains_by_what_follows(text: str, end: str) -> None:
-    last = last_part(text)
+def test_tail_gains_as_many_tokens_from_a_suffix_as_the_whole_text(text: str, end: str) -> None:
+    last = tail_after_safe_split(text)
 
     assert text.endswith(last)
     assert TOKENS.count(f"{text}\n{end}") - TOKENS.count(text) == TOKENS.count(f"{last}\n{end}") - TOKENS.count(last)
@@ -153,7 +151,7 @@ def test_no_letter_and_no_digit_is_joined_with_the_mark_behind_it() -> None:
     characters = list(map(chr, range(sys.maxunicode + 1)))
     marks = [character for character in characters if re.fullmatch(f"[{PUNCTUATION}]", character)]
     words = [character for character in characters if character.isalnum()]
-    joined = {(word + marks[place % len(marks)]).encode(): 256 + place for place, word in enumerate(words)}
+    joined = {(word + marks[index % len(marks)]).encode(): 256 + index for index, word in enumerate(words)}
     encoding = tiktoken.Encoding(
         "joined",
         pat_str=PATTERN,
@@ -165,16 +163,16 @@ def test_no_letter_and_no_digit_is_joined_with_the_mark_behind_it() -> None:
     assert not {token for text in joined for token in encoding.encode_ordinary(text.decode())} & set(joined.values())
 
 
-def test_counts_are_forgotten_when_they_are_many_and_stay_the_same() -> None:
+def test_count_cache_is_bounded_and_does_not_change_counts() -> None:
     texts = [f"{number} is\nthe number of a line" + " that is long enough" * 5 for number in range(100)]
     FORGETFUL.count_all(texts)
 
-    first, again = ([FORGETFUL.count_line(text) for text in texts] for _ in range(2))
+    first, second = ([FORGETFUL.count_line(text) for text in texts] for _ in range(2))
 
-    assert first == again == [len(ENCODING.encode_ordinary(f" {text}\n")) for text in texts]
+    assert first == second == [len(ENCODING.encode_ordinary(f" {text}\n")) for text in texts]
 
 
-def test_a_text_that_was_written_is_not_read_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counted_text_is_not_encoded_again(monkeypatch: pytest.MonkeyPatch) -> None:
     tokens, text = TokenCounter(), "What was\nsaid. " * 1_000
     read: list[str] = []
     encode = tiktoken.Encoding.encode_ordinary
@@ -192,7 +190,7 @@ def test_a_text_that_was_written_is_not_read_again(monkeypatch: pytest.MonkeyPat
     assert max(map(len, read)) < 20
 
 
-def test_short_texts_are_forgotten_when_they_are_many_and_counts_stay_the_same() -> None:
+def test_short_text_cache_is_bounded_and_does_not_change_counts() -> None:
     many = [f"w{number}" for number in range(SHORT_TEXTS_MAX + 100)]
 
     counts = [TOKENS.count(text) for text in many]

@@ -2,11 +2,11 @@
 
 from engram.events import Role
 from engram.inference.summarizer import TranscriptLine
-from engram.inference.tool_steps import kinds_of
+from engram.inference.tool_steps import classify_messages
 
 
 def kinds(*roles: Role) -> str:
-    return " ".join(kinds_of([TranscriptLine(role, None, "Some words.", 0) for role in roles]))
+    return " ".join(classify_messages([TranscriptLine(role, None, "Some words.", 0) for role in roles]))
 
 
 def test_the_answer_after_several_results_is_a_report_until_the_user_speaks() -> None:
@@ -30,4 +30,4 @@ def test_a_call_may_be_a_message_of_its_own_without_text() -> None:
         TranscriptLine("tool", None, "7", 0),
     ]
 
-    assert kinds_of(messages) == ["call", "call", "result"]
+    assert classify_messages(messages) == ["call", "call", "result"]

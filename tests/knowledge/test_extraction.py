@@ -2,11 +2,11 @@
 
 import pytest
 
-from engram.knowledge.extraction import CHARACTERS_MAX, FOUND_MAX, statements_in
+from engram.knowledge.extraction import CHARACTERS_MAX, STATEMENTS_PER_MESSAGE_MAX, extract_from_text
 
 
-def found(text: str) -> list[str]:
-    return [" ".join(filter(None, each[:3])) for each in statements_in(text)]
+def extracted(text: str) -> list[str]:
+    return [" ".join(filter(None, each[:3])) for each in extract_from_text(text)]
 
 
 @pytest.mark.parametrize(
@@ -22,8 +22,8 @@ def found(text: str) -> list[str]:
         ("Bob works at OpenAI. Alice knows Bob.", ["Bob works_at OpenAI", "Alice knows Bob"]),
     ],
 )
-def test_what_people_say_of_themselves_and_others_is_found(text: str, statements: list[str]) -> None:
-    assert found(text) == statements
+def test_statements_about_self_and_others_are_extracted(text: str, statements: list[str]) -> None:
+    assert extracted(text) == statements
 
 
 @pytest.mark.parametrize(
@@ -46,20 +46,20 @@ def test_what_people_say_of_themselves_and_others_is_found(text: str, statements
         "",
     ],
 )
-def test_what_is_no_statement_is_not_found(text: str) -> None:
-    assert found(text) == []
+def test_non_statements_are_not_extracted(text: str) -> None:
+    assert extracted(text) == []
 
 
 def test_a_quote_is_a_part_of_the_message() -> None:
     text = "Well, my sister Ana lives in Porto (since May)."
 
-    assert [each.quote for each in statements_in(text)] == ["my sister Ana", "Ana lives in Porto"]
+    assert [each.quote for each in extract_from_text(text)] == ["my sister Ana", "Ana lives in Porto"]
 
 
-def test_a_long_message_takes_no_longer_and_says_no_more() -> None:
-    people = " ".join(f"A{place} knows B{place}." for place in range(10_000))
+def test_long_message_is_limited_in_time_and_statements() -> None:
+    people = " ".join(f"A{number} knows B{number}." for number in range(10_000))
 
-    assert len(found(people)) == FOUND_MAX
-    assert found("x " * CHARACTERS_MAX + "I live in Rome") == []
+    assert len(extracted(people)) == STATEMENTS_PER_MESSAGE_MAX
+    assert extracted("x " * CHARACTERS_MAX + "I live in Rome") == []
     for bait in ("I live in ", "my friend ", "A knows ", "Aa Aa ", "I I I ", "my my "):
-        assert len(found(bait * 20_000)) <= FOUND_MAX
+        assert len(extracted(bait * 20_000)) <= STATEMENTS_PER_MESSAGE_MAX

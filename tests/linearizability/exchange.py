@@ -8,7 +8,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from tests.cluster.asking import header, told
 from tests.linearizability.history import (
     READS,
@@ -43,7 +43,7 @@ PAGE_MESSAGES = 200
 """A list must fit one page: pages are read at different times."""
 
 
-class Line(Connection):
+class Line(HttpConnection):
     """A connection that knows whether it is still there."""
 
     is_lost = False
@@ -56,7 +56,7 @@ class Line(Connection):
 class _Heard(NamedTuple):
     """What came of sending a request to one node."""
 
-    answer: Answer | None
+    answer: HttpResponse | None
     was_sent: bool
     note: str = ""
 
@@ -119,7 +119,7 @@ class Exchange:
                 if line is None or line.is_lost:
                     line = self._lines[node_id] = await Line.open(self._ports[node_id])
                 was_sent = True
-                return _Heard(await line.ask(wire), was_sent=True)
+                return _Heard(await line.send(wire), was_sent=True)
         except TimeoutError:
             note = f"no answer within {self._timeout_s:g} s"
         except OSError as error:
@@ -129,7 +129,7 @@ class Exchange:
             lost.close()
         return _Heard(None, was_sent, note)
 
-    def _redirected(self, answer: Answer | None) -> int | None:
+    def _redirected(self, answer: HttpResponse | None) -> int | None:
         if answer is None or answer.status != 307:
             return None
         location = header(answer, b"location")
@@ -172,7 +172,7 @@ def _understand(request: Request, heard: _Heard) -> tuple[Outcome, Reply | None,
     return Outcome.ANSWERED, reply, ""
 
 
-def _read(request: Request, answer: Answer) -> Reply | None:
+def _read(request: Request, answer: HttpResponse) -> Reply | None:
     """Return what an answer says, None when it is none of those that say what was done."""
     if isinstance(request, READS):
         return _read_read(request, answer)
@@ -190,7 +190,7 @@ def _read(request: Request, answer: Answer) -> Reply | None:
             return None
 
 
-def _read_read(request: ReadMessages | ReadMessage | ReadFacts, answer: Answer) -> Reply | None:
+def _read_read(request: ReadMessages | ReadMessage | ReadFacts, answer: HttpResponse) -> Reply | None:
     if answer.status not in {200, 404}:
         return None
     body: dict[str, Any] = msgspec.json.decode(answer.body) if answer.status == 200 else {}

@@ -15,13 +15,13 @@ from pathlib import Path
 from engram.errors import StorageError
 from engram.log.consensus.types import HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from tests.log.logs import entry
 
 
-def say(what: str) -> None:
+def print_line(line: str) -> None:
     """Print a line at once."""
-    sys.stdout.write(what + "\n")
+    sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
@@ -35,8 +35,8 @@ async def append_forever(log: SqliteLog, rng: random.Random) -> None:
     while True:
         last = log.last_index()
         entries = [entry(index, data=payload(index)) for index in range(last + 1, last + 1 + rng.randrange(1, 20))]
-        await log.append([Append(entries=entries, hard_state=HardState(term=1, vote=1, commit=last))])
-        say(str(log.last_index()))
+        await log.append([AppendRequest(entries=entries, hard_state=HardState(term=1, vote=1, commit=last))])
+        print_line(str(log.last_index()))
 
 
 async def main(path: str, seed: str, file_bytes_max: str = "") -> None:
@@ -49,11 +49,11 @@ async def main(path: str, seed: str, file_bytes_max: str = "") -> None:
         try:
             await append_forever(log, rng)
         except StorageError as error:
-            say(f"StorageError {error}")
+            print_line(f"StorageError {error}")
     try:
         await log.close()
     except StorageError as error:
-        say(f"closing: {error}")
+        print_line(f"closing: {error}")
 
 
 if __name__ == "__main__":

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
-from engram.log.disk.sqlite import WINDOW_BYTES_MAX, SqliteLog
-from engram.log.options import Options
-from engram.log.proposals import Position
+from engram.log.disk.sqlite import TAIL_CACHE_BYTES_MAX, SqliteLog
+from engram.log.options import ReplicaOptions
+from engram.log.proposals import LogPosition
 from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
 from engram.tls.nodes import NodeTls
@@ -20,22 +20,22 @@ from tests.log.nodes import until
 from tests.log.replicas import Transactions
 from tests.server_process import find_free_port
 
-OPTIONS = Options(tick_s=0.01, heartbeat_ticks=2, election_ticks=20)
+OPTIONS = ReplicaOptions(tick_s=0.01, heartbeat_ticks=2, election_ticks=20)
 
 
 class ShiftedClock(SystemClock):
-    """A clock that is `ahead_ms` wrong."""
+    """A clock that is `clock_skew_ms` wrong."""
 
-    ahead_ms = 0
+    clock_skew_ms = 0
 
     def now_ms(self) -> int:
-        return super().now_ms() + self.ahead_ms
+        return super().now_ms() + self.clock_skew_ms
 
 
 class Node:
     """A node that can be started again on the same folder, as the same node or with another disk."""
 
-    def __init__(self, node_id: int, folder: Path, *, options: Options, window_bytes_max: int) -> None:
+    def __init__(self, node_id: int, folder: Path, *, options: ReplicaOptions, window_bytes_max: int) -> None:
         self.id = node_id
         self.address = f"127.0.0.1:{find_free_port()}"
         self.peers: dict[int, str] = {}
@@ -63,7 +63,7 @@ class Node:
             node_id=self.id,
             store_id=str(uuid.uuid4()),
             members=None if self.is_standalone else ConfState(),
-            window_bytes_max=self._window_bytes_max,
+            cache_bytes_max=self._window_bytes_max,
         )
         stack.push_async_callback(self.log.close)
         self.replica = Replica(
@@ -116,7 +116,7 @@ class Node:
         for suffix in ("", "-wal", "-shm"):
             self._path.with_name(self._path.name + suffix).unlink(missing_ok=True)
 
-    async def commit(self, *payloads: bytes) -> Position:
+    async def commit(self, *payloads: bytes) -> LogPosition:
         """Propose `payloads`, wait until all of them are committed here, and return where the last is."""
         positions = [self.replica.propose(payload) for payload in payloads]
         await until(lambda: self.replica.applied_index >= positions[-1].log_index)
@@ -124,18 +124,18 @@ class Node:
 
     async def payloads(self) -> list[bytes]:
         """Return what the application wrote, as far as it is committed here."""
-        found: list[bytes] = []
+        payloads: list[bytes] = []
         after = 0
         while batch := await self.replica.read(after) if after < self.replica.applied_index else ():
-            found += [entry.data for entry in batch if entry.data and entry.kind == 0]
+            payloads += [entry.data for entry in batch if entry.data and entry.kind == 0]
             after = batch[-1].index
-        return found
+        return payloads
 
 
 class Nodes:
     """All nodes of a test."""
 
-    def __init__(self, folder: Path, options: Options, window_bytes_max: int) -> None:
+    def __init__(self, folder: Path, options: ReplicaOptions, window_bytes_max: int) -> None:
         self._folder = folder
         self._options = options
         self._window_bytes_max = window_bytes_max
@@ -201,29 +201,29 @@ class Nodes:
 
 @asynccontextmanager
 async def nodes(
-    folder: Path, *, options: Options = OPTIONS, window_bytes_max: int = WINDOW_BYTES_MAX
+    folder: Path, *, options: ReplicaOptions = OPTIONS, window_bytes_max: int = TAIL_CACHE_BYTES_MAX
 ) -> AsyncIterator[Nodes]:
     """Give a test its nodes, and crash those that still run at its end."""
-    made = Nodes(folder, options, window_bytes_max)
+    cluster = Nodes(folder, options, window_bytes_max)
     try:
-        yield made
+        yield cluster
     except TimeoutError as error:  # what the nodes thought is gone with them
-        for node in made.running:
+        for node in cluster.running:
             error.add_note(f"node {node.id}: {node.cluster.status()}")
         raise
     finally:
-        for node in made.running:
+        for node in cluster.running:
             await node.crash()
 
 
 @asynccontextmanager
 async def formed(
-    folder: Path, *node_ids: int, options: Options = OPTIONS, window_bytes_max: int = WINDOW_BYTES_MAX
+    folder: Path, *node_ids: int, options: ReplicaOptions = OPTIONS, window_bytes_max: int = TAIL_CACHE_BYTES_MAX
 ) -> AsyncIterator[Nodes]:
     """Give a test a cluster of three, or of `node_ids`."""
-    async with nodes(folder, options=options, window_bytes_max=window_bytes_max) as made:
-        await made.start(*(node_ids or (1, 2, 3)))
-        await made[min(node_ids or (1,))].cluster.initialize()
-        await made.until_led()
-        await made.until_equal()
-        yield made
+    async with nodes(folder, options=options, window_bytes_max=window_bytes_max) as cluster:
+        await cluster.start(*(node_ids or (1, 2, 3)))
+        await cluster[min(node_ids or (1,))].cluster.initialize()
+        await cluster.until_led()
+        await cluster.until_equal()
+        yield cluster

@@ -48,7 +48,7 @@ async def act(path: Path, statements: int, action: str, arguments: Sequence[str]
     if action == "install":
         index, term = map(int, arguments)
         Fuse.statements = statements
-        await log.install(snapshot_at(index, term), HardState(term=term, vote=2, commit=index))
+        await log.install_snapshot(snapshot_at(index, term), HardState(term=term, vote=2, commit=index))
     Fuse.statements = None
     await log.close()
 

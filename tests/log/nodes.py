@@ -19,7 +19,7 @@ from engram.log.consensus.types import (
 )
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Hello, Introduction, Welcome
-from engram.log.wire.handshake import Identity, Refusal
+from engram.log.wire.handshake import NodeIdentity, RefusalReason
 from engram.log.wire.peer import PeerOptions
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import NodeTls
@@ -63,58 +63,58 @@ class Mailbox(TransportAdapter):
         self.is_open.set()
         self._news = asyncio.Event()
 
-    async def received(self, messages: Sequence[Message]) -> None:
+    async def on_messages(self, messages: Sequence[Message]) -> None:
         await self.is_open.wait()
         self.messages += messages
         self.batches.append(len(messages))
         self._news.set()
 
-    def broken(self, node_id: int) -> None:
+    def on_stream_broken(self, node_id: int) -> None:
         self.broken_at_s[node_id] = perf_counter()
         self._news.set()
 
-    def unreachable(self, node_id: int) -> None:
+    def on_messages_dropped(self, node_id: int) -> None:
         self.unreachable_ids.append(node_id)
         self._news.set()
 
-    async def copied(self, hello: Hello) -> str:
+    async def detect_duplicate_node(self, hello: Hello) -> str:
         return ""
 
-    async def greeted(self, hello: Hello) -> bool:
+    async def accept_hello(self, hello: Hello) -> bool:
         self.greetings.append(hello)
         await self.admits.wait()
         return self.admits_strangers or hello.sender in self.peers()
 
-    def welcomed(self, node_id: int, welcome: Welcome) -> None:
+    def on_welcome(self, node_id: int, welcome: Welcome) -> None:
         self.welcomes.append((node_id, welcome))
         self._news.set()
 
-    def store_of(self, node_id: int) -> str:
+    def expected_store_id(self, node_id: int) -> str:
         return self.stores.get(node_id, "")
 
-    def known_up_to(self, node_id: int) -> int:
+    def store_id_log_index(self, node_id: int) -> int:
         return 0
 
-    def member_index(self) -> int:
+    def applied_index_if_member(self) -> int:
         return 0
 
     def last_index(self) -> int:
         return 0
 
-    def introduction(self, identity: Identity) -> Introduction:
-        return identity.introduction()
+    def build_introduction(self, identity: NodeIdentity) -> Introduction:
+        return identity.build_introduction()
 
-    def welcome(self, identity: Identity, hello: Hello) -> Welcome:
-        return identity.welcome()
+    def build_welcome(self, identity: NodeIdentity, hello: Hello) -> Welcome:
+        return identity.build_welcome()
 
-    def hello_refused(self, hello: Hello, refusal: Refusal) -> None:
+    def on_hello_refused(self, hello: Hello, refusal: RefusalReason) -> None:
         """Remember nothing: the sender hears of it."""
 
-    async def snapshot_offered(self, message: Message) -> int:
+    async def on_snapshot_offered(self, message: Message) -> int:
         self.offers += 1
         return len(self.rows)
 
-    async def snapshot_rows(self, entries: Sequence[Entry]) -> None:
+    async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         self.is_taking_rows = True
         await self.takes_rows.wait()
         self.is_taking_rows = False
@@ -122,14 +122,14 @@ class Mailbox(TransportAdapter):
         self.staged.append(len(entries))
         self._news.set()
 
-    async def snapshot_arrived(self, message: Message) -> None:
+    async def install_snapshot(self, message: Message) -> None:
         self.arrived.append(message)
         self._news.set()
 
-    async def snapshot_read(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         return self.rows[after : min(up_to, after + ROWS_READ_MAX)]
 
-    def snapshot_sent(self, node_id: int, *, ok: bool) -> None:
+    def on_snapshot_sent(self, node_id: int, *, ok: bool) -> None:
         self.sent.append((node_id, ok))
         self._news.set()
 
@@ -160,7 +160,7 @@ async def until(holds: Callable[[], bool], within_s: float = 20) -> None:
 
 def make_transport(
     node_id: int,
-    exchange: "Mailbox | Node",
+    handler: "Mailbox | Node",
     *,
     cluster_id: str = CLUSTER_ID,
     boot_epoch: int = 1,
@@ -170,7 +170,7 @@ def make_transport(
     tls: NodeTls | None = None,
 ) -> Transport:
     address = f"{HOST}:{port}"
-    identity = Identity(
+    identity = NodeIdentity(
         cluster_id=cluster_id,
         node_id=node_id,
         boot_epoch=boot_epoch,
@@ -179,10 +179,10 @@ def make_transport(
         http_address=f"{HOST}:80{node_id}",
     )
     transport = Transport(
-        identity, listen=address, exchange=exchange, rng=random.Random(node_id), options=options, tls=tls
+        identity, listen=address, handler=handler, rng=random.Random(node_id), options=options, tls=tls
     )
-    if isinstance(exchange, Mailbox):
-        exchange.peers = transport.status
+    if isinstance(handler, Mailbox):
+        handler.peers = transport.status
     return transport
 
 
@@ -198,14 +198,14 @@ async def running(*transports: Transport) -> AsyncIterator[None]:
             await transport.stop()
 
 
-def address_of(transport: Transport) -> str:
+def get_address(transport: Transport) -> str:
     return f"{HOST}:{transport.port}"
 
 
-def introduce(first: Transport, first_id: int, second: Transport, second_id: int) -> None:
+def connect_peers(first: Transport, first_id: int, second: Transport, second_id: int) -> None:
     """Make two running transports peers."""
-    first.add_peer(second_id, address_of(second))
-    second.add_peer(first_id, address_of(first))
+    first.add_peer(second_id, get_address(second))
+    second.add_peer(first_id, get_address(first))
 
 
 def make_hello(
@@ -280,7 +280,7 @@ class Node(TransportAdapter):
         self.raw.propose(data)
         self.settle()
 
-    async def received(self, messages: Sequence[Message]) -> None:
+    async def on_messages(self, messages: Sequence[Message]) -> None:
         for message in messages:
             try:
                 self.raw.step(message)
@@ -288,56 +288,56 @@ class Node(TransportAdapter):
                 self.refused.append(error)
         self.settle()
 
-    def broken(self, node_id: int) -> None:
-        self.unreachable(node_id)
+    def on_stream_broken(self, node_id: int) -> None:
+        self.on_messages_dropped(node_id)
 
-    def unreachable(self, node_id: int) -> None:
+    def on_messages_dropped(self, node_id: int) -> None:
         self.raw.report_unreachable(node_id)
         self.settle()
 
-    async def copied(self, hello: Hello) -> str:
+    async def detect_duplicate_node(self, hello: Hello) -> str:
         return ""
 
-    async def greeted(self, hello: Hello) -> bool:
+    async def accept_hello(self, hello: Hello) -> bool:
         return hello.sender in self.transport.status()
 
-    def welcomed(self, node_id: int, welcome: Welcome) -> None:
+    def on_welcome(self, node_id: int, welcome: Welcome) -> None:
         """Learn nothing: the nodes know one another."""
 
-    def store_of(self, node_id: int) -> str:
+    def expected_store_id(self, node_id: int) -> str:
         return ""
 
-    def known_up_to(self, node_id: int) -> int:
+    def store_id_log_index(self, node_id: int) -> int:
         return 0
 
-    def member_index(self) -> int:
+    def applied_index_if_member(self) -> int:
         return 0
 
     def last_index(self) -> int:
         return 0
 
-    def introduction(self, identity: Identity) -> Introduction:
-        return identity.introduction()
+    def build_introduction(self, identity: NodeIdentity) -> Introduction:
+        return identity.build_introduction()
 
-    def welcome(self, identity: Identity, hello: Hello) -> Welcome:
-        return identity.welcome()
+    def build_welcome(self, identity: NodeIdentity, hello: Hello) -> Welcome:
+        return identity.build_welcome()
 
-    def hello_refused(self, hello: Hello, refusal: Refusal) -> None:
+    def on_hello_refused(self, hello: Hello, refusal: RefusalReason) -> None:
         """Remember nothing: the sender hears of it."""
 
-    async def snapshot_offered(self, message: Message) -> int:
+    async def on_snapshot_offered(self, message: Message) -> int:
         raise NotImplementedError(self.NO_SNAPSHOTS)
 
-    async def snapshot_rows(self, entries: Sequence[Entry]) -> None:
+    async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         raise NotImplementedError(self.NO_SNAPSHOTS)
 
-    async def snapshot_arrived(self, message: Message) -> None:
+    async def install_snapshot(self, message: Message) -> None:
         raise NotImplementedError(self.NO_SNAPSHOTS)
 
-    async def snapshot_read(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         raise NotImplementedError(self.NO_SNAPSHOTS)
 
-    def snapshot_sent(self, node_id: int, *, ok: bool) -> None:
+    def on_snapshot_sent(self, node_id: int, *, ok: bool) -> None:
         raise NotImplementedError(self.NO_SNAPSHOTS)
 
     def settle(self) -> None:

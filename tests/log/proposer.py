@@ -17,7 +17,7 @@ from engram.errors import FatalError, NotReadyError
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.replica import Replica
 from engram.util.clock import SystemClock
-from tests.log.appender import payload, say
+from tests.log.appender import payload, print_line
 from tests.log.replicas import Transactions
 
 PROPOSERS = 20
@@ -30,7 +30,7 @@ async def propose_forever(replica: Replica) -> None:
     async for batch in replica.entries(0):
         if batch[-1].index < after:
             continue
-        say(str(batch[-1].index))
+        print_line(str(batch[-1].index))
         last_index = replica.status().last_index
         while last_index < batch[-1].index + PROPOSERS:
             last_index = replica.propose(payload(last_index + 1) or b"-").log_index
@@ -41,9 +41,9 @@ async def tried(what: str, attempt: Callable[[], Awaitable[object]]) -> None:
     try:
         await attempt()
     except (FatalError, NotReadyError) as error:
-        say(f"{what}: {type(error).__name__} {error}")
+        print_line(f"{what}: {type(error).__name__} {error}")
     else:
-        say(f"{what}: none")
+        print_line(f"{what}: none")
 
 
 async def main(path: str, file_bytes_max: str = "") -> None:

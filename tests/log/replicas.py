@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from engram.log.consensus.types import Entry
-from engram.log.disk.sqlite import WINDOW_BYTES_MAX
-from engram.log.options import Options
+from engram.log.disk.sqlite import TAIL_CACHE_BYTES_MAX
+from engram.log.options import ReplicaOptions
 from engram.log.replica import Replica
 from engram.observability.metrics import Metrics
 from engram.util.clock import SystemClock
@@ -24,12 +24,12 @@ class Transactions(Metrics):
         """How many entries each transaction carried."""
         self.waits_s: list[float] = []
 
-    def synced(self, seconds: float, entries: int) -> None:
-        super().synced(seconds, entries)
+    def observe_fsync(self, seconds: float, entries: int) -> None:
+        super().observe_fsync(seconds, entries)
         self.entries.append(entries)
 
-    def committed(self, seconds: float) -> None:
-        super().committed(seconds)
+    def observe_commit(self, seconds: float) -> None:
+        super().observe_commit(seconds)
         self.waits_s.append(seconds)
 
 
@@ -39,7 +39,7 @@ async def running(
     *,
     metrics: Transactions | None = None,
     snapshot_threshold: int = 1000,
-    window_bytes_max: int = WINDOW_BYTES_MAX,
+    window_bytes_max: int = TAIL_CACHE_BYTES_MAX,
     crash: bool = False,
 ) -> AsyncIterator[Replica]:
     """Run a replica on the log at `path`, ready to take proposals; `crash` leaves it without a clean stop."""
@@ -49,7 +49,7 @@ async def running(
             clock=SystemClock(),
             rng=random.Random(1),
             metrics=metrics or Transactions(),
-            options=Options(snapshot_threshold=snapshot_threshold),
+            options=ReplicaOptions(snapshot_threshold=snapshot_threshold),
         )
         async with asyncio.TaskGroup() as group:
             task = group.create_task(replica.run())
@@ -63,13 +63,13 @@ async def running(
 
 async def collected(replica: Replica, *, after: int, up_to: int) -> list[Entry]:
     """Return the committed entries from after + 1 to `up_to`, once they are."""
-    found: list[Entry] = []
+    entries: list[Entry] = []
     async with asyncio.timeout(20):
         async for batch in replica.entries(after):
-            found.extend(batch)
-            if found[-1].index >= up_to:
+            entries.extend(batch)
+            if entries[-1].index >= up_to:
                 break
-    return found
+    return entries
 
 
 async def committed_alone(replica: Replica, data: bytes) -> int:

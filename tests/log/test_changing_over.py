@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.tls.nodes import NodeTls, name_of
+from engram.tls.nodes import NodeTls, node_host_name
 from tests.certificates import issue, new_authority, write_node
 from tests.log.clusters import Node, Nodes, formed
 
@@ -22,12 +22,12 @@ async def restart(cluster: Nodes, node: Node, tls: NodeTls) -> None:
 
 
 @pytest.mark.thorough
-async def test_a_running_cluster_changes_over_in_two_rounds_of_restarts(tmp_path: Path) -> None:
+async def test_running_cluster_migrates_to_tls_in_two_rounds_of_restarts(tmp_path: Path) -> None:
     authority = new_authority()
 
     def certified(node: Node, *, takes_plain: bool) -> NodeTls:
-        write_node(tmp_path / str(node.id), issue(authority, name_of(node.id)), authority.pem.certificate)
-        return NodeTls(tmp_path / str(node.id), node.id, takes_plain=takes_plain)
+        write_node(tmp_path / str(node.id), issue(authority, node_host_name(node.id)), authority.pem.certificate)
+        return NodeTls(tmp_path / str(node.id), node.id, accepts_plaintext=takes_plain)
 
     async with formed(tmp_path) as cluster:
         all_nodes = cluster.running
@@ -36,6 +36,6 @@ async def test_a_running_cluster_changes_over_in_two_rounds_of_restarts(tmp_path
                 tls = await asyncio.to_thread(certified, node, takes_plain=takes_plain)
                 await restart(cluster, node, tls)
 
-            assert [node.cluster.plain_peers for node in all_nodes] == [set(), set(), set()]
+            assert [node.cluster.plaintext_peers for node in all_nodes] == [set(), set(), set()]
         for node in all_nodes:
             assert await node.payloads() == [b"without node %d" % number for number in (1, 2, 3)] * 2

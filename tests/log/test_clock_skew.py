@@ -7,7 +7,7 @@ import pytest
 
 from engram.errors import TransferError
 from engram.log import clock_skew
-from engram.log.clock_skew import difference_ms, is_off
+from engram.log.clock_skew import compute_skew_ms, is_clock_skewed
 from engram.log.consensus.types import ConfState
 from engram.log.status import StateDigest
 from tests.log.clusters import formed
@@ -19,12 +19,12 @@ HOUR_MS = 3_600_000
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("channels_end_here")
-async def test_a_leader_whose_clock_is_off_leaves_it_to_the_others_until_it_is_right_again(tmp_path: Path) -> None:
+async def test_leader_with_a_skewed_clock_gives_up_leadership_until_it_is_in_sync(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         wrong = cluster.leader
         others = [node for node in cluster.running if node is not wrong]
         await wrong.crash()
-        wrong.clock.ahead_ms = HOUR_MS
+        wrong.clock.clock_skew_ms = HOUR_MS
         await wrong.start()
         await cluster.until_led()
         await until(lambda: cluster.leader.replica.status().progress[wrong.id].match > 0)
@@ -34,45 +34,45 @@ async def test_a_leader_whose_clock_is_off_leaves_it_to_the_others_until_it_is_r
         await until(lambda: any(node.replica.is_leader for node in others))
         assert wrong.replica.status().leader_id in {0, *(node.id for node in others)}
 
-        wrong.clock.ahead_ms = 0
-        await until(lambda: not wrong.cluster.clock_is_off)
+        wrong.clock.clock_skew_ms = 0
+        await until(lambda: not wrong.cluster.is_clock_skewed)
         await cluster.until_led()
         await cluster.leader.cluster.transfer_leadership(wrong.id)
         await wrong.commit(b"one")
 
 
 @pytest.mark.usefixtures("channels_end_here")
-async def test_a_member_may_be_of_the_first_version_until_it_tells_its_time(
+async def test_member_counts_as_legacy_until_it_reports_its_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with formed(tmp_path) as cluster:
         leader, member = cluster.leader, next(node for node in cluster.running if node is not cluster.leader)
-        await until(lambda: not leader.replica.may_have_older)
+        await until(lambda: not leader.replica.may_have_legacy_members)
 
         await member.crash()
         monkeypatch.setattr(member.clock, "now_ms", lambda: 0)  # as who does not tell it
         await member.start()
 
-        await until(lambda: leader.replica.may_have_older)
+        await until(lambda: leader.replica.may_have_legacy_members)
 
 
 @pytest.mark.usefixtures("channels_end_here")
-async def test_members_tell_what_they_made_of_the_log_and_each_knows_who_led(
+async def test_members_report_state_digests_and_election_history(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(clock_skew, "AGAIN_S", 0)
+    monkeypatch.setattr(clock_skew, "CHECK_INTERVAL_S", 0)
     async with formed(tmp_path) as cluster:
         leader, member = cluster.leader, next(node for node in cluster.running if node is not cluster.leader)
-        member.cluster.tell_folded(lambda: StateDigest(7, "of seven"))
+        member.cluster.set_digest_source(lambda: StateDigest(7, "of seven"))
 
-        await until(lambda: leader.cluster.status().folded.get(member.id) == StateDigest(7, "of seven"))
+        await until(lambda: leader.cluster.status().state_digests.get(member.id) == StateDigest(7, "of seven"))
         term = leader.replica.status().term
         assert [(each.term, each.leader_id) for each in member.cluster.status().elections][-1] == (term, leader.id)
 
 
-def test_who_is_told_to_wait_stands_only_if_no_other_does() -> None:
+def test_node_with_delayed_elections_campaigns_only_if_no_other_does() -> None:
     cluster = Cluster(3)
-    cluster[1].raw.wait_longer(5 * ELECTION_TICKS)
+    cluster[1].raw.extend_election_timeout(5 * ELECTION_TICKS)
 
     cluster.cut = {(2, 1), (3, 1), (2, 3), (3, 2)}  # nobody can win, and nobody hears of another
     for _ in range(4 * ELECTION_TICKS):
@@ -88,12 +88,12 @@ def test_who_is_told_to_wait_stands_only_if_no_other_does() -> None:
 @pytest.mark.parametrize(
     ("clock_ms", "difference"), [(10_500, 0), (9_500, 0), (11_999, 0), (12_000, 1_000), (8_000, -2_000), (9_001, 0)]
 )
-def test_clocks_differ_by_what_the_time_of_asking_does_not_explain(clock_ms: int, difference: int) -> None:
-    assert difference_ms(clock_ms, 10_000, 11_000) == difference
+def test_skew_excludes_the_round_trip_time(clock_ms: int, difference: int) -> None:
+    assert compute_skew_ms(clock_ms, 10_000, 11_000) == difference
 
 
 @pytest.mark.parametrize(
-    ("ahead_ms", "voters", "off"),
+    ("clock_skew_ms", "voters", "off"),
     [
         ({2: -HOUR_MS, 3: -HOUR_MS + 900}, (1, 2, 3), True),
         ({2: -HOUR_MS, 3: 0}, (1, 2, 3), False),
@@ -105,6 +105,6 @@ def test_clocks_differ_by_what_the_time_of_asking_does_not_explain(clock_ms: int
     ],
 )
 def test_a_clock_is_off_where_most_voters_agree_on_another_time(
-    ahead_ms: dict[int, int], voters: tuple[int, ...], *, off: bool
+    clock_skew_ms: dict[int, int], voters: tuple[int, ...], *, off: bool
 ) -> None:
-    assert is_off(ahead_ms, voters) is off
+    assert is_clock_skewed(clock_skew_ms, voters) is off

@@ -7,14 +7,14 @@ import pytest
 
 from engram.errors import ConflictError
 from engram.log import cluster_overview
-from engram.log.cluster_overview import Absences, ParticipationState, why_out
+from engram.log.cluster_overview import AbsenceTracker, ParticipationState, explain_non_participation
 from tests.log.clusters import formed, nodes
 from tests.log.nodes import until
 
 pytestmark = pytest.mark.usefixtures("channels_end_here")
 
 
-async def test_a_member_with_an_empty_disk_says_who_misses_it_and_forms_nothing(tmp_path: Path) -> None:
+async def test_member_with_an_empty_disk_reports_the_claiming_cluster_and_forms_none(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         holder, *wiped = cluster.running
         for node in wiped:
@@ -55,16 +55,16 @@ async def test_a_member_restored_from_a_backup_takes_no_writes_of_its_own(tmp_pa
 
 async def test_a_removed_node_says_so_even_if_it_was_away_when_it_was_removed(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
-        gone = next(node for node in cluster.running if not node.replica.is_leader)
-        await gone.crash()
-        await cluster.leader.cluster.change_membership(sorted({1, 2, 3} - {gone.id}), retain=False)
+        removed = next(node for node in cluster.running if not node.replica.is_leader)
+        await removed.crash()
+        await cluster.leader.cluster.change_membership(sorted({1, 2, 3} - {removed.id}), retain=False)
 
-        await gone.start()
+        await removed.start()
 
-        await until(lambda: "was removed from cluster" in gone.cluster.status().trouble)
+        await until(lambda: "was removed from cluster" in removed.cluster.status().trouble)
 
 
-async def test_the_last_of_three_says_where_nobody_answers(tmp_path: Path) -> None:
+async def test_last_of_three_nodes_reports_the_unreachable_addresses(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         last, *others = cluster.running
         for node in others:
@@ -87,40 +87,40 @@ async def test_a_node_that_waits_for_an_election_is_in_no_trouble(tmp_path: Path
 
 
 @pytest.mark.thorough
-async def test_the_leader_tells_of_a_member_that_leaves_and_of_its_return(
+async def test_leader_logs_the_absence_and_return_of_a_member(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cluster_overview, "AWAY_S", 0)
+    monkeypatch.setattr(cluster_overview, "ABSENCE_LOG_DELAY_S", 0)
     caplog.set_level(logging.INFO, cluster_overview.__name__)
     async with formed(tmp_path) as cluster:
-        gone = next(node for node in cluster.running if not node.replica.is_leader)
-        await gone.crash()
-        await until(lambda: cluster.leader.cluster.members_away == 1)
-        await gone.start()
-        await until(lambda: cluster.leader.cluster.members_away == 0)
+        crashed = next(node for node in cluster.running if not node.replica.is_leader)
+        await crashed.crash()
+        await until(lambda: cluster.leader.cluster.absent_member_count == 1)
+        await crashed.start()
+        await until(lambda: cluster.leader.cluster.absent_member_count == 0)
 
-    told = [(record.levelname, record.message, record.member_id) for record in caplog.records]  # type: ignore[attr-defined]
-    assert ("WARNING", "a member is away", gone.id) in told
-    assert ("INFO", "a member is back", gone.id) in told
+    logged = [(record.levelname, record.message, record.member_id) for record in caplog.records]  # type: ignore[attr-defined]
+    assert ("WARNING", "a member is away", crashed.id) in logged
+    assert ("INFO", "a member is back", crashed.id) in logged
 
 
-def test_a_member_that_is_away_for_a_moment_or_for_long_is_told_of_at_most_once(
+def test_absence_is_logged_at_most_once(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     caplog.set_level(logging.INFO, cluster_overview.__name__)
-    known = Absences()
+    tracker = AbsenceTracker()
 
     for now_s, missing in [(0, {2}), (1, set()), (2, {2}), (3, {2}), (4, {2}), (9, {2}), (10, set()), (11, set())]:
-        known.update(dict.fromkeys(missing, "why"), {1, 2}, now_s)
+        tracker.update(dict.fromkeys(missing, "why"), {1, 2}, now_s)
 
     assert [record.message for record in caplog.records] == ["a member is away", "a member is back"]
 
 
-def test_a_member_that_is_back_without_its_disk_is_told_of_again(caplog: pytest.LogCaptureFixture) -> None:
-    known = Absences()
+def test_member_that_returns_without_its_disk_is_logged_again(caplog: pytest.LogCaptureFixture) -> None:
+    tracker = AbsenceTracker()
 
     for now_s, refused in enumerate([(), (), (), (2,), (2,), (), (2,)]):
-        known.update({2: f"why {now_s}"}, {1, 2}, now_s, refused)
+        tracker.update({2: f"why {now_s}"}, {1, 2}, now_s, refused)
 
     assert [record.reason for record in caplog.records] == ["why 2", "why 3"]  # type: ignore[attr-defined]
 
@@ -134,10 +134,10 @@ def test_each_half_of_a_joint_configuration_needs_a_majority_of_its_own() -> Non
         members={1, 2, 3},
         voters=[(3,), (1, 2, 3)],
         leader_id=0,
-        is_stranger=False,
+        is_unknown_to_peers=False,
         claim=None,
-        away={3: "no answer"},
+        disconnected={3: "no answer"},
     )
 
-    assert "no majority, since 1 of 1 voters are away: node 3: no answer" in why_out(standing)
-    assert why_out(standing._replace(voters=[(1, 2, 3)])) == ""
+    assert "no majority, since 1 of 1 voters are away: node 3: no answer" in explain_non_participation(standing)
+    assert explain_non_participation(standing._replace(voters=[(1, 2, 3)])) == ""

@@ -27,8 +27,8 @@ def write_and_kill(module: str, path: Path, seed: int, lines: int) -> int:
         for _ in range(lines):
             process.stdout.readline()
         process.kill()
-        told = process.stdout.read().split("\n")[:-1]  # what it said before it died; the last line may be torn
-    return int(told[-1]) if told else 0
+        output_lines = process.stdout.read().split("\n")[:-1]  # what it said before it died; the last line may be torn
+    return int(output_lines[-1]) if output_lines else 0
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -54,13 +54,13 @@ def write_until_full(module: str, path: Path, *arguments: object) -> list[str]:
 
 async def test_a_full_disk_is_an_error_that_stays_and_loses_nothing_acknowledged(tmp_path: Path) -> None:
     path = tmp_path / "raft.db"
-    told = await asyncio.to_thread(write_until_full, "appender", path, 1, 300_000)
-    acknowledged = [line for line in told if line.isdigit()]
-    errors = [line for line in told if line.startswith("StorageError")]
+    lines = await asyncio.to_thread(write_until_full, "appender", path, 1, 300_000)
+    acknowledged = [line for line in lines if line.isdigit()]
+    errors = [line for line in lines if line.startswith("StorageError")]
 
     assert len(errors) == 2
     assert errors[0] == errors[1]
-    assert told.index(errors[0]) == len(acknowledged)
+    assert lines.index(errors[0]) == len(acknowledged)
     async with opened(path) as log:
         assert log.last_index() >= int(acknowledged[-1])
         assert await retained(log) == [entry(i, data=payload(i)) for i in range(1, log.last_index() + 1)]
@@ -82,11 +82,11 @@ async def test_everything_committed_survives_a_kill_of_the_node_at_any_moment(tm
             assert sum(not entry.data for entry in entries) == replica.status().term  # each leader's first
 
 
-async def test_a_full_disk_stops_the_node_and_every_way_of_using_it_says_so(tmp_path: Path) -> None:
+async def test_full_disk_stops_the_node_and_every_call_reports_it(tmp_path: Path) -> None:
     path = tmp_path / "raft.db"
-    told = await asyncio.to_thread(write_until_full, "proposer", path, 300_000)
-    acknowledged = [line for line in told if line.isdigit()]
-    errors = dict(line.split(": ", 1) for line in told if not line.isdigit())
+    lines = await asyncio.to_thread(write_until_full, "proposer", path, 300_000)
+    acknowledged = [line for line in lines if line.isdigit()]
+    errors = dict(line.split(": ", 1) for line in lines if not line.isdigit())
 
     assert errors["run"].startswith("StorageError")
     assert errors["entries"] == errors["run"]

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from engram.errors import ConfigError
-from engram.log.disk.sqlite import WINDOW_BYTES_MAX
-from engram.log.duplicate_node import check_only_one
+from engram.log.disk.sqlite import TAIL_CACHE_BYTES_MAX
+from engram.log.duplicate_node import check_not_duplicate
 from tests.log.clusters import OPTIONS, Node, Nodes, formed
 from tests.log.nodes import until
 
@@ -23,7 +23,7 @@ async def copied(folder: Path) -> AsyncIterator[tuple[Nodes, Node, Node]]:
         first = next(node for node in cluster.running if not node.replica.is_leader)
         await first.stop()
         shutil.copytree(folder, folder / "copy")
-        copy = Node(first.id, folder / "copy", options=OPTIONS, window_bytes_max=WINDOW_BYTES_MAX)
+        copy = Node(first.id, folder / "copy", options=OPTIONS, window_bytes_max=TAIL_CACHE_BYTES_MAX)
         try:
             yield cluster, first, copy
         finally:
@@ -37,7 +37,7 @@ async def test_a_copy_is_refused_while_the_member_runs(tmp_path: Path) -> None:
         await copy.start()
 
         with pytest.raises(ConfigError, match=f"node {first.id} runs at {first.address} already"):
-            await check_only_one(copy.log, copy.exchange.own, copy.exchange.transport)
+            await check_not_duplicate(copy.log, copy.exchange.own_member, copy.exchange.transport)
         await until(lambda: "with a NODE_ID that no member has" in copy.cluster.status().trouble)
         await cluster.leader.commit(b"one")
         await cluster.until_equal()
@@ -45,10 +45,10 @@ async def test_a_copy_is_refused_while_the_member_runs(tmp_path: Path) -> None:
         assert copy.replica.leader_id == 0
 
 
-async def test_a_member_that_moved_is_not_taken_for_a_copy_but_what_it_left_is(tmp_path: Path) -> None:
+async def test_moved_member_is_accepted_and_its_old_folder_is_refused_as_a_copy(tmp_path: Path) -> None:
     async with copied(tmp_path) as (cluster, first, moved):
         await moved.start()
-        await check_only_one(moved.log, moved.exchange.own, moved.exchange.transport)
+        await check_not_duplicate(moved.log, moved.exchange.own_member, moved.exchange.transport)
         await cluster.leader.commit(b"one")
         await until(lambda: moved.replica.applied_index >= cluster.leader.replica.commit_index)
 

@@ -31,8 +31,8 @@ async def test_a_node_that_ran_alone_becomes_a_cluster_of_one_and_gets_a_second(
 async def test_a_cluster_of_one_that_does_not_name_its_voter_yet_does_so_before_it_grows(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
-        await alone.log.adopt_cluster("made by 0.1.0")  # which wrote nothing else
-        alone.exchange.transport.join("made by 0.1.0")
+        await alone.log.join_cluster("made by 0.1.0")  # which wrote nothing else
+        alone.exchange.transport.join_cluster("made by 0.1.0")
         await cluster.start(2)
 
         await alone.cluster.add_learner(2, cluster[2].address, None)
@@ -55,7 +55,7 @@ async def test_a_node_in_no_cluster_adds_nobody(tmp_path: Path) -> None:
         assert cluster[2].log.state.cluster_id == ""
 
 
-async def test_who_has_memories_forms_the_cluster_whoever_is_asked_first(tmp_path: Path) -> None:
+async def test_only_the_node_with_memories_forms_the_cluster(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
         await cluster.start(2, 3)
@@ -109,7 +109,7 @@ async def test_a_node_with_memories_is_not_added_until_its_folder_is_empty(tmp_p
         with pytest.raises(ConflictError, match=r"node 3 has memories of its own.* empty its data folder") as raised:
             await cluster.leader.cluster.add_learner(3, other.address, None)
         assert raised.value.code == "has_memories"
-        assert cluster.leader.replica.roster.ids == {1, 2}
+        assert cluster.leader.replica.membership.ids == {1, 2}
         await other.crash()
         other.wipe()
         await other.start()
@@ -118,13 +118,13 @@ async def test_a_node_with_memories_is_not_added_until_its_folder_is_empty(tmp_p
         assert await other.payloads() == [b"ours"]
 
 
-async def test_a_node_with_memories_joins_nobody_who_takes_it_for_an_empty_one(tmp_path: Path) -> None:
+async def test_node_with_memories_refuses_a_cluster_that_believes_it_empty(tmp_path: Path) -> None:
     async with formed(tmp_path, 1) as cluster:
         other = await cluster.with_memories(3, b"mine")
         refused = cluster.leader.exchange.transport
 
         refused.add_peer(3, other.address)  # as a leader of an older version does
-        cluster.leader.replica.roster.book[3] = other.exchange.own
+        cluster.leader.replica.membership.address_book[3] = other.exchange.own_member
         await until(lambda: refused.status()[3].refusal is not None)
 
         assert "node 3 has memories of its own" in refused.status()[3].last_error
@@ -132,12 +132,12 @@ async def test_a_node_with_memories_joins_nobody_who_takes_it_for_an_empty_one(t
         await other.commit(b"and more")
 
 
-async def test_forming_goes_on_where_it_was_broken_off(tmp_path: Path) -> None:
+async def test_interrupted_formation_is_resumed(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
         await cluster.start(2, 3)
         alone.peers.update({2: cluster[2].address, 3: cluster[3].address})
-        await alone.log.adopt_cluster("c")  # and then it was killed
+        await alone.log.join_cluster("c")  # and then it was killed
         await alone.crash()
         await alone.start()
         await alone.replica.wait_ready()
@@ -145,26 +145,26 @@ async def test_forming_goes_on_where_it_was_broken_off(tmp_path: Path) -> None:
         await alone.cluster.initialize()
         await cluster.until_equal()
 
-        assert alone.replica.roster.voters == {1, 2, 3}
+        assert alone.replica.membership.voters == {1, 2, 3}
         assert await cluster[3].payloads() == [b"one"]
 
 
 async def test_a_removed_node_forms_nothing_and_can_be_added_again(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
-        gone = next(node for node in cluster.running if not node.replica.is_leader)
-        staying = sorted({1, 2, 3} - {gone.id})
+        removed = next(node for node in cluster.running if not node.replica.is_leader)
+        staying = sorted({1, 2, 3} - {removed.id})
         await cluster.leader.cluster.change_membership(staying, retain=False)
-        await until(lambda: gone.id not in gone.replica.roster.ids)
+        await until(lambda: removed.id not in removed.replica.membership.ids)
 
-        with pytest.raises(ConflictError, match=f"node {gone.id} was removed from cluster"):
-            await gone.cluster.initialize()
-        await cluster.leader.cluster.add_learner(gone.id, gone.address, None)
+        with pytest.raises(ConflictError, match=f"node {removed.id} was removed from cluster"):
+            await removed.cluster.initialize()
+        await cluster.leader.cluster.add_learner(removed.id, removed.address, None)
         await cluster.leader.cluster.change_membership([1, 2, 3], retain=False)
 
         await cluster.until_equal()
 
 
-async def test_no_change_leaves_voters_that_cannot_decide(tmp_path: Path) -> None:
+async def test_change_is_refused_without_a_live_majority_of_the_new_voters(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader
         dead, alive = (node for node in cluster.running if node is not leader)
@@ -181,13 +181,15 @@ async def test_no_change_leaves_voters_that_cannot_decide(tmp_path: Path) -> Non
 async def test_a_node_that_was_removed_while_a_change_waited_gets_no_vote(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader
-        gone = next(node for node in cluster.running if node is not leader)
-        await leader.cluster.change_membership(sorted({1, 2, 3} - {gone.id}), retain=False)
+        removed = next(node for node in cluster.running if node is not leader)
+        await leader.cluster.change_membership(sorted({1, 2, 3} - {removed.id}), retain=False)
 
-        with pytest.raises(InvalidError, match=f"node {gone.id} is no member any more: add it again"):
-            await MembershipChanges(leader.replica, leader.exchange).change([Change(ChangeKind.ADD_VOTER, gone.id)], {})
+        with pytest.raises(InvalidError, match=f"node {removed.id} is no member any more: add it again"):
+            await MembershipChanges(leader.replica, leader.exchange).commit_change(
+                [Change(ChangeKind.ADD_VOTER, removed.id)], {}
+            )
 
-        assert gone.id not in leader.replica.roster.ids
+        assert removed.id not in leader.replica.membership.ids
 
 
 async def test_a_node_with_another_disk_counts_for_no_majority(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.types import ConfState, DropReason, Message, MessageType, ProposalDroppedError, Role
 from engram.log.options import UNCOMMITTED_BYTES_MAX
-from engram.log.proposals import Proposals
+from engram.log.proposals import ProposalQueue
 from engram.util.clock import SystemClock
 from tests.log.consensus.memory_storage import MemoryStorage
 from tests.log.replicas import Transactions
@@ -26,8 +26,8 @@ def leader(storage: MemoryStorage | None = None) -> RawNode:
     return raw
 
 
-def test_each_has_its_place_before_it_is_appended() -> None:
-    raw, proposals = leader(), Proposals(SystemClock(), Transactions())
+def test_proposal_gets_its_position_before_it_is_appended() -> None:
+    raw, proposals = leader(), ProposalQueue(SystemClock(), Transactions())
     before = raw.last_index
 
     positions = [proposals.add(raw, b"%d" % number) for number in range(3)]
@@ -38,9 +38,9 @@ def test_each_has_its_place_before_it_is_appended() -> None:
     assert [entry.data for entry in raw.ready().entries][-3:] == [b"0", b"1", b"2"]
 
 
-def test_they_share_an_append() -> None:
+def test_proposals_share_an_append() -> None:
     storage = MemoryStorage(conf_state=ConfState(voters=(1, 2, 3)))
-    raw, proposals = leader(storage), Proposals(SystemClock(), Transactions())
+    raw, proposals = leader(storage), ProposalQueue(SystemClock(), Transactions())
     storage.append(raw.ready().entries)
     raw.advance()
     raw.step(Message(type=MessageType.APPEND_RESPONSE, to=1, sender=2, term=1, index=raw.last_index))
@@ -56,7 +56,7 @@ def test_they_share_an_append() -> None:
 
 
 def test_nothing_is_appended_twice() -> None:
-    raw, proposals = leader(), Proposals(SystemClock(), Transactions())
+    raw, proposals = leader(), ProposalQueue(SystemClock(), Transactions())
     proposals.add(raw, b"one")
 
     proposals.flush(raw)
@@ -66,8 +66,8 @@ def test_nothing_is_appended_twice() -> None:
     assert raw.last_index == last_index
 
 
-def test_what_the_core_would_refuse_is_not_taken() -> None:
-    raw, proposals = leader(), Proposals(SystemClock(), Transactions())
+def test_proposal_that_the_core_would_drop_is_refused() -> None:
+    raw, proposals = leader(), ProposalQueue(SystemClock(), Transactions())
     proposals.add(raw, bytes(UNCOMMITTED_BYTES_MAX))  # the first may be of any size
 
     with pytest.raises(ProposalDroppedError) as raised:
@@ -86,14 +86,14 @@ def test_what_the_core_would_refuse_is_not_taken() -> None:
     assert raised.value.reason is DropReason.NOT_LEADER
 
 
-def test_how_long_a_commit_took_is_told_once() -> None:
+def test_commit_latency_is_recorded_once() -> None:
     raw, metrics = leader(), Transactions()
-    proposals = Proposals(SystemClock(), metrics)
+    proposals = ProposalQueue(SystemClock(), metrics)
     first, second = (proposals.add(raw, data) for data in (b"one", b"two"))
 
-    proposals.committed(first.log_index)
-    proposals.committed(first.log_index)
+    proposals.record_commit_latency(first.log_index)
+    proposals.record_commit_latency(first.log_index)
     assert len(metrics.waits_s) == 1
 
-    proposals.committed(second.log_index)
+    proposals.record_commit_latency(second.log_index)
     assert len(metrics.waits_s) == 2

@@ -11,56 +11,56 @@ from engram.log.proposals import PendingReads
 PREFIX = bytes(8)
 
 
-async def test_who_waits_at_the_same_time_shares_a_question() -> None:
-    reads, asked = PendingReads(PREFIX), list[bytes]()
-    waiting = [reads.wait() for _ in range(3)]
+async def test_concurrent_reads_share_one_request() -> None:
+    reads, requests = PendingReads(PREFIX), list[bytes]()
+    waiting = [reads.add_waiter() for _ in range(3)]
 
-    reads.ask(asked.append)
-    later = reads.wait()
-    reads.ask(asked.append)
-    reads.answer(ReadState(7, asked[0]))
+    reads.send_request(requests.append)
+    later = reads.add_waiter()
+    reads.send_request(requests.append)
+    reads.resolve(ReadState(7, requests[0]))
 
     assert await asyncio.gather(*waiting) == [7, 7, 7]
     assert not later.done()
-    assert len(set(asked)) == 2
+    assert len(set(requests)) == 2
 
 
-async def test_nobody_waits_and_nothing_is_asked() -> None:
-    asked = list[bytes]()
+async def test_no_request_is_sent_without_waiting_reads() -> None:
+    requests = list[bytes]()
 
-    PendingReads(PREFIX).ask(asked.append)
+    PendingReads(PREFIX).send_request(requests.append)
 
-    assert asked == []
+    assert requests == []
 
 
-async def test_an_answer_to_another_nodes_question_is_nobodys() -> None:
-    reads, asked = PendingReads(PREFIX), list[bytes]()
-    waiting = reads.wait()
-    reads.ask(asked.append)
+async def test_response_to_another_nodes_request_is_ignored() -> None:
+    reads, requests = PendingReads(PREFIX), list[bytes]()
+    waiting = reads.add_waiter()
+    reads.send_request(requests.append)
 
-    reads.answer(ReadState(9, b"another"))
+    reads.resolve(ReadState(9, b"another"))
 
     assert not waiting.done()
 
 
-async def test_who_gave_up_is_in_nobodys_way() -> None:
-    reads, asked = PendingReads(PREFIX), list[bytes]()
-    gave_up, stays = reads.wait(), reads.wait()
-    reads.ask(asked.append)
+async def test_cancelled_read_does_not_affect_others() -> None:
+    reads, requests = PendingReads(PREFIX), list[bytes]()
+    gave_up, stays = reads.add_waiter(), reads.add_waiter()
+    reads.send_request(requests.append)
 
     gave_up.cancel()
-    reads.answer(ReadState(7, asked[0]))
+    reads.resolve(ReadState(7, requests[0]))
 
     assert await stays == 7
 
 
-async def test_at_the_end_everyone_is_told() -> None:
-    reads, asked = PendingReads(PREFIX), list[bytes]()
-    first = reads.wait()
-    reads.ask(asked.append)
-    second = reads.wait()
+async def test_failure_reaches_all_waiting_reads() -> None:
+    reads, requests = PendingReads(PREFIX), list[bytes]()
+    first = reads.add_waiter()
+    reads.send_request(requests.append)
+    second = reads.add_waiter()
 
-    reads.fail(NotReadyError("the node has stopped"))
+    reads.fail_all(NotReadyError("the node has stopped"))
 
     for waiting in (first, second):
         with pytest.raises(NotReadyError):

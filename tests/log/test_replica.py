@@ -7,7 +7,7 @@ import pytest
 from engram.errors import NoLeaderError, NotReadyError, OverloadedError, TooLargeError
 from engram.log.consensus.types import Entry, Role
 from engram.log.options import PROPOSAL_BYTES_MAX, UNCOMMITTED_BYTES_MAX
-from engram.log.proposals import Position
+from engram.log.proposals import LogPosition
 from engram.log.replica import Replica
 from engram.util.clock import SystemClock
 from tests.log.logs import bytes_on_disk, opened, read_outside, retained
@@ -24,27 +24,27 @@ async def test_a_node_alone_leads_at_once_and_commits_what_it_is_given(path: Pat
         position = replica.propose(b"hello")
         entries = await collected(replica, after=0, up_to=position.log_index)
 
-        assert position == Position(log_index=2, term=1)
+        assert position == LogPosition(log_index=2, term=1)
         assert entries == [Entry(term=1, index=1), Entry(term=1, index=2, data=b"hello")]
 
 
 async def test_what_many_propose_at_once_is_committed_in_the_order_of_the_proposals(path: Path) -> None:
-    async def propose(replica: Replica, name: int) -> list[tuple[Position, bytes]]:
-        made = []
+    async def propose(replica: Replica, name: int) -> list[tuple[LogPosition, bytes]]:
+        proposed = []
         for number in range(20):
             data = b"%d-%d" % (name, number)
-            made.append((replica.propose(data), data))
+            proposed.append((replica.propose(data), data))
             await replica.read(0, 1)  # let others come between
             await asyncio.sleep(0)
-        return made
+        return proposed
 
     async with running(path) as replica:
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(propose(replica, name)) for name in range(16)]
-        made = {position.log_index: (position.term, data) for task in tasks for position, data in task.result()}
-        entries = await collected(replica, after=1, up_to=max(made))
+        proposed = {position.log_index: (position.term, data) for task in tasks for position, data in task.result()}
+        entries = await collected(replica, after=1, up_to=max(proposed))
 
-        assert {entry.index: (entry.term, entry.data) for entry in entries} == made
+        assert {entry.index: (entry.term, entry.data) for entry in entries} == proposed
         assert [entry.index for entry in entries] == list(range(2, 2 + 16 * 20))
 
 
@@ -107,14 +107,14 @@ async def test_a_reader_far_behind_reads_the_file_in_bounded_batches(path: Path)
     sent = [bytes([number % 251]) * 3000 for number in range(1500)]
     async with running(path, window_bytes_max=50_000) as replica:
         last = [replica.propose(data).log_index for data in sent][-1]
-        found: list[Entry] = []
+        entries: list[Entry] = []
         async for batch in replica.entries(0):
             assert len(batch) <= 1024
-            found.extend(batch)
+            entries.extend(batch)
             if batch[-1].index == last:
                 break
 
-        assert payloads(found) == sent
+        assert payloads(entries) == sent
 
 
 async def test_what_queues_while_the_disk_is_busy_goes_into_one_transaction(path: Path) -> None:
@@ -169,7 +169,7 @@ async def test_an_erased_payload_is_nowhere_and_its_neighbours_are_unharmed(
         assert len(await retained(log)) == last
 
 
-async def test_nothing_is_taken_before_a_leader_is_known_and_after_the_stop(path: Path) -> None:
+async def test_proposals_are_refused_without_a_leader_and_after_the_stop(path: Path) -> None:
     async with opened(path) as log:
         replica = Replica(log, clock=SystemClock(), rng=random.Random(1), metrics=Transactions())
         with pytest.raises(NoLeaderError):
@@ -191,7 +191,7 @@ async def test_a_proposal_over_the_limit_is_refused_and_one_at_the_limit_is_not(
         assert len(entry.data) == PROPOSAL_BYTES_MAX
 
 
-async def test_too_much_that_is_not_committed_is_refused_until_it_is(path: Path) -> None:
+async def test_proposals_are_refused_while_too_much_is_uncommitted(path: Path) -> None:
     data = b"x" * (4 * 1024 * 1024)
     async with running(path) as replica:
         last = [replica.propose(data).log_index for _ in range(UNCOMMITTED_BYTES_MAX // len(data))][-1]
@@ -212,4 +212,4 @@ async def test_the_status_says_who_leads_and_how_far_the_log_is(path: Path) -> N
 
         assert (status.node_id, status.role, status.leader_id, status.term) == (1, Role.LEADER, 1, 1)
         assert (status.commit_index, status.last_index, status.applied_index, status.base_index) == (2, 2, 2, 0)
-        assert replica.roster.ids == {1}
+        assert replica.membership.ids == {1}

@@ -14,20 +14,20 @@ from tests.log.clusters import Node, formed
 pytestmark = pytest.mark.usefixtures("channels_end_here")
 
 
-def lose_questions(asking: Node, asked: int, monkeypatch: pytest.MonkeyPatch, *, count: int) -> None:
+def drop_requests(requester: Node, target_id: int, monkeypatch: pytest.MonkeyPatch, *, count: int) -> None:
     """Let the next `count` questions of a node to another one have no answer, until whoever asks gives up."""
-    transport = asking.exchange.transport
-    introduce, lost = transport.introduce, iter(range(count))
+    transport = requester.exchange.transport
+    introduce, lost = transport.request_introduction, iter(range(count))
 
-    async def ask(node_id: int, address: str, timeout_s: float) -> Introduction:
-        if node_id == asked and next(lost, None) is not None:
+    async def request(node_id: int, address: str, timeout_s: float) -> Introduction:
+        if node_id == target_id and next(lost, None) is not None:
             with suppress(TimeoutError):
                 async with asyncio.timeout(timeout_s):
                     await asyncio.Event().wait()
             raise StreamError("no answer")
         return await introduce(node_id, address, timeout_s)
 
-    monkeypatch.setattr(transport, "introduce", ask)
+    monkeypatch.setattr(transport, "request_introduction", request)
 
 
 @pytest.mark.thorough
@@ -36,19 +36,19 @@ async def test_only_members_that_do_not_answer_are_behind(tmp_path: Path, monkey
         leader = cluster.leader
         index = (await leader.commit(b"x")).log_index
         silent = next(node.id for node in cluster.running if node is not leader)
-        lose_questions(leader, silent, monkeypatch, count=1_000)
+        drop_requests(leader, silent, monkeypatch, count=1_000)
 
-        assert await leader.cluster.behind(index, 1.0) == [silent]
+        assert await leader.cluster.find_lagging_members(index, 1.0) == [silent]
 
 
-async def test_a_question_that_is_lost_is_asked_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engram.log.cluster, "SAY_S", 0.2)
+async def test_lost_index_request_is_repeated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engram.log.cluster, "INDEX_REQUEST_TIMEOUT_S", 0.2)
     async with formed(tmp_path) as cluster:
         leader = cluster.leader
         index = (await leader.commit(b"x")).log_index
         for node in cluster.running:
             if node is not leader:
-                lose_questions(leader, node.id, monkeypatch, count=2)
+                drop_requests(leader, node.id, monkeypatch, count=2)
 
-        assert await leader.cluster.behind(index, 30.0) == []
-        assert len(await leader.cluster.behind(index + 1, 0.2)) == 2
+        assert await leader.cluster.find_lagging_members(index, 30.0) == []
+        assert len(await leader.cluster.find_lagging_members(index + 1, 0.2)) == 2

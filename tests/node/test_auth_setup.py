@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.api.auth.credentials import make_key
+from engram.api.auth.credentials import generate_key
 from engram.events import KeyMade
 from engram.node import auth_setup as admission_module
 from engram.node.auth_setup import AuthSetup
@@ -34,7 +34,7 @@ OPEN, CLOSED = Address("10.0.0.1", 9001), Address("127.0.0.1", 9001)
         ({}, OPEN, "off", False),
     ],
 )
-async def test_keys_that_the_port_between_nodes_gives_away_are_warned_of(
+async def test_exposed_raft_port_with_keys_logs_a_warning(
     environ: dict[str, str],
     bind: Address,
     tls: RaftTls,
@@ -46,11 +46,11 @@ async def test_keys_that_the_port_between_nodes_gives_away_are_warned_of(
     settings = {"NODE_ID": "1", "RAFT_ADDR": f"127.0.0.1:{find_free_port()}", "ENGRAM_DATA_DIR": str(tmp_path / "data")}
     config = Config.from_env({**settings, **environ})
     clock = SystemClock()
-    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as foundation:
-        said = replace(config, raft_bind=bind, raft_tls=tls)
-        admission = await asyncio.to_thread(AuthSetup, said, foundation, clock)
+    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as storage:
+        changed_config = replace(config, raft_bind=bind, raft_tls=tls)
+        auth = await asyncio.to_thread(AuthSetup, changed_config, storage, clock)
         async with asyncio.TaskGroup() as group:
-            running = group.create_task(admission.run())
+            running = group.create_task(auth.run())
             for _ in range(5):
                 await asyncio.sleep(0)
             running.cancel()
@@ -61,38 +61,38 @@ async def test_keys_that_the_port_between_nodes_gives_away_are_warned_of(
     ] * is_warned
 
 
-async def of_a_client(_: bytes) -> bytes:
+async def handle_client_request(_: bytes) -> bytes:
     raise AssertionError("what a node tells of keys is no client's request")
 
 
-@pytest.mark.parametrize("asked", ["leader", "follower"])
-async def test_the_day_of_last_use_is_noted_once_whichever_node_was_asked(
-    asked: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("role", ["leader", "follower"])
+async def test_key_use_is_recorded_once_a_day_from_any_node(
+    role: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(admission_module, "NOTE_S", 0.001)
+    monkeypatch.setattr(admission_module, "KEY_USAGE_INTERVAL_S", 0.001)
     config, clock = Config.from_env({"ENGRAM_DATA_DIR": str(tmp_path / "data")}), SystemClock()
-    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as foundation:
-        leading = await asyncio.to_thread(AuthSetup, config, foundation, clock)
+    async with open_node_storage(config, clock=clock, metrics=Metrics(version="0")) as storage:
+        leading = await asyncio.to_thread(AuthSetup, config, storage, clock)
         cluster = FakeCluster()
-        cluster.leader_id, cluster.leader = 2, leading.listening(of_a_client)
-        following = await asyncio.to_thread(AuthSetup, config, replace(foundation, cluster=cluster), clock)
-        text, credential = make_key()
-        made = KeyMade(session_id="", at_ms=clock.now_ms(), name="a key", rights=["read"], **credential._asdict())
-        await foundation.recorder.record([made])
-        one, keys = leading if asked == "leader" else following, foundation.store.keyring.keys
+        cluster.leader_id, cluster.leader = 2, leading.wrap_peer_handler(handle_client_request)
+        following = await asyncio.to_thread(AuthSetup, config, replace(storage, cluster=cluster), clock)
+        text, credential = generate_key()
+        key_event = KeyMade(session_id="", at_ms=clock.now_ms(), name="a key", rights=["read"], **credential._asdict())
+        await storage.recorder.record([key_event])
+        one, keys = leading if role == "leader" else following, storage.store.keyring.keys
 
         async with asyncio.TaskGroup() as group:
             running = group.create_task(one.run())
-            assert one.entrance.visitor({"X-API-Key": text}).is_known
+            assert one.authenticator.authenticate_cached({"X-API-Key": text}).is_authenticated
             await until(lambda: keys[credential.key_id].used_at_ms > 0)
-            noted = foundation.store.applied_index
-            assert one.entrance.visitor({"X-API-Key": text}).is_known
-            assert not one.entrance.take_used()
+            noted = storage.store.applied_index
+            assert one.authenticator.authenticate_cached({"X-API-Key": text}).is_authenticated
+            assert not one.authenticator.pop_used_keys()
             running.cancel()
 
-    assert noted == made_index(keys[credential.key_id].made_index)
+    assert noted == index_after(keys[credential.key_id].made_index)
 
 
-def made_index(index: int) -> int:
+def index_after(index: int) -> int:
     """Return the entry after the one that made a key."""
     return index + 1

@@ -37,16 +37,16 @@ class Served:
         )
 
     def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"https://{HOST}:{self.port}{path}", context=trusting(AUTHORITY)) as answer:
-            return str(answer.read().decode())
+        with urllib.request.urlopen(f"https://{HOST}:{self.port}{path}", context=trusting(AUTHORITY)) as response:
+            return str(response.read().decode())
 
-    def shown(self) -> str:
+    def presented_certificate(self) -> str:
         return ssl.get_server_certificate(("127.0.0.1", self.port))
 
-    def said(self) -> dict[str, object]:
+    def tls_readiness(self) -> dict[str, object]:
         """Return what GET /ready says of the certificate."""
-        [said] = [each for each in json.loads(self.get("/ready"))["dependencies"] if each["name"] == "http_tls"]
-        return dict(said)
+        [dependency] = [each for each in json.loads(self.get("/ready"))["dependencies"] if each["name"] == "http_tls"]
+        return dict(dependency)
 
     def renew(self, holds: Callable[[], bool]) -> None:
         """Tell the node to look at its files, and return once `holds`; the test's own timeout bounds the wait."""
@@ -62,28 +62,28 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
         yield served
 
 
-def test_it_tells_for_how_long_its_certificate_is_valid(served: Served) -> None:
+def test_node_reports_how_long_its_certificate_is_valid(served: Served) -> None:
     [left] = [line for line in served.get("/metrics").splitlines() if line.startswith("engram_tls_expires_seconds")]
 
     assert left.startswith('engram_tls_expires_seconds{listener="http"} ')
     assert 29 * 86_400 < float(left.split()[-1]) <= 30 * 86_400
-    assert served.said()["detail"] == "the certificate expires in 30 days"
+    assert served.tls_readiness()["detail"] == "the certificate expires in 30 days"
 
 
 def test_a_new_certificate_is_taken_without_a_restart_and_a_bad_one_is_not(served: Served) -> None:
     served.pair.key.write_bytes(SECOND.key)
-    served.renew(lambda: not served.said()["ready"])
-    kept = served.shown()
+    served.renew(lambda: not served.tls_readiness()["ready"])
+    presented = served.presented_certificate()
     served.pair.certificate.write_bytes(SECOND.certificate)
 
-    served.renew(lambda: served.shown() == SECOND.certificate.decode())
+    served.renew(lambda: served.presented_certificate() == SECOND.certificate.decode())
 
-    assert kept == FIRST.certificate.decode()
+    assert presented == FIRST.certificate.decode()
     assert "the key is that of another certificate" in served.process.log
-    assert served.said()["ready"]
+    assert served.tls_readiness()["ready"]
 
 
-def test_a_node_whose_certificate_cannot_be_used_says_why_and_ends(tmp_path: Path) -> None:
+def test_node_with_an_invalid_certificate_exits_with_the_reason(tmp_path: Path) -> None:
     served = Served(tmp_path)
     served.pair.key.write_bytes(SECOND.key)
 

@@ -28,7 +28,7 @@ async def of_closed() -> RuntimeError:
     raise AssertionError("it can be written to")
 
 
-def test_a_farewell_that_comes_too_late_is_no_error(caplog: pytest.LogCaptureFixture) -> None:
+def test_late_tls_shutdown_is_not_logged_as_an_error(caplog: pytest.LogCaptureFixture) -> None:
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         closed = runner.run(of_closed())
         for message, error in ((FATAL, closed), (FATAL, RuntimeError("a bug")), ("a task failed", closed)):

@@ -24,26 +24,26 @@ STOP_S_MAX = 5.0
 def request(url: str, method: str = "GET", body: object = None) -> str:
     """Return the body of the answer, or the whole status line of a refusal."""
     data = None if body is None else json.dumps(body).encode()
-    wanted = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
+    http_request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
     try:
-        with urllib.request.urlopen(wanted, timeout=60) as answer:
-            return str(answer.read().decode())
+        with urllib.request.urlopen(http_request, timeout=60) as response:
+            return str(response.read().decode())
     except urllib.error.HTTPError as error:
         return f"{error.code} {error.read().decode()}"
 
 
-async def ask(url: str, method: str = "GET", body: object = None) -> str:
+async def request_in_thread(url: str, method: str = "GET", body: object = None) -> str:
     """Do the same while the loop, which serves the embedder, goes on."""
     return await asyncio.to_thread(request, url, method, body)
 
 
 def samples(exposition: str) -> dict[str, float]:
     """Return the highest value of each series name, labels folded; histograms by their count."""
-    found: dict[str, float] = {}
+    values: dict[str, float] = {}
     for line in exposition.splitlines():
         if match := re.match(r"(engram_\w+)(?:\{.*\})? (\S+)$", line):
-            found[match[1]] = max(found.get(match[1], 0.0), float(match[2]))
-    return found
+            values[match[1]] = max(values.get(match[1], 0.0), float(match[2]))
+    return values
 
 
 def documented() -> list[str]:
@@ -72,7 +72,7 @@ def settings(openai: FakeOpenAI) -> dict[str, str]:
 async def seen(server: ServerProcess, name: str, value: float) -> dict[str, float]:
     """Return the metrics once `name` has reached `value`; the test's own timeout bounds the wait."""
     while True:
-        now = samples(await ask(f"{server.url}/metrics"))
+        now = samples(await request_in_thread(f"{server.url}/metrics"))
         if now.get(name, 0.0) >= value:
             return now
         await pause(POLL_S)
@@ -82,7 +82,7 @@ async def write(server: ServerProcess, count: int) -> None:
     """Add messages to session s1, 0 to `count`, each under its number."""
     for number in range(count):
         body = {"id": str(number), "role": "user", "content": f"message {number} about tea"}
-        assert await ask(f"{server.url}/sessions/s1/messages", "POST", body) == ""
+        assert await request_in_thread(f"{server.url}/sessions/s1/messages", "POST", body) == ""
 
 
 CONSTANT = {"engram_raft_is_leader", "engram_raft_term", "engram_build_info"}
@@ -111,19 +111,19 @@ PASSING = {
 # the history: test_retention_node.py; certificates: test_certificates.py; traces: test_tracing.py; fronts: test_fronts.py; keys: test_access.py; turns: test_fair_turns.py; damage: test_verification.py; what is left of a move: test_reembed_node.py
 
 
-async def test_every_documented_metric_moves(
+async def test_every_documented_metric_changes(
     tmp_path: Path, free_port: int, openai: FakeOpenAI, settings: dict[str, str]
 ) -> None:
     openai.poison = "poison"
     server = ServerProcess(tmp_path, free_port, settings)
     await asyncio.to_thread(server.start)
     try:
-        before = samples(await ask(f"{server.url}/metrics"))
+        before = samples(await request_in_thread(f"{server.url}/metrics"))
         await write(server, 12)
         poison = {"role": "user", "content": "some poison"}
-        await ask(f"{server.url}/sessions/s1/messages", "POST", poison)
-        await ask(f"{server.url}/sessions/s1/search", "POST", {"query": "tea", "top_k": 3})
-        await ask(f"{server.url}/sessions/s1/context")
+        await request_in_thread(f"{server.url}/sessions/s1/messages", "POST", poison)
+        await request_in_thread(f"{server.url}/sessions/s1/search", "POST", {"query": "tea", "top_k": 3})
+        await request_in_thread(f"{server.url}/sessions/s1/context")
         await seen(server, "engram_memory_long_term_store_rows_total", 1)
         after = await seen(server, "engram_work_abandoned_total", 1)
     finally:
@@ -131,7 +131,7 @@ async def test_every_documented_metric_moves(
 
     summaries = {name for name in documented() if "summar" in name or "consolidat" in name}  # test_summaries_node.py
     for name in set(documented()) - PASSING - summaries:
-        series = next(known for known in (name, f"{name}_count") if known in after)
+        series = next(candidate for candidate in (name, f"{name}_count") if candidate in after)
         if name in CONSTANT:
             assert after[series] == 1.0, name
         elif name == "engram_raft_leader_changes_total":
@@ -152,9 +152,9 @@ async def test_the_embedding_queue_shows_what_waits_and_empties_when_the_embedde
         waiting = await seen(server, "engram_memory_embedding_queue_size", 3)
         openai.always = None
         hold.release.set()
-        while samples(await ask(f"{server.url}/metrics"))["engram_memory_embedding_queue_size"]:
+        while samples(await request_in_thread(f"{server.url}/metrics"))["engram_memory_embedding_queue_size"]:
             await pause(POLL_S)
-        status = json.loads(await ask(f"{server.url}/sessions/s1/messages/0"))
+        status = json.loads(await request_in_thread(f"{server.url}/sessions/s1/messages/0"))
     finally:
         await asyncio.to_thread(server.kill)
 
@@ -176,7 +176,7 @@ async def test_what_waited_for_vectors_is_embedded_after_a_kill(
         hold.release.set()
         openai.always = None
         await asyncio.to_thread(server.start)
-        while json.loads(await ask(f"{server.url}/sessions/s1/messages/1"))["embedding"] != "done":
+        while json.loads(await request_in_thread(f"{server.url}/sessions/s1/messages/1"))["embedding"] != "done":
             await pause(POLL_S)
     finally:
         await asyncio.to_thread(server.kill)
@@ -205,15 +205,13 @@ def test_a_second_node_on_the_same_folder_stops_at_once(tmp_path: Path, free_por
 
 
 @pytest.mark.thorough
-def test_a_node_that_folds_its_log_again_denies_nothing_and_is_not_ready_before_it_is_done(
-    tmp_path: Path, free_port: int
-) -> None:
+def test_node_that_refolds_its_log_hides_no_data_and_is_not_ready_until_done(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port)
     with server:
         for batch in range(4):
             many = [{"role": "user", "content": f"{batch} {number}"} for number in range(500)]
             request(f"{server.url}/sessions/s1/messages", "POST", {"messages": many})
-        held = request(f"{server.url}/sessions/s1")
+        session_body = request(f"{server.url}/sessions/s1")
         server.kill()
         for file in (tmp_path / "data").glob("projections.db*"):
             file.unlink()
@@ -221,54 +219,57 @@ def test_a_node_that_folds_its_log_again_denies_nothing_and_is_not_ready_before_
         server.start()
         first = request(f"{server.url}/sessions/s1")
 
-    assert json.loads(held)["counts"]["messages"] == 2000
-    assert first == held
+    assert json.loads(session_body)["counts"]["messages"] == 2000
+    assert first == session_body
 
 
 async def test_a_graceful_stop_finishes_what_is_in_flight_within_five_seconds(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port)
     await asyncio.to_thread(server.start)
     loop = asyncio.get_running_loop()
-    writes = [ask(f"{server.url}/sessions/s{n}/messages", "POST", {"role": "user", "content": "hi"}) for n in range(20)]
+    writes = [
+        request_in_thread(f"{server.url}/sessions/s{n}/messages", "POST", {"role": "user", "content": "hi"})
+        for n in range(20)
+    ]
     pending = asyncio.gather(*writes)
-    while "messages_added_total{" not in await ask(f"{server.url}/metrics"):
+    while "messages_added_total{" not in await request_in_thread(f"{server.url}/metrics"):
         await pause(POLL_S)
     started_s = loop.time()
 
     code = await asyncio.to_thread(server.stop)
     took_s = loop.time() - started_s
-    answers = await asyncio.gather(pending, return_exceptions=True)
+    responses = await asyncio.gather(pending, return_exceptions=True)
 
     assert code == 0
     assert took_s < STOP_S_MAX
     await asyncio.to_thread(server.start)
-    kept = json.loads(await ask(f"{server.url}/sessions?limit=200"))["sessions"]
+    stored_sessions = json.loads(await request_in_thread(f"{server.url}/sessions?limit=200"))["sessions"]
     await asyncio.to_thread(server.kill)
-    acknowledged = answers[0] if isinstance(answers[0], list) else []
-    assert len(kept) >= sum(answer == "" for answer in acknowledged)
+    acknowledged = responses[0] if isinstance(responses[0], list) else []
+    assert len(stored_sessions) >= sum(response == "" for response in acknowledged)
 
 
-def processes_of(pid: int) -> list[int]:
+def child_pids(pid: int) -> list[int]:
     """Return the further processes of a node."""
-    found = subprocess.run(["pgrep", "-P", str(pid)], check=False, capture_output=True, text=True)
-    return [int(line) for line in found.stdout.split()]
+    process = subprocess.run(["pgrep", "-P", str(pid)], check=False, capture_output=True, text=True)
+    return [int(line) for line in process.stdout.split()]
 
 
 def is_running(pid: int) -> bool:
-    found = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], check=False, capture_output=True, text=True)
-    return found.stdout.strip()[:1] not in {"", "Z"}  # an orphan may wait for ever to be reaped
+    process = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], check=False, capture_output=True, text=True)
+    return process.stdout.strip()[:1] not in {"", "Z"}  # an orphan may wait for ever to be reaped
 
 
 @pytest.mark.thorough
 def test_the_process_that_feeds_lancedb_ends_with_its_node_however_that_ends(tmp_path: Path, free_port: int) -> None:
     with ServerProcess(tmp_path, free_port) as server:
-        while not (killed := processes_of(server.pid)):
+        while not (killed := child_pids(server.pid)):
             pass
         server.kill()
         while is_running(killed[0]):
             pass
         server.start()
-        while not (stopped := processes_of(server.pid)):
+        while not (stopped := child_pids(server.pid)):
             pass
 
         code = server.stop()

@@ -15,16 +15,16 @@ def config(folder: Path, **settings: str) -> Config:
     return Config.from_env({"ENGRAM_DATA_DIR": str(folder), "RAFT_DB_PATH": str(folder / "log.db"), **settings})
 
 
-async def test_the_log_of_a_clusters_node_is_not_opened_alone(tmp_path: Path) -> None:
+async def test_log_of_a_cluster_member_is_not_opened_standalone(tmp_path: Path) -> None:
     log = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
-    await log.adopt_cluster("c1")
+    await log.join_cluster("c1")
     await log.close()
 
     with pytest.raises(ConfigError, match="belongs to node 1 of cluster c1: set NODE_ID"):
         await open_log(config(tmp_path))
 
-    again = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
-    await again.close()
+    reopened = await open_log(config(tmp_path, NODE_ID="1", RAFT_ADDR="127.0.0.1:9001"))
+    await reopened.close()
 
 
 async def test_the_log_of_another_node_is_not_opened(tmp_path: Path) -> None:

@@ -11,9 +11,9 @@ from engram.observability import logs
 
 
 @pytest.fixture(autouse=True)
-def as_before() -> Iterator[None]:
+def restore_logging() -> Iterator[None]:
     """Put the process's own logging back after each test."""
-    root, ours = logging.getLogger(), logging.getLogger(logs.OURS)
+    root, ours = logging.getLogger(), logging.getLogger(logs.ROOT_LOGGER_NAME)
     before = (list(root.handlers), root.level, ours.level)
 
     yield
@@ -36,7 +36,7 @@ def test_a_json_line_holds_the_fields_beside_the_message() -> None:
     assert stream.getvalue().count("\n") == 1
 
 
-def test_a_field_cannot_pass_for_the_lines_own() -> None:
+def test_extra_field_cannot_override_a_standard_field() -> None:
     stream = io.StringIO()
     logs.configure(level="info", form="json", stream=stream)
 
@@ -66,7 +66,7 @@ def test_a_pretty_line_stays_one_line_however_long() -> None:
     assert line.rstrip().endswith("address=127.0.0.1:3000")
 
 
-def test_a_value_cannot_pass_for_other_fields_or_lines() -> None:
+def test_value_cannot_forge_other_fields_or_lines() -> None:
     stream = io.StringIO()
     logs.configure(level="info", form="pretty", stream=stream)
 
@@ -90,7 +90,7 @@ def test_an_exception_comes_with_its_traceback(form: str) -> None:
     assert "KeyError: 'gone'" in stream.getvalue()
 
 
-def test_the_level_is_ours_and_libraries_stay_quiet() -> None:
+def test_level_applies_to_engram_and_libraries_stay_quiet() -> None:
     stream = io.StringIO()
     logs.configure(level="debug", form="json", stream=stream)
 
@@ -111,7 +111,7 @@ def test_off_means_off_for_libraries_too() -> None:
     assert stream.getvalue() == ""
 
 
-def test_configuring_again_replaces_what_was_there() -> None:
+def test_configuring_again_replaces_the_handler() -> None:
     first, second = io.StringIO(), io.StringIO()
     logs.configure(level="info", form="json", stream=first)
     logs.configure(level="info", form="json", stream=second)

@@ -28,15 +28,15 @@ class SteppingClock:
     """Each look at it is `step_s` later than the last."""
 
     def __init__(self, step_s: float) -> None:
-        self.shown_s = 0.0
+        self.now_s = 0.0
         self.step_s = step_s
 
     def now_ms(self) -> int:
         return 0
 
     def monotonic_s(self) -> float:
-        self.shown_s += self.step_s
-        return self.shown_s
+        self.now_s += self.step_s
+        return self.now_s
 
 
 def samples(exposition: Exposition) -> dict[str, float]:
@@ -54,7 +54,7 @@ async def test_gauges_show_the_node_as_it_is_at_the_scrape() -> None:
     async def read() -> NodeState:
         return states.pop(0)
 
-    metrics.watch(read)
+    metrics.set_state_reader(read)
     first, second = samples(await metrics.scrape()), samples(await metrics.scrape())
 
     assert first["engram_raft_term"] == 3
@@ -75,23 +75,23 @@ async def test_a_change_of_leader_counts_once() -> None:
     metrics = Metrics(version="1.2.3")
 
     for leader_id in (1, 0, 2):
-        metrics.led_by(leader_id)
+        metrics.count_leader_change(leader_id)
 
     assert samples(metrics.render())["engram_raft_leader_changes_total"] == 2
 
 
-async def test_snapshots_are_counted_by_whose_they_are() -> None:
+async def test_built_and_installed_snapshots_are_counted_separately() -> None:
     metrics = Metrics(version="1.2.3")
 
-    metrics.snapshot_built()
-    metrics.snapshot_built()
-    metrics.snapshot_installed()
+    metrics.count_snapshot_built()
+    metrics.count_snapshot_built()
+    metrics.count_snapshot_installed()
 
     after = samples(metrics.render())
     assert (after["engram_snapshot_build_total"], after["engram_snapshot_install_total"]) == (2, 1)
 
 
-def test_the_queue_is_one_plain_line() -> None:
+def test_queue_size_is_one_plain_line() -> None:
     """Scripts read the first line that is the name and a number."""
     lines = Metrics(version="1").render().body.decode().splitlines()
 
@@ -105,7 +105,7 @@ async def test_a_shell_can_compare_whole_numbers() -> None:
         return STATE
 
     metrics = Metrics(version="1.0")
-    metrics.watch(state)
+    metrics.set_state_reader(state)
     plain = (await metrics.scrape()).body.decode()
 
     assert "engram_snapshot_last_index 4" in plain.splitlines()
@@ -129,47 +129,47 @@ def test_openmetrics_is_given_when_asked_for() -> None:
     assert metrics.render("application/openmetrics-text; version=1.0.0").body.endswith(b"# EOF\n")
 
 
-def test_the_version_is_told() -> None:
+def test_build_info_has_the_version() -> None:
     assert b'version="1.2.3"' in Metrics(version="1.2.3").render().body
 
 
 def test_flushes_and_commits_are_timed() -> None:
     metrics = Metrics(version="1")
 
-    metrics.synced(0.001, 3)
-    metrics.synced(0.001, 0)
-    metrics.committed(0.002)
+    metrics.observe_fsync(0.001, 3)
+    metrics.observe_fsync(0.001, 0)
+    metrics.observe_commit(0.002)
 
-    found = samples(metrics.render())
-    assert found["engram_log_fsync_duration_seconds_count"] == 2
-    assert (found["engram_log_batch_entries_count"], found["engram_log_batch_entries_sum"]) == (1, 3)
-    assert found["engram_commit_duration_seconds_count"] == 1
+    values = samples(metrics.render())
+    assert values["engram_log_fsync_duration_seconds_count"] == 2
+    assert (values["engram_log_batch_entries_count"], values["engram_log_batch_entries_sum"]) == (1, 3)
+    assert values["engram_commit_duration_seconds_count"] == 1
 
 
-def test_what_the_edges_say_is_counted() -> None:
+def test_requests_and_model_calls_are_counted() -> None:
     metrics = Metrics(version="1")
 
-    metrics.answers("GET", "/sessions/{session_id}/context", 200)(0.004)
-    metrics.messages_added("user", 3)
+    metrics.make_response_observer("GET", "/sessions/{session_id}/context", 200)(0.004)
+    metrics.count_messages_added("user", 3)
     metrics.memory_context_requests_total.inc()
     metrics.context_duration_seconds.observe(0.003)
-    metrics.embedded("small", 0.002)
-    metrics.abandoned("embedding")
-    metrics.searched("load", 0.001)
-    metrics.searched("rank", 0.001)
+    metrics.observe_embedding("small", 0.002)
+    metrics.count_abandoned_work("embedding")
+    metrics.observe_search_stage("load", 0.001)
+    metrics.observe_search_stage("rank", 0.001)
 
-    found = samples(metrics.render())
-    assert found["engram_http_requests_total{GET}{/sessions/{session_id}/context}{200}"] == 1
-    assert found["engram_http_request_duration_seconds_sum{GET}{/sessions/{session_id}/context}"] == 0.004
-    assert found["engram_memory_messages_added_total{user}"] == 3
-    assert found["engram_memory_context_requests_total"] == found["engram_context_duration_seconds_count"] == 1
-    assert found["engram_memory_embedding_duration_seconds_count{small}"] == 1
-    assert found["engram_work_abandoned_total{embedding}"] == 1
-    assert found["engram_search_duration_seconds_count{load}"] == 1
-    assert found["engram_memory_vector_search_duration_seconds_count{recall}"] == 1
+    values = samples(metrics.render())
+    assert values["engram_http_requests_total{GET}{/sessions/{session_id}/context}{200}"] == 1
+    assert values["engram_http_request_duration_seconds_sum{GET}{/sessions/{session_id}/context}"] == 0.004
+    assert values["engram_memory_messages_added_total{user}"] == 3
+    assert values["engram_memory_context_requests_total"] == values["engram_context_duration_seconds_count"] == 1
+    assert values["engram_memory_embedding_duration_seconds_count{small}"] == 1
+    assert values["engram_work_abandoned_total{embedding}"] == 1
+    assert values["engram_search_duration_seconds_count{load}"] == 1
+    assert values["engram_memory_vector_search_duration_seconds_count{recall}"] == 1
 
 
-def test_what_befalls_the_long_term_store_is_counted() -> None:
+def test_long_term_store_operations_are_counted() -> None:
     metrics = Metrics(version="0")
     metrics.stored(7, 0.5)
     metrics.optimized(2.0)
@@ -177,13 +177,13 @@ def test_what_befalls_the_long_term_store_is_counted() -> None:
     metrics.failed("write")
     metrics.retried()
 
-    found = samples(metrics.render())
+    values = samples(metrics.render())
     name = "engram_memory_long_term_store"
-    assert found[f"{name}_rows_total"] == 7.0
-    assert found[f"{name}_errors_total{{write}}"] == 2.0
-    assert found[f"{name}_retries_total"] == 1.0
-    assert found[f"{name}_duration_seconds_sum{{optimize}}"] == 2.0
-    assert found[f"{name}_duration_seconds_count{{write}}"] == 1.0
+    assert values[f"{name}_rows_total"] == 7.0
+    assert values[f"{name}_errors_total{{write}}"] == 2.0
+    assert values[f"{name}_retries_total"] == 1.0
+    assert values[f"{name}_duration_seconds_sum{{optimize}}"] == 2.0
+    assert values[f"{name}_duration_seconds_count{{write}}"] == 1.0
 
 
 def test_two_nodes_in_one_process_count_apart() -> None:
@@ -194,13 +194,13 @@ def test_two_nodes_in_one_process_count_apart() -> None:
     assert samples(other.render())["engram_memory_context_requests_total"] == 0
 
 
-async def test_a_late_timer_is_seen() -> None:
+async def test_event_loop_lag_is_measured() -> None:
     metrics = Metrics(version="1")
 
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(2.5 * LAG_PERIOD_S):
             await watch_loop_lag(metrics, SteppingClock(LAG_PERIOD_S + 0.5))
 
-    found = samples(metrics.render())
-    assert found["engram_event_loop_lag_seconds_count"] == 2
-    assert found["engram_event_loop_lag_seconds_sum"] == 1.0
+    values = samples(metrics.render())
+    assert values["engram_event_loop_lag_seconds_count"] == 2
+    assert values["engram_event_loop_lag_seconds_sum"] == 1.0

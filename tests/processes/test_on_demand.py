@@ -19,28 +19,28 @@ pytestmark = pytest.mark.thorough
 WITHIN_S = 60.0
 
 
-async def used(use: Callable[[OnDemandProcess], Awaitable[None]], idle_s: float) -> None:
-    aside = OnDemandProcess("echo", TARGET, clock=SystemClock(), rng=random.Random(1), idle_s=idle_s)
+async def run_with_process(use: Callable[[OnDemandProcess], Awaitable[None]], idle_s: float) -> None:
+    process = OnDemandProcess("echo", TARGET, clock=SystemClock(), rng=random.Random(1), idle_s=idle_s)
     async with asyncio.TaskGroup() as tasks:
-        keeping = tasks.create_task(aside.run())
-        await use(aside)
-        keeping.cancel()
+        supervising = tasks.create_task(process.run())
+        await use(process)
+        supervising.cancel()
 
 
-async def pid_of(aside: OnDemandProcess) -> int:
+async def wait_for_pid(process: OnDemandProcess) -> int:
     """Ask until the process answers, and return its id."""
-    found: list[int] = []
+    pids: list[int] = []
 
     async def answers() -> bool:
-        answer = await aside.ask(WHO, "")
-        found.extend([] if answer is None else [answer[0]])
-        return bool(found)
+        response = await process.call(WHO, "")
+        pids.extend([] if response is None else [response[0]])
+        return bool(pids)
 
     await wait_until(answers, "it answers", within_s=WITHIN_S)
-    return found[0]
+    return pids[0]
 
 
-async def is_gone(pid: int) -> bool:
+async def has_exited(pid: int) -> bool:
     try:
         os.kill(pid, 0)
     except ProcessLookupError:
@@ -48,32 +48,32 @@ async def is_gone(pid: int) -> bool:
     return False
 
 
-async def test_it_is_started_when_it_is_first_wanted_and_ends_with_its_keeper() -> None:
-    found = []
+async def test_process_starts_on_first_use_and_ends_with_its_supervisor() -> None:
+    pids = []
 
-    async def use(aside: OnDemandProcess) -> None:
-        assert await aside.ask(WHO, "") is None
-        found.append(await pid_of(aside))
+    async def use(process: OnDemandProcess) -> None:
+        assert await process.call(WHO, "") is None
+        pids.append(await wait_for_pid(process))
 
-    await used(use, idle_s=60)
+    await run_with_process(use, idle_s=60)
 
-    assert await is_gone(found[0])
+    assert await has_exited(pids[0])
 
 
-async def test_who_asks_a_process_that_dies_does_the_work_himself_and_the_next_one_is_asked_later() -> None:
-    async def use(aside: OnDemandProcess) -> None:
-        first = await pid_of(aside)
+async def test_call_returns_none_if_the_process_dies_and_a_new_one_starts() -> None:
+    async def use(process: OnDemandProcess) -> None:
+        first = await wait_for_pid(process)
         os.kill(first, signal.SIGKILL)
-        assert await aside.ask(WHO, "") is None
-        assert await pid_of(aside) != first
+        assert await process.call(WHO, "") is None
+        assert await wait_for_pid(process) != first
 
-    await used(use, idle_s=60)
+    await run_with_process(use, idle_s=60)
 
 
-async def test_it_ends_when_it_is_not_wanted_for_a_while_and_comes_back() -> None:
-    async def use(aside: OnDemandProcess) -> None:
-        first = await pid_of(aside)
-        await wait_until(lambda: is_gone(first), "it ends", within_s=WITHIN_S)
-        assert await pid_of(aside) != first
+async def test_idle_process_exits_and_restarts_on_demand() -> None:
+    async def use(process: OnDemandProcess) -> None:
+        first = await wait_for_pid(process)
+        await wait_until(lambda: has_exited(first), "it ends", within_s=WITHIN_S)
+        assert await wait_for_pid(process) != first
 
-    await used(use, idle_s=3)
+    await run_with_process(use, idle_s=3)

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 import pytest
 
 from engram.processes.on_demand import READY
-from engram.processes.rpc import Channel, connected
+from engram.processes.rpc import RpcChannel, open_channel
 from engram.processes.rpc_method import RpcMethod
 from engram.processes.supervisor import supervise
 from engram.util.clock import SystemClock
@@ -22,16 +22,16 @@ TARGET = "tests.processes.test_supervisor:answer_until_the_end"
 
 async def answer_until_the_end(sockets: Sequence[socket.socket]) -> None:
     """What runs in the process."""
-    answers = [READY.by(lambda: None), WHO.by(lambda said: (os.getpid(), said))]
-    async with connected(sockets[0], answers) as channel:
+    handlers = [READY.bind_handler(lambda: None), WHO.bind_handler(lambda text: (os.getpid(), text))]
+    async with open_channel(sockets[0], handlers) as channel:
         await channel.ended.wait()
 
 
 def working(
-    use: Callable[[Channel, int], Awaitable[None]],
+    use: Callable[[RpcChannel, int], Awaitable[None]],
 ) -> Callable[[Sequence[socket.socket], int], Awaitable[None]]:
     async def work(sockets: Sequence[socket.socket], pid: int) -> None:
-        async with connected(sockets[0]) as channel:
+        async with open_channel(sockets[0]) as channel:
             await use(channel, pid)
             await channel.ended.wait()
 
@@ -39,18 +39,18 @@ def working(
 
 
 @pytest.mark.thorough
-async def test_a_process_that_is_killed_is_started_anew_and_ends_with_its_keeper(
+async def test_killed_process_is_restarted_and_ends_with_its_supervisor(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     pids: list[int] = []
     is_second = asyncio.Event()
 
-    async def use(channel: Channel, pid: int) -> None:
-        assert await channel.ask(WHO, "hello") == (pid, "hello")
+    async def use(channel: RpcChannel, pid: int) -> None:
+        assert await channel.call(WHO, "hello") == (pid, "hello")
         pids.append(pid)
         if len(pids) == 1:
             os.kill(pid, signal.SIGTERM)  # left to the node: it goes on
-            assert await channel.ask(WHO, "again") == (pid, "again")
+            assert await channel.call(WHO, "again") == (pid, "again")
             os.kill(pid, signal.SIGKILL)
         else:
             is_second.set()
@@ -60,8 +60,8 @@ async def test_a_process_that_is_killed_is_started_anew_and_ends_with_its_keeper
         await is_second.wait()
         keeping.cancel()
 
-    [said] = [record for record in caplog.records if record.levelname == "ERROR"]
-    assert (vars(said)["what"], vars(said)["exit_code"]) == ("echo", -signal.SIGKILL)
+    [error_record] = [record for record in caplog.records if record.levelname == "ERROR"]
+    assert (vars(error_record)["what"], vars(error_record)["exit_code"]) == ("echo", -signal.SIGKILL)
     for pid in pids:
         with pytest.raises(ProcessLookupError):
             os.kill(pid, 0)

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from engram.errors import first_of
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause
@@ -100,10 +100,10 @@ class Client:
         self._habits = habits
         self._uptime = uptime
         self._random = random.Random(f"{seed} client {number}")
-        self._said = Conversations(self._random.randrange(2**32))
+        self._said = ConversationGenerator(self._random.randrange(2**32))
         self._forgets = number >= habits.lasting
         self._count = 0
-        self._connection: Connection | None = None
+        self._connection: HttpConnection | None = None
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Write and read until told to stop; what was begun is finished."""
@@ -220,7 +220,7 @@ class Client:
         if wrong:
             self._note_mistake(f"{way} at entry {header(answer, b'engram-index')!r}: {wrong}")
 
-    def _reading(self, way: str) -> tuple[bytes, Callable[[Answer], str | None]]:
+    def _reading(self, way: str) -> tuple[bytes, Callable[[HttpResponse], str | None]]:
         """Return what to ask, and how to judge the answer."""
         expected, count = self.expected, self._habits.short_term_count
         if way == "search" and expected.messages:
@@ -237,14 +237,14 @@ class Client:
     def _get(self, rest: str) -> bytes:
         return build_request("GET", self._path(rest))
 
-    async def _ask(self, kind: str, request: bytes) -> Answer | None:
+    async def _ask(self, kind: str, request: bytes) -> HttpResponse | None:
         """Return the node's answer; None when it has none, or one that only says that it cannot yet."""
         begun_s = perf_counter()
         try:
             async with asyncio.timeout(ANSWER_S_MAX):
                 if self._connection is None:
-                    self._connection = await Connection.open(self._port)
-                answer = await self._connection.ask(request)
+                    self._connection = await HttpConnection.open(self._port)
+                answer = await self._connection.send(request)
         except (OSError, TimeoutError) as error:
             self._hang_up()
             self._note_failure(begun_s, type(error).__name__, request)
@@ -335,7 +335,7 @@ class Clients:
         ]
 
 
-def _wrong(expected: Expected, judge: Callable[[Mapping[str, Any]], str | None], answer: Answer) -> str | None:
+def _wrong(expected: Expected, judge: Callable[[Mapping[str, Any]], str | None], answer: HttpResponse) -> str | None:
     """Judge an answer: an unknown session is 404, or has no results."""
     if answer.status == 404:
         return "404, and the session is there" if expected.is_there else None

@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection, build_request, session_path
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.cluster.asking import AnswerError, told
 from tests.projection_drill.expectations import Expected, shown
 
@@ -36,9 +36,9 @@ async def read_everything(port: int, sessions: Sequence[Expected], seed: str) ->
         AnswerError: The node cannot answer.
     """
     rng = random.Random(seed)
-    queries = [Conversations(rng.randrange(2**32)).query() for _ in range(QUERIES)]
+    queries = [ConversationGenerator(rng.randrange(2**32)).query() for _ in range(QUERIES)]
     found: Readings = {}
-    async with Connection.to(port) as connection:
+    async with HttpConnection.connect(port) as connection:
         found["GET /sessions"] = await _pages(connection, "/sessions?limit=200", "sessions")
         found["GET /events"] = await _pages(connection, "/events?limit=200", "events")
         for expected in sessions:
@@ -56,7 +56,9 @@ def facts_path(session_id: str) -> str:
     return f"GET {session_path(session_id, '/core-memory')}"
 
 
-async def _read_session(connection: Connection, expected: Expected, queries: Sequence[str], found: Readings) -> None:
+async def _read_session(
+    connection: HttpConnection, expected: Expected, queries: Sequence[str], found: Readings
+) -> None:
     path = session_path(expected.session_id)
     found[messages_path(expected.session_id)] = await _pages(
         connection, f"{path}/messages?order=asc&limit=200", "messages"
@@ -89,7 +91,7 @@ def _words(expected: Expected) -> list[str]:
     return [text.rpartition(" ")[2] for text in texts[:: max(1, len(texts) // WORDS)]]
 
 
-async def _pages(connection: Connection, path: str, key: str) -> list[Any] | None:
+async def _pages(connection: HttpConnection, path: str, key: str) -> list[Any] | None:
     """Return a whole list; None when there is none."""
     items: list[Any] = []
     cursor = ""
@@ -104,14 +106,14 @@ async def _pages(connection: Connection, path: str, key: str) -> list[Any] | Non
         cursor = f"&cursor={quote(page['next_cursor'])}"
 
 
-async def _asked(connection: Connection, method: str, path: str, body: object = None) -> Answer:
-    answer = await connection.ask(build_request(method, path, body))
+async def _asked(connection: HttpConnection, method: str, path: str, body: object = None) -> HttpResponse:
+    answer = await connection.send(build_request(method, path, body))
     if answer.status not in STATUSES:
         raise AnswerError(f"{method} {path}: {told(answer)}")
     return answer
 
 
-def _comparable(answer: Answer) -> Any:
+def _comparable(answer: HttpResponse) -> Any:
     """Return an answer without the entry that it was read at: a start adds an entry of its own to a log."""
     if answer.status == 404:
         return 404

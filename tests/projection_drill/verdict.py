@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from engram.projections.lance.lazy_import import driver
+from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.primary.store import PrimaryStore
 from tests.projection_drill.expectations import Expected, wrong_facts, wrong_messages
 from tests.projection_drill.readings import Readings, differing, facts_path, messages_path, read_everything
@@ -14,7 +14,7 @@ from tests.projection_drill.scene import NodeProcess, Scene, aside, copy_files
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
-lancedb, _ = driver()
+lancedb, _ = import_lancedb()
 EXAMPLES = 5
 """How many cases of one kind are told."""
 ROWS_READ = 4096
@@ -93,7 +93,7 @@ async def _long_term_differences(scene: Scene) -> list[str]:
     try:
         wanted: list[tuple[Any, ...]] = []
         cursor = 0
-        while rows := await store.embedded_after(cursor, ROWS_READ):
+        while rows := await store.chunks_embedded_after(cursor, ROWS_READ):
             wanted += [(row.session_id, row.message_id, row.chunk, row.log_index, row.text) for row in rows]
             cursor = rows[-1].log_index
     finally:

@@ -6,11 +6,11 @@ from typing import Any
 
 from engram.projections.primary.row_scan import READ_MODELS
 
-PLACES = frozenset({"slot", "session_key", "s.session_key", "updated_index", "vectors_index", "only_row"})
+POSITION_COLUMNS = frozenset({"slot", "session_key", "s.session_key", "updated_index", "vectors_index", "only_row"})
 """Columns that hold log indexes; and one that holds nothing."""
 
 
-def contents_of(path: Path) -> dict[str, list[tuple[Any, ...]]]:
+def read_contents(path: Path) -> dict[str, list[tuple[Any, ...]]]:
     """Return the rows of each read model in the file at `path`, in log order, each under its session's id.
 
     The timeline is nothing but places.
@@ -19,19 +19,19 @@ def contents_of(path: Path) -> dict[str, list[tuple[Any, ...]]]:
     try:
         rows = connection.execute("SELECT session_key, tenant, session_id FROM sessions").fetchall()
         names = {key: (tenant, session_id) for key, tenant, session_id in rows}
-        found: dict[str, list[tuple[Any, ...]]] = {}
+        rows_by_model: dict[str, list[tuple[Any, ...]]] = {}
         for model in READ_MODELS:
             if model.name == "timeline":
                 continue
             columns = [*model.key, *model.columns]
-            found[model.name] = [
+            rows_by_model[model.name] = [
                 tuple(
                     names.get(value, value) if column.endswith("session_key") else value
                     for column, value in zip(columns, row, strict=True)
-                    if column.endswith("session_key") or column not in PLACES
+                    if column.endswith("session_key") or column not in POSITION_COLUMNS
                 )
-                for row in connection.execute(f"{model.select} ORDER BY {model.order}")
+                for row in connection.execute(f"{model.select_sql} ORDER BY {model.order_by_sql}")
             ]
-        return found
+        return rows_by_model
     finally:
         connection.close()

@@ -14,7 +14,7 @@ def alter(path: Path, *statements: str) -> None:
         connection.close()
 
 
-def lose_from_index(path: Path, index: str, without: str) -> None:
+def drop_row_from_index(path: Path, index: str, without: str) -> None:
     """Let an index lack the rows that `without` names, while it says that it has all."""
     connection = sqlite3.connect(path, isolation_level=None)
     try:

@@ -7,16 +7,16 @@ from typing import Any
 import msgspec
 
 from engram.events import Event, RecordPut
-from engram.projections.lance.document_feed import STANDS_MS, DocumentFeed
-from engram.projections.lance.lazy_import import driver
+from engram.projections.lance.document_feed import STABLE_AFTER_MS, DocumentFeed
+from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.documents.lance_fields import describe
+from engram.recall.documents.lance_fields import build_search_fields
 from engram.session_ids import namespace_id
 from tests.projections.embedded import LOG_END, store_at
 from tests.projections.histories import MemoryLog
 
 MINUTE_S = 60.0
-HOUR_S = STANDS_MS / 1000
+HOUR_S = STABLE_AFTER_MS / 1000
 DAY_S = 24 * HOUR_S
 ANN = namespace_id(["users", "ann"])
 
@@ -34,7 +34,7 @@ class HandClock:
         return self.seconds
 
 
-class Scene:
+class DocumentHarness:
     """A primary store with its log, and the documents of its long-term store."""
 
     def __init__(self, folder: Path, store: PrimaryStore) -> None:
@@ -43,7 +43,7 @@ class Scene:
         self.log = MemoryLog()
         self.clock = HandClock()
         self.lance = store_at(folder / "lancedb")
-        self.feed = DocumentFeed(self.lance, store, self.clock, describe)
+        self.feed = DocumentFeed(self.lance, store, self.clock, build_search_fields)
 
     async def put(self, key: str, value: dict[str, Any], session_id: str = ANN, **more: Any) -> int:
         """Give a document a value now; return its version."""
@@ -66,15 +66,15 @@ class Scene:
     async def after(self, seconds: float) -> int:
         """Let time pass, and the feed look once; return how many documents it wrote."""
         self.clock.seconds += seconds
-        return await self.feed.write()
+        return await self.feed.write_due_batch()
 
     def rows(self) -> list[dict[str, Any]] | None:
         """Return what another tool reads, by version; None if there is no table."""
-        return rows_in(self.folder)
+        return read_document_rows(self.folder)
 
 
-def rows_in(folder: Path) -> list[dict[str, Any]] | None:
-    lancedb, _ = driver()
+def read_document_rows(folder: Path) -> list[dict[str, Any]] | None:
+    lancedb, _ = import_lancedb()
     connection = lancedb.connect(str(folder / "lancedb"))
     if "documents" not in connection.list_tables().tables:
         return None
@@ -86,5 +86,5 @@ def rows_in(folder: Path) -> list[dict[str, Any]] | None:
     return sorted(rows, key=lambda row: int(row["version"]))
 
 
-def keys_of(rows: Sequence[dict[str, Any]] | None) -> list[str]:
+def document_keys(rows: Sequence[dict[str, Any]] | None) -> list[str]:
     return [row["key"] for row in rows or ()]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import numpy as np
 
-from engram.projections.lance.rows import Scope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.rows import EmbeddedRow
 from engram.projections.primary.store import PrimaryStore
@@ -72,7 +72,7 @@ class Rows(PrimaryStore):
         self.read = asyncio.Event()
         """Set by every read."""
 
-    async def embedded_after(self, cursor: int, limit: int) -> list[EmbeddedRow]:
+    async def chunks_embedded_after(self, cursor: int, limit: int) -> list[EmbeddedRow]:
         self.before_read()
         self.read.set()
         await asyncio.sleep(0)
@@ -87,14 +87,14 @@ def store_at(folder: Path, *, model: str = MODEL, dimension: int = DIMENSION) ->
 
 def files_with(folder: Path, marker: str) -> list[Path]:
     """Return the files below `folder` that hold `marker`, in their contents or in their names."""
-    wanted = marker.encode()
+    marker_bytes = marker.encode()
     return [
         path
         for path in sorted(folder.rglob("*"))
-        if marker in path.name or (path.is_file() and wanted in path.read_bytes())
+        if marker in path.name or (path.is_file() and marker_bytes in path.read_bytes())
     ]
 
 
-async def found_ids(store: LanceStore, scope: Scope, k: int = 1000) -> list[str]:
+async def search_message_ids(store: LanceStore, scope: SearchScope, k: int = 1000) -> list[str]:
     """Return the ids of all messages in `scope`, sorted; a message with two chunks stands there twice."""
     return sorted(hit.message_id for hit in await store.search(as_query(1), scope, k))

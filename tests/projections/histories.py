@@ -60,7 +60,7 @@ class MemoryLog:
         return len(self.committed)
 
     @property
-    def coming_index(self) -> int:
+    def expected_commit_index(self) -> int:
         return len(self.committed)
 
     def status(self) -> Status:
@@ -91,7 +91,7 @@ class MemoryLog:
             self.committed[index - 1] = replace(self.committed[index - 1], data=data)
 
 
-def entries_of(history: History) -> list[Entry]:
+def to_entries(history: History) -> list[Entry]:
     """Return a log whose n-th entry holds the n-th item of `history`."""
     return [
         Entry(index, encode(item if isinstance(item, list | tuple) else [item]))  # type: ignore[list-item]
@@ -127,7 +127,7 @@ def created(session_id: str = "s", *, agent_id: str | None = None, user_id: str 
     return SessionCreated(session_id=session_id, at_ms=1, agent_id=agent_id, user_id=user_id)
 
 
-def said(
+def appended(
     message_id: str,
     text: str = "hello",
     *,
@@ -198,23 +198,23 @@ def summarized(
     )
 
 
-def unsummarizable(message_id: str, *, session_id: str = "s") -> WorkAbandoned:
+def summary_abandoned(message_id: str, *, session_id: str = "s") -> WorkAbandoned:
     return WorkAbandoned(
         session_id=session_id, at_ms=7, work="summary", message_id=message_id, error="refused", attempts=5
     )
 
 
-def aimed(history: Sequence[Sequence[Event]]) -> list[list[Event]]:
+def retarget_summaries(history: Sequence[Sequence[Event]]) -> list[list[Event]]:
     """Return a history in which each summary is of messages that stood there, most of the time.
 
     The `source_index` that a summary comes with chooses which: any run of what was said and not deleted.
     """
-    there: dict[str, dict[str, int]] = {}
+    existing_by_session: dict[str, dict[str, int]] = {}
     aimed: list[list[Event]] = []
     for index, events in enumerate(history, start=1):
         aimed.append([])
         for event in events:
-            messages = there.setdefault(event.session_id, {})
+            messages = existing_by_session.setdefault(event.session_id, {})
             match event:
                 case MessageAppended():
                     messages.setdefault(event.message_id, index)
@@ -224,20 +224,22 @@ def aimed(history: Sequence[Sequence[Event]]) -> list[list[Event]]:
                     messages.clear()
                 case _:
                     pass
-            aimed[-1].append(_aim(event, messages, index) if isinstance(event, MessagesSummarized) else event)
+            aimed[-1].append(
+                _retarget_summary(event, messages, index) if isinstance(event, MessagesSummarized) else event
+            )
     return aimed
 
 
-def _aim(event: MessagesSummarized, there: Mapping[str, int], index: int) -> MessagesSummarized:
-    if not there:
+def _retarget_summary(event: MessagesSummarized, existing: Mapping[str, int], index: int) -> MessagesSummarized:
+    if not existing:
         return event
-    rest, start = divmod(event.source_index, len(there))
-    message_ids = list(there)[start : start + 1 + rest % 4]
-    source_index = there[message_ids[-1]]
+    rest, start = divmod(event.source_index, len(existing))
+    message_ids = list(existing)[start : start + 1 + rest % 4]
+    source_index = existing[message_ids[-1]]
     return msgspec.structs.replace(
         event, message_ids=message_ids, source_index=0 if source_index == index else source_index
     )
 
 
-def ended(session_id: str = "s") -> SessionDeleted:
+def session_deleted(session_id: str = "s") -> SessionDeleted:
     return SessionDeleted(session_id=session_id, at_ms=5)

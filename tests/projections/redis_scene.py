@@ -11,7 +11,7 @@ import pytest
 
 from engram.events import TENANT_DEFAULT, Event, encode
 from engram.observability.metrics import Metrics
-from engram.projections.maintenance.redis_comparison import differences
+from engram.projections.maintenance.redis_comparison import find_differences
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
@@ -45,11 +45,11 @@ class Failures(Metrics):
         super().__init__(version="test")
         self.operations: list[str] = []
 
-    def short_term_store_failed(self, operation: str) -> None:
+    def count_redis_failure(self, operation: str) -> None:
         self.operations.append(operation)
 
 
-class Scene:
+class RedisHarness:
     """One node's short-term memory. Its feed runs while `fed` is entered."""
 
     def __init__(
@@ -77,7 +77,7 @@ class Scene:
             options=options,
         )
         self.memory = ShortTermMemory(self.redis, self.feed, primary, deadline_s=deadline_s)
-        primary.watch(self.feed.changed)
+        primary.add_watcher(self.feed.on_sessions_changed)
 
     async def write(self, *events: Event) -> int:
         """Fold one entry of `events`; return its log index."""
@@ -109,30 +109,35 @@ class Scene:
     async def until(self, holds: Callable[[], bool], claim: str) -> None:
         """Wait for something to become so."""
 
-        async def asked() -> bool:
+        async def is_met() -> bool:
             return holds()
 
-        await wait_until(asked, claim, within_s=WITHIN_S, every_s=0.002)
+        await wait_until(is_met, claim, within_s=WITHIN_S, every_s=0.002)
 
     async def read(self, session_id: str = "s", *, limit: int = WINDOW, tenant: str = TENANT_DEFAULT) -> Conversation:
         """Return what readers are told, after making sure that it is what the primary store says."""
-        told = await self.memory.conversation(session_id, tenant, limit)
-        assert told == await self.primary.conversation(session_id, tenant, limit)
-        assert told is not None
-        return told
+        conversation = await self.memory.conversation(session_id, tenant, limit)
+        assert conversation == await self.primary.conversation(session_id, tenant, limit)
+        assert conversation is not None
+        return conversation
 
     def is_trusted(self, session_id: str = "s") -> bool:
         """Whether Redis would be asked about a session now."""
-        return self.feed.trusted(SessionName(TENANT_DEFAULT, session_id)) is not None
+        return self.feed.trusted_state(SessionName(TENANT_DEFAULT, session_id)) is not None
 
     async def differences(self) -> list[str]:
         """Return what is not in Redis as the primary store has it, on a running node."""
-        found = differences(self.redis, self.primary, log_store=self.log_store, waiting=self.feed.waiting)
-        return [str(each.named()) async for each in found]
+        session_differences = find_differences(
+            self.redis, self.primary, log_store=self.log_store, waiting=self.feed.pending_sessions
+        )
+        return [str(each.to_store_difference()) async for each in session_differences]
 
     async def differences_at_rest(self) -> list[str]:
         """Return the same on a stopped node, where nothing is about to be written."""
-        return [str(each.named()) async for each in differences(self.redis, self.primary, log_store=self.log_store)]
+        return [
+            str(each.to_store_difference())
+            async for each in find_differences(self.redis, self.primary, log_store=self.log_store)
+        ]
 
 
 @asynccontextmanager

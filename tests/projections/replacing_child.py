@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from engram.disk import files as disk
-from tests.projections.histories import apply, entries_of, open_store, said
+from tests.projections.histories import appended, apply, open_store, to_entries
 
 IN_THE_MIDDLE = 0
 
@@ -49,7 +49,7 @@ def counted(function: Callable[..., Any], steps: list[str], die_at: int) -> Call
 
 
 async def main(folder: Path, die_at: int) -> None:
-    entries = entries_of([said(f"m{number}") for number in range(MESSAGES)])
+    entries = to_entries([appended(f"m{number}") for number in range(MESSAGES)])
     store = await open_store(folder)
     await apply(store, entries)
     (folder / "beside").mkdir()
@@ -62,7 +62,7 @@ async def main(folder: Path, die_at: int) -> None:
         for function in (disk.sync, disk.remove, disk.move):
             setattr(disk, function.__name__, counted(function, steps, die_at))
 
-    assert await store.replace(fresh, fold_rest)
+    assert await store.replace_file(fresh, fold_rest)
     die()
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from engram.disk.database import Connection, wal_of
-from engram.disk.files import size_bytes
+from engram.disk.database import Connection, get_wal_path
+from engram.disk.files import file_size_bytes
 from engram.errors import StorageError
 from engram.events import TENANT_DEFAULT, Event, MessageDeleted, SessionCreated, WorkAbandoned, decode
 from engram.projections.eraser import ENTRIES_MAX, Eraser
@@ -19,19 +19,19 @@ from engram.projections.lance.feed import LanceFeed
 from engram.projections.maintenance.integrity_check import check_file
 from engram.projections.primary import erase_messages
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.erasures import ERASED
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD
 from tests.projections.histories import (
     History,
     MemoryLog,
+    appended,
     apply,
     created,
     deleted,
     embedded,
-    ended,
-    entries_of,
     open_store,
     pinned,
-    said,
+    session_deleted,
+    to_entries,
     unpinned,
 )
 
@@ -54,40 +54,40 @@ async def running(eraser: Eraser) -> AsyncIterator[None]:
 
 async def erased(store: PrimaryStore, history: History) -> MemoryLog:
     """Return the log of `history` after everything in it was erased that had to be."""
-    log = MemoryLog(entries_of(history))
+    log = MemoryLog(to_entries(history))
     await apply(store, log.committed)
-    while await Eraser(log, store, None).clean_log():
+    while await Eraser(log, store, None).erase_log_batch():
         pass
     return log
 
 
-def left(log: MemoryLog) -> list[list[str]]:
+def remaining_events(log: MemoryLog) -> list[list[str]]:
     """Return the names of the events that are left in each entry."""
     return [[type(event).__name__ for event in decode(e.data)] if e.data else [] for e in log.committed]
 
 
 def wal_bytes(store: PrimaryStore) -> int:
-    return size_bytes(wal_of(store.path))
+    return file_size_bytes(get_wal_path(store.path))
 
 
-@pytest.mark.parametrize("doomed", [[ended()], [[deleted(f"m{number}") for number in range(60)]]])
-async def test_much_is_blanked_in_parts_and_takes_little_room_at_a_time(store: PrimaryStore, doomed: History) -> None:
+@pytest.mark.parametrize("doomed", [[session_deleted()], [[deleted(f"m{number}") for number in range(60)]]])
+async def test_large_deletion_is_blanked_in_parts_with_little_disk_space(store: PrimaryStore, doomed: History) -> None:
     """A deletion may be asked for because the disk is full."""
-    history = [said(f"m{number}", f"secret {number} " * 30_000) for number in range(60)]
-    log = MemoryLog(entries_of([*history, said("m0", "hello", session_id="t"), *doomed]))
+    history = [appended(f"m{number}", f"secret {number} " * 30_000) for number in range(60)]
+    log = MemoryLog(to_entries([*history, appended("m0", "hello", session_id="t"), *doomed]))
     await apply(store, log.committed[:-1])
-    assert await store.scrub()
+    assert await store.scrub_deleted_data()
     await apply(store, log.committed[-1:])
     at_the_fold = await asyncio.to_thread(wal_bytes, store)
 
-    found = await check_file(store)
-    while await Eraser(log, store, None).clean_log():
+    findings = await check_file(store)
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
     assert (await store.counts()).messages == 1
-    assert found == [], "the eraser is at it"
+    assert findings == [], "the eraser is at it"
     assert at_the_fold < 6 * 1024 * 1024, "of 18 MB"
-    assert await store.ask(partial(erase_messages.left, log_indexes=range(1, 70))) == []
+    assert await store.run_query(partial(erase_messages.find_orphaned_contents, log_indexes=range(1, 70))) == []
     assert b"secret" not in await asyncio.to_thread(store.path.read_bytes)
 
 
@@ -96,47 +96,47 @@ async def test_a_deleted_session_leaves_only_its_deletion(store: PrimaryStore) -
         store,
         [
             created(),
-            [said("m1"), embedded("m1")],
-            said("m1"),
-            said("m1", "in conflict"),
+            [appended("m1"), embedded("m1")],
+            appended("m1"),
+            appended("m1", "in conflict"),
             created(agent_id="in conflict"),
-            said("m1", session_id="t"),
+            appended("m1", session_id="t"),
             pinned("f1"),
             pinned("f1", "in conflict"),
-            ended(),
+            session_deleted(),
         ],
     )
 
-    assert left(log) == [[], [], [], [], [], ["MessageAppended"], [], [], ["SessionDeleted"]]
+    assert remaining_events(log) == [[], [], [], [], [], ["MessageAppended"], [], [], ["SessionDeleted"]]
 
 
 async def test_a_repetition_without_any_effect_goes_with_its_session(store: PrimaryStore) -> None:
-    log = await erased(store, [created(), created(), ended()])
+    log = await erased(store, [created(), created(), session_deleted()])
 
-    assert left(log) == [[], [], ["SessionDeleted"]]
+    assert remaining_events(log) == [[], [], ["SessionDeleted"]]
 
 
 async def test_a_session_made_again_keeps_what_is_in_it(store: PrimaryStore) -> None:
-    log = await erased(store, [said("m1"), ended(), said("m1"), said("m2")])
+    log = await erased(store, [appended("m1"), session_deleted(), appended("m1"), appended("m2")])
 
-    assert left(log) == [[], ["SessionDeleted"], ["MessageAppended"], ["MessageAppended"]]
+    assert remaining_events(log) == [[], ["SessionDeleted"], ["MessageAppended"], ["MessageAppended"]]
 
 
-async def test_a_deleted_message_leaves_its_deletion_in_the_place_where_it_was(store: PrimaryStore) -> None:
+async def test_deleted_message_is_replaced_by_its_deletion(store: PrimaryStore) -> None:
     log = await erased(
         store,
         [
             created(),
-            [said("m1"), embedded("m1"), said("m2"), embedded("m2"), said("m3")],
-            [said("m4"), said("m2")],
-            said("m2", "in conflict"),
+            [appended("m1"), embedded("m1"), appended("m2"), embedded("m2"), appended("m3")],
+            [appended("m4"), appended("m2")],
+            appended("m2", "in conflict"),
             [embedded("m2", 2), embedded("m3", 2)],
             WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m4", error="away", attempts=1),
             deleted("m2"),
         ],
     )
 
-    assert left(log)[1:] == [
+    assert remaining_events(log)[1:] == [
         ["MessageAppended", "MessageEmbedded", "MessageDeleted", "MessageAppended"],
         ["MessageAppended", "MessageDeleted"],
         [],
@@ -147,7 +147,7 @@ async def test_a_deleted_message_leaves_its_deletion_in_the_place_where_it_was(s
 
 
 async def test_a_session_that_began_with_a_deleted_message_still_began_there(store: PrimaryStore) -> None:
-    log = await erased(store, [said("m1", at_ms=77), said("m2"), deleted("m1")])
+    log = await erased(store, [appended("m1", at_ms=77), appended("m2"), deleted("m1")])
 
     assert decode(log.committed[0].data) == [
         SessionCreated(session_id="s", at_ms=77),
@@ -155,31 +155,31 @@ async def test_a_session_that_began_with_a_deleted_message_still_began_there(sto
     ]
 
 
-async def test_what_comes_after_a_deletion_under_its_id_is_erased_at_once(store: PrimaryStore) -> None:
-    log = await erased(store, [said("m1"), deleted("m1"), [said("m2"), said("m1")], embedded("m1", 1)])
+async def test_later_write_under_a_deleted_id_is_erased_at_once(store: PrimaryStore) -> None:
+    log = await erased(store, [appended("m1"), deleted("m1"), [appended("m2"), appended("m1")], embedded("m1", 1)])
 
-    assert left(log)[2:] == [[], []]
+    assert remaining_events(log)[2:] == [[], []]
 
 
 async def test_late_vectors_of_a_forgotten_session_are_erased_at_once(store: PrimaryStore) -> None:
-    log = await erased(store, [said("m1"), ended(), embedded("m1", 1), said("m1"), embedded("m1", 1)])
+    log = await erased(store, [appended("m1"), session_deleted(), embedded("m1", 1), appended("m1"), embedded("m1", 1)])
 
-    assert left(log)[2:] == [[], ["MessageAppended"], []]
+    assert remaining_events(log)[2:] == [[], ["MessageAppended"], []]
 
 
 async def test_deleting_a_message_that_never_counted_erases_the_refused_entries_that_carry_it(
     store: PrimaryStore,
 ) -> None:
-    log = await erased(store, [said("m1"), [said("m1", "in conflict"), said("m2")], deleted("m2")])
+    log = await erased(store, [appended("m1"), [appended("m1", "in conflict"), appended("m2")], deleted("m2")])
 
-    assert left(log) == [["MessageAppended"], [], ["MessageDeleted"]]
+    assert remaining_events(log) == [["MessageAppended"], [], ["MessageDeleted"]]
 
 
 async def test_only_the_late_vectors_of_an_entry_go(store: PrimaryStore) -> None:
-    log = await erased(store, [[said("m1"), said("m2")], deleted("m1"), [embedded("m1", 1), embedded("m2", 1)]])
+    log = await erased(store, [[appended("m1"), appended("m2")], deleted("m1"), [embedded("m1", 1), embedded("m2", 1)]])
 
-    assert left(log)[2] == ["MessageEmbedded"]
-    assert (await store.embedded_after(0, 9))[0].message_id == "m2"
+    assert remaining_events(log)[2] == ["MessageEmbedded"]
+    assert (await store.chunks_embedded_after(0, 9))[0].message_id == "m2"
 
 
 async def test_an_unpinned_fact_leaves_the_log_with_its_repetitions(store: PrimaryStore) -> None:
@@ -195,7 +195,7 @@ async def test_an_unpinned_fact_leaves_the_log_with_its_repetitions(store: Prima
         ],
     )
 
-    assert left(log) == [
+    assert remaining_events(log) == [
         ["SessionCreated", "FactUnpinned"],
         [],
         [],
@@ -207,16 +207,16 @@ async def test_an_unpinned_fact_leaves_the_log_with_its_repetitions(store: Prima
 
 async def test_a_very_long_session_is_erased_in_pieces(store: PrimaryStore) -> None:
     count = 2 * ENTRIES_MAX + 10
-    log = await erased(store, [*(said(f"m{n}") for n in range(count)), ended()])
+    log = await erased(store, [*(appended(f"m{n}") for n in range(count)), session_deleted()])
 
-    assert [entry.index for entry in log.committed if entry.data != ERASED] == [count + 1]
+    assert [entry.index for entry in log.committed if entry.data != ERASED_PAYLOAD] == [count + 1]
     assert max(map(len, log.rewritten)) <= 2 * ENTRIES_MAX
 
 
 async def test_several_deletions_in_one_entry_are_all_carried_out(store: PrimaryStore) -> None:
-    log = await erased(store, [[said("m1"), said("m2"), said("m3")], deleted("m1"), deleted("m3")])
+    log = await erased(store, [[appended("m1"), appended("m2"), appended("m3")], deleted("m1"), deleted("m3")])
 
-    assert left(log)[0] == ["SessionCreated", "MessageDeleted", "MessageAppended", "MessageDeleted"]
+    assert remaining_events(log)[0] == ["SessionCreated", "MessageDeleted", "MessageAppended", "MessageDeleted"]
     assert len(log.rewritten) == 1
 
 
@@ -234,73 +234,87 @@ class FailingLog(MemoryLog):
 @pytest.mark.parametrize("after", [False, True])
 async def test_an_erasure_cut_short_is_finished_after_a_restart(tmp_path: Path, *, after: bool) -> None:
     log = FailingLog(
-        entries_of(
-            [[said("m1"), said("m2")], pinned("f"), deleted("m1"), unpinned("f"), said("m", session_id="t"), ended("t")]
+        to_entries(
+            [
+                [appended("m1"), appended("m2")],
+                pinned("f"),
+                deleted("m1"),
+                unpinned("f"),
+                appended("m", session_id="t"),
+                session_deleted("t"),
+            ]
         )
     )
     log.after = after
     store = await open_store(tmp_path)
     await store.apply(log.committed)
     with pytest.raises(StorageError):
-        await Eraser(log, store, None).clean_log()
+        await Eraser(log, store, None).erase_log_batch()
     await store.close()
 
     survivor, whole = await open_store(tmp_path), MemoryLog(log.committed)
     assert not await survivor.is_log_clean(3)
-    await Eraser(whole, survivor, None).clean_log()
+    await Eraser(whole, survivor, None).erase_log_batch()
 
-    assert left(whole)[:2] == [["SessionCreated", "MessageDeleted", "MessageAppended"], ["FactUnpinned"]]
-    assert left(whole)[4] == []
+    assert remaining_events(whole)[:2] == [["SessionCreated", "MessageDeleted", "MessageAppended"], ["FactUnpinned"]]
+    assert remaining_events(whole)[4] == []
     assert await survivor.is_log_clean(3)
     await survivor.close()
 
 
-class LongTerm(LanceFeed):
+class RecordingLongTermStore(LanceFeed):
     """A long-term store that forgets when it is let."""
 
     def __init__(self) -> None:
-        self.told: list[tuple[str, str, str | None, int, str | None]] = []
+        self.erasures: list[tuple[str, str, str | None, int, str | None]] = []
         self.may_forget = asyncio.Event()
-        self.was_told = asyncio.Event()
+        self.was_called = asyncio.Event()
 
     async def forget(
         self, session_id: str, tenant: str, message_id: str | None, up_to_index: int, record: str | None = None
     ) -> None:
-        self.told.append((session_id, tenant, message_id, up_to_index, record))
-        self.was_told.set()
+        self.erasures.append((session_id, tenant, message_id, up_to_index, record))
+        self.was_called.set()
         await self.may_forget.wait()
 
 
 async def test_a_deletion_is_answered_without_the_long_term_store(store: PrimaryStore) -> None:
-    log, long_term = MemoryLog(entries_of([said("m1"), deleted("m1"), ended(), ended("never there")])), LongTerm()
+    log, long_term = (
+        MemoryLog(to_entries([appended("m1"), deleted("m1"), session_deleted(), session_deleted("never there")])),
+        RecordingLongTermStore(),
+    )
     eraser = Eraser(log, store, long_term)
     await store.apply(log.committed)
 
     async with running(eraser):
         for index in (1, 2, 3, 4):
             await eraser.wait_erased(index)
-        await long_term.was_told.wait()
+        await long_term.was_called.wait()
 
-        assert left(log) == [[], [], ["SessionDeleted"], ["SessionDeleted"]]
-        assert len(await store.erasures(limit=9, log_is_clean=True)) == 3
+        assert remaining_events(log) == [[], [], ["SessionDeleted"], ["SessionDeleted"]]
+        assert len(await store.pending_erasures(limit=9, log_is_clean=True)) == 3
 
 
-async def test_the_long_term_store_is_told_until_it_has_forgotten(store: PrimaryStore) -> None:
-    log, stuck, good = MemoryLog(entries_of([said("m1"), deleted("m1"), ended()])), LongTerm(), LongTerm()
+async def test_long_term_erasure_is_requested_until_it_is_done(store: PrimaryStore) -> None:
+    log, stuck, good = (
+        MemoryLog(to_entries([appended("m1"), deleted("m1"), session_deleted()])),
+        RecordingLongTermStore(),
+        RecordingLongTermStore(),
+    )
     await store.apply(log.committed)
     async with running(Eraser(log, store, stuck)):
-        await stuck.was_told.wait()
+        await stuck.was_called.wait()
 
     good.may_forget.set()
     eraser = Eraser(log, store, good)
-    await eraser.clean_long_term()
+    await eraser.erase_long_term_batch()
 
-    assert good.told == [("s", "default", "m1", 2, None), ("s", "default", None, 3, None)]
-    assert await store.erasures(limit=9, log_is_clean=True) == []
+    assert good.erasures == [("s", "default", "m1", 2, None), ("s", "default", None, 3, None)]
+    assert await store.pending_erasures(limit=9, log_is_clean=True) == []
 
 
 async def test_an_erasure_wakes_a_sleeping_eraser(store: PrimaryStore) -> None:
-    log = MemoryLog(entries_of([said("m1")]))
+    log = MemoryLog(to_entries([appended("m1")]))
     eraser = Eraser(log, store, None)
     await store.apply(log.committed)
 
@@ -309,33 +323,33 @@ async def test_an_erasure_wakes_a_sleeping_eraser(store: PrimaryStore) -> None:
         await store.apply([log.append(deleted("m1"))])
         await eraser.wait_erased(2)
 
-        assert left(log)[0] == ["SessionCreated", "MessageDeleted"]
+        assert remaining_events(log)[0] == ["SessionCreated", "MessageDeleted"]
 
 
-async def test_the_long_term_store_hears_of_a_session_that_is_only_there(store: PrimaryStore) -> None:
-    log, long_term = MemoryLog(), LongTerm()
+async def test_session_known_only_to_the_long_term_store_is_erased_there(store: PrimaryStore) -> None:
+    log, long_term = MemoryLog(), RecordingLongTermStore()
 
     async with running(Eraser(log, store, long_term)):
-        await store.erasures(limit=1, log_is_clean=True)  # the eraser has asked before, and sleeps
-        await store.apply([log.append(ended("never there"))])
-        await long_term.was_told.wait()
+        await store.pending_erasures(limit=1, log_is_clean=True)  # the eraser has asked before, and sleeps
+        await store.apply([log.append(session_deleted("never there"))])
+        await long_term.was_called.wait()
 
-    assert long_term.told == [("never there", "default", None, 1, None)]
+    assert long_term.erasures == [("never there", "default", None, 1, None)]
 
 
 async def test_nothing_is_erased_before_the_log_knows_that_it_is_committed(store: PrimaryStore) -> None:
-    entries = entries_of([said("m1"), ended()])
+    entries = to_entries([appended("m1"), session_deleted()])
     await store.apply(entries)
     log = MemoryLog()  # as right after a start
     eraser = Eraser(log, store, None)
 
     async with running(eraser):
         assert not await store.is_log_clean(2)
-        log.append(said("m1"))
-        log.append(ended())
+        log.append(appended("m1"))
+        log.append(session_deleted())
         await eraser.wait_erased(2)
 
-    assert left(log) == [[], ["SessionDeleted"]]
+    assert remaining_events(log) == [[], ["SessionDeleted"]]
 
 
 def bytes_of(folder: Path) -> bytes:
@@ -361,7 +375,7 @@ def secret_entries(seed: int) -> list[list[Event]]:
         elif rng.random() < 0.1:
             entries.append([deleted(f"m{rng.randrange(n + 1)}", session_id=session_id)])
         else:
-            entries.append([said(f"m{n}", text, session_id=session_id), embedded(f"m{n}", session_id=session_id)])
+            entries.append([appended(f"m{n}", text, session_id=session_id), embedded(f"m{n}", session_id=session_id)])
     return entries
 
 
@@ -369,7 +383,7 @@ def secret_entries(seed: int) -> list[list[Event]]:
 @pytest.mark.parametrize("seed", range(3))
 async def test_no_byte_of_a_deleted_text_stays_in_the_files(tmp_path: Path, seed: int) -> None:
     entries = secret_entries(seed)
-    log = MemoryLog(entries_of([*entries, *(ended(session_id) for session_id in SECRET_SESSIONS)]))
+    log = MemoryLog(to_entries([*entries, *(session_deleted(session_id) for session_id in SECRET_SESSIONS)]))
     store = await open_store(tmp_path)
     await apply(store, log.committed[: len(entries)], batch=7)
     await store.conversation("s1", TENANT_DEFAULT, 20)
@@ -391,56 +405,56 @@ async def test_no_byte_of_a_deleted_text_stays_in_the_files(tmp_path: Path, seed
 @pytest.mark.thorough
 async def test_no_byte_of_a_deleted_message_stays_in_the_files(tmp_path: Path) -> None:
     rng = random.Random(1)
-    messages = [said(f"m{n}", f"MARK{n:03d} " * rng.choice([1, 5, 30, 150])) for n in range(600)]
+    messages = [appended(f"m{n}", f"MARK{n:03d} " * rng.choice([1, 5, 30, 150])) for n in range(600)]
     doomed = rng.sample(range(600), 500)
-    log = MemoryLog(entries_of(messages))
+    log = MemoryLog(to_entries(messages))
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=5)
 
-    gone, found = set[int](), set[int]()
+    deleted_numbers, leaked = set[int](), set[int]()
     for start in range(0, len(doomed), 50):
         for n in doomed[start : start + 50]:
             await store.apply([log.append(deleted(f"m{n}"))])
-        gone.update(doomed[start : start + 50])
-        await Eraser(log, store, None).clean_log()
-        found |= gone.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
+        deleted_numbers.update(doomed[start : start + 50])
+        await Eraser(log, store, None).erase_log_batch()
+        leaked |= deleted_numbers.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
     await store.close()
 
-    assert found == set()
+    assert leaked == set()
 
 
 @pytest.mark.thorough
 async def test_no_byte_of_an_unpinned_fact_stays_in_the_files(tmp_path: Path) -> None:
     """Facts of all sizes, some in overflow pages; some unpinned in the batch that pinned them, and some in one entry."""
     rng = random.Random(1)
-    log = MemoryLog(entries_of([created()]))
+    log = MemoryLog(to_entries([created()]))
     store = await open_store(tmp_path)
     await apply(store, log.committed)
-    there, gone, found, seen = list[int](), set[int](), set[int](), b""
+    pinned_numbers, unpinned_numbers, leaked, seen = list[int](), set[int](), set[int](), b""
 
     for round_number in range(40):
         new = range(round_number * 10, round_number * 10 + 10)
         texts = {n: f"MARK{n:03d} " * rng.choice([1, 5, 30, 700]) for n in new}
         pins = [pinned(f"f{n}", text) for n, text in texts.items()]
-        there += new
-        rng.shuffle(there)
-        going = [there.pop() for _ in range(min(len(there), rng.choice([3, 8, 15])))]
+        pinned_numbers += new
+        rng.shuffle(pinned_numbers)
+        going = [pinned_numbers.pop() for _ in range(min(len(pinned_numbers), rng.choice([3, 8, 15])))]
         entries = [log.append(pin) for pin in pins[:4]]
         entries.append(log.append(*pins[4:], unpinned(f"f{going[0]}")))
         entries += [log.append(unpinned(f"f{n}")) for n in going[1:]]
         await apply(store, entries, batch=rng.choice([1, 7, 100]))
-        gone.update(going)
+        unpinned_numbers.update(going)
         seen += bytes_of(tmp_path)
-        while await Eraser(log, store, None).clean_log():
+        while await Eraser(log, store, None).erase_log_batch():
             pass
-        found |= gone.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
+        leaked |= unpinned_numbers.intersection(map(int, re.findall(rb"MARK(\d{3})", bytes_of(tmp_path))))
     left_in_log = re.findall(rb"MARK(\d{3})", b"".join(entry.data for entry in log.committed))
     facts = await store.facts(1)
     await store.close()
 
-    assert found == set()
-    assert set(map(int, left_in_log)) == set(there) == {int(fact.fact_id[1:]) for fact in facts}
-    assert gone <= set(map(int, re.findall(rb"MARK(\d{3})", seen)))
+    assert leaked == set()
+    assert set(map(int, left_in_log)) == set(pinned_numbers) == {int(fact.fact_id[1:]) for fact in facts}
+    assert unpinned_numbers <= set(map(int, re.findall(rb"MARK(\d{3})", seen)))
 
 
 async def test_an_unpinned_fact_takes_nothing_else_with_it(store: PrimaryStore) -> None:
@@ -448,12 +462,12 @@ async def test_an_unpinned_fact_takes_nothing_else_with_it(store: PrimaryStore) 
         store,
         [
             [pinned("f1", "a"), pinned("f2", "b")],
-            [said("m1"), pinned("f2", "a"), pinned("f3", "b")],
+            [appended("m1"), pinned("f2", "a"), pinned("f3", "b")],
             [unpinned("f2"), pinned("f4", "b")],
         ],
     )
 
-    assert left(log) == [
+    assert remaining_events(log) == [
         ["FactPinned", "FactUnpinned"],
         ["MessageAppended", "FactPinned", "FactUnpinned"],
         ["FactUnpinned", "FactPinned"],
@@ -463,21 +477,21 @@ async def test_an_unpinned_fact_takes_nothing_else_with_it(store: PrimaryStore) 
 async def test_an_entry_that_contradicts_itself_is_erased_at_once(store: PrimaryStore) -> None:
     log = await erased(store, [created(), [pinned("f1", "a"), pinned("f1", "b")]])
 
-    assert left(log) == [["SessionCreated"], []]
+    assert remaining_events(log) == [["SessionCreated"], []]
 
 
 @pytest.mark.parametrize("batch", [1, 2, 3])
 async def test_a_fact_of_a_session_that_ends_with_it_is_erased_whatever_the_batches(tmp_path: Path, batch: int) -> None:
-    log = MemoryLog(entries_of([pinned("f1", "MARK"), unpinned("f1"), ended()]))
+    log = MemoryLog(to_entries([pinned("f1", "MARK"), unpinned("f1"), session_deleted()]))
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=batch)
 
-    while await Eraser(log, store, None).clean_log():
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
     assert b"MARK" not in bytes_of(tmp_path)
     await store.close()
-    assert left(log)[0] == []
+    assert remaining_events(log)[0] == []
 
 
 async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
@@ -487,10 +501,10 @@ async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
     monkeypatch.setattr(erase_messages, "STEP_ROWS", 4)
     sessions = {"small": 6, "large": 23, "other": 5}
     history = [
-        [event for n in range(count) for event in (said(f"m{n}", f"secret {n}", session_id=name), embedded(f"m{n}", 0, session_id=name))]
+        [event for n in range(count) for event in (appended(f"m{n}", f"secret {n}", session_id=name), embedded(f"m{n}", 0, session_id=name))]
         for name, count in sessions.items()
     ]  # fmt: skip
-    log = MemoryLog(entries_of([*history, said("m", "kept", session_id="t"), *map(ended, sessions)]))
+    log = MemoryLog(to_entries([*history, appended("m", "kept", session_id="t"), *map(session_deleted, sessions)]))
     store = await open_store(tmp_path)
     await apply(store, log.committed, batch=1)
 
@@ -499,13 +513,13 @@ async def test_a_fold_leaves_most_of_a_large_deletion_to_the_eraser(
         messages, vectors = (connection.execute(f"SELECT count(*) FROM {table}").fetchone()[0] for table in tables)
         return messages, vectors
 
-    left_by_fold = await store.ask(rows)
+    left_by_fold = await store.run_query(rows)
     seen = await store.digest()
-    while await Eraser(log, store, None).clean_log():
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
     assert left_by_fold[0] >= sessions["large"] + 1
-    assert await store.ask(rows) == (1, 0)
+    assert await store.run_query(rows) == (1, 0)
     assert await store.digest() == seen
     await store.close()
     assert b"secret" not in (tmp_path / "projections.db").read_bytes()

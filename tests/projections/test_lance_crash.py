@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from engram.projections.lance.rows import LanceErasure, Scope
-from tests.projections.embedded import LOG_END, NEVER, Rows, files_with, found_ids, row, store_at
+from engram.projections.lance.rows import LanceErasure, SearchScope
+from tests.projections.embedded import LOG_END, NEVER, Rows, files_with, row, search_message_ids, store_at
 from tests.projections.lance_child import BATCH_ROWS, MARKER
 
 PROJECT = Path(__file__).parents[2]
@@ -48,11 +48,11 @@ async def feed_the_rest(folder: Path) -> list[str]:
     store = store_at(folder)
     await store.open(log_last_index=LOG_END)
     source = Rows([row(index, session_id=f"s{index % 3}") for index in range(1, ROWS + 1)])
-    while rows := await source.embedded_after(store.cursor, BATCH_ROWS):
+    while rows := await source.chunks_embedded_after(store.cursor, BATCH_ROWS):
         await store.add(rows)
-    found = await found_ids(store, Scope("default"))
+    message_ids = await search_message_ids(store, SearchScope("default"))
     await store.stop()
-    return found
+    return message_ids
 
 
 THOROUGHLY = [pytest.param(die_at, marks=pytest.mark.thorough) for die_at in (2, 7)]
@@ -63,9 +63,9 @@ THOROUGHLY = [pytest.param(die_at, marks=pytest.mark.thorough) for die_at in (2,
 async def test_a_feed_killed_between_two_writes_goes_on_without_a_gap_or_a_double(tmp_path: Path, die_at: int) -> None:
     await asyncio.to_thread(run_until_it_dies, tmp_path, die_at)
 
-    found = await feed_the_rest(tmp_path)
+    message_ids = await feed_the_rest(tmp_path)
 
-    assert found == sorted(f"m{index}" for index in range(1, ROWS + 1))
+    assert message_ids == sorted(f"m{index}" for index in range(1, ROWS + 1))
 
 
 @pytest.mark.thorough
@@ -74,13 +74,13 @@ async def test_a_feed_killed_anywhere_goes_on_without_a_gap_or_a_double(tmp_path
     for _ in range(4):
         await asyncio.to_thread(kill_after, tmp_path, chance.uniform(0, 0.3))
 
-    found = await feed_the_rest(tmp_path)
+    message_ids = await feed_the_rest(tmp_path)
 
-    assert found == sorted(f"m{index}" for index in range(1, ROWS + 1))
+    assert message_ids == sorted(f"m{index}" for index in range(1, ROWS + 1))
 
 
 @pytest.mark.thorough
-async def test_what_a_killed_feed_left_behind_goes_with_the_next_erasure(tmp_path: Path) -> None:
+async def test_leftovers_of_a_killed_feed_are_removed_by_the_next_erasure(tmp_path: Path) -> None:
     await asyncio.to_thread(kill_after, tmp_path, 0.1)
     orphan = tmp_path / "memories.lance" / "data" / "orphan.lance"
     orphan.write_text(f"written by a commit that never happened: {MARKER}")

@@ -11,10 +11,10 @@ import pytest
 from engram.errors import CorruptionError, NoLeaderError, NotReadyError, TimedOutError
 from engram.projections.entries import LogEntry
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.projector import REST_ENTRIES_MAX, Projector
+from engram.projections.projector import BATCH_DELAY_LAG_MAX, Projector
 from engram.projections.state_machine.state import Outcome, Verdict
 from tests.cluster.waiting import wait_until
-from tests.projections.histories import Entry, MemoryLog, Status, entries_of, open_store, said
+from tests.projections.histories import Entry, MemoryLog, Status, appended, open_store, to_entries
 
 
 @pytest.fixture
@@ -38,8 +38,8 @@ async def test_a_proposer_gets_the_verdicts_once_reads_see_the_entry(store: Prim
     projector = Projector(log, store)
 
     async with running(projector):
-        waiting = projector.expect(1, 1)
-        log.append(said("m1"), said("m2"))
+        waiting = projector.expect_verdicts(1, 1)
+        log.append(appended("m1"), appended("m2"))
         verdicts = await waiting
 
         assert verdicts == [Verdict(Outcome.ACCEPTED, 1)] * 2
@@ -51,8 +51,8 @@ async def test_every_proposer_of_a_batch_gets_its_own_verdicts(store: PrimarySto
     projector = Projector(log, store)
 
     async with running(projector):
-        waiting = [projector.expect(index, 1) for index in (1, 2, 3)]
-        for event in (said("m1"), said("m1"), said("m1", "other")):
+        waiting = [projector.expect_verdicts(index, 1) for index in (1, 2, 3)]
+        for event in (appended("m1"), appended("m1"), appended("m1", "other")):
             log.append(event)
         outcomes = [(await each)[0].outcome for each in waiting]
 
@@ -64,22 +64,22 @@ async def test_an_entry_of_another_term_tells_the_proposer_that_nothing_was_writ
     projector = Projector(log, store)
 
     async with running(projector):
-        lost, won = projector.expect(1, 1), projector.expect(1, 2)
-        log.append(said("m1"), term=2)
+        lost, won = projector.expect_verdicts(1, 1), projector.expect_verdicts(1, 2)
+        log.append(appended("m1"), term=2)
 
         assert await won == [Verdict(Outcome.ACCEPTED, 1)]
         with pytest.raises(NoLeaderError, match="nothing was written"):
             await lost
 
 
-async def test_a_proposer_who_gave_up_is_in_nobodys_way(store: PrimaryStore) -> None:
+async def test_cancelled_proposer_does_not_affect_others(store: PrimaryStore) -> None:
     log = MemoryLog()
     projector = Projector(log, store)
 
     async with running(projector):
-        projector.expect(1, 1).cancel()
-        waiting = projector.expect(1, 1)
-        log.append(said("m1"))
+        projector.expect_verdicts(1, 1).cancel()
+        waiting = projector.expect_verdicts(1, 1)
+        log.append(appended("m1"))
 
         assert await waiting == [Verdict(Outcome.ACCEPTED, 1)]
 
@@ -87,20 +87,20 @@ async def test_a_proposer_who_gave_up_is_in_nobodys_way(store: PrimaryStore) -> 
 async def test_stopping_leaves_the_outcome_unknown(store: PrimaryStore) -> None:
     projector = Projector(MemoryLog(), store)
     async with running(projector):
-        waiting = projector.expect(7, 1)
+        waiting = projector.expect_verdicts(7, 1)
 
     with pytest.raises(TimedOutError, match="entry 7"):
         await waiting
     with pytest.raises(TimedOutError, match="entry 8"):
-        await projector.expect(8, 1)
+        await projector.expect_verdicts(8, 1)
 
 
-async def test_who_waits_for_what_a_fallen_leader_proposed_is_told_that_nobody_knows(store: PrimaryStore) -> None:
+async def test_proposals_of_a_deposed_leader_fail_with_outcome_unknown(store: PrimaryStore) -> None:
     projector = Projector(MemoryLog(), store)
     async with running(projector):
-        fallen, later = projector.expect(7, 1), projector.expect(8, 2)
+        fallen, later = projector.expect_verdicts(7, 1), projector.expect_verdicts(8, 2)
 
-        projector.abandon(1)
+        projector.fail_pending_proposals(1)
 
         with pytest.raises(TimedOutError, match=r"entry 7.*may or may not be written"):
             await fallen
@@ -108,8 +108,8 @@ async def test_who_waits_for_what_a_fallen_leader_proposed_is_told_that_nobody_k
 
 
 async def test_an_entry_that_cannot_be_decoded_stops_the_projector(store: PrimaryStore) -> None:
-    projector = Projector(MemoryLog([*entries_of([said("m1")]), Entry(2, b"\xc1")], batch=1), store)
-    waiting = projector.expect(2, 1)
+    projector = Projector(MemoryLog([*to_entries([appended("m1")]), Entry(2, b"\xc1")], batch=1), store)
+    waiting = projector.expect_verdicts(2, 1)
 
     with pytest.raises(CorruptionError, match="log entry 2"):
         await projector.run()
@@ -120,7 +120,7 @@ async def test_an_entry_that_cannot_be_decoded_stops_the_projector(store: Primar
 
 
 async def test_waiting_for_an_index_ends_when_reads_see_it(store: PrimaryStore) -> None:
-    log = MemoryLog(entries_of([said("m1"), said("m2")]))
+    log = MemoryLog(to_entries([appended("m1"), appended("m2")]))
     projector = Projector(log, store)
 
     async with running(projector):
@@ -129,14 +129,14 @@ async def test_waiting_for_an_index_ends_when_reads_see_it(store: PrimaryStore) 
             for index in (4, 3, 1):
                 tasks.create_task(projector.wait_applied(index, timeout_s=5))
             await asyncio.sleep(0)
-            log.append(said("m3"))
-            log.append(said("m4"))
+            log.append(appended("m3"))
+            log.append(appended("m4"))
 
     assert store.applied_index == 4
 
 
-async def test_waiting_for_an_index_that_does_not_come_says_how_far_it_got(store: PrimaryStore) -> None:
-    log = MemoryLog(entries_of([said("m1")]))
+async def test_wait_applied_timeout_reports_the_applied_index(store: PrimaryStore) -> None:
+    log = MemoryLog(to_entries([appended("m1")]))
     projector = Projector(log, store)
 
     async with running(projector):
@@ -146,7 +146,7 @@ async def test_waiting_for_an_index_that_does_not_come_says_how_far_it_got(store
             await projector.wait_applied(9, timeout_s=0.01)
 
 
-async def test_who_gives_up_waiting_leaves_nothing_behind(store: PrimaryStore) -> None:
+async def test_cancelled_wait_leaks_no_future(store: PrimaryStore) -> None:
     """For an entry that may never come; each left a future in the heap for as long as the node ran."""
     projector = Projector(MemoryLog(), store)
     before = futures_alive()
@@ -163,7 +163,7 @@ def futures_alive() -> int:
 
 
 async def test_a_store_that_is_ahead_of_the_log_is_not_used(store: PrimaryStore) -> None:
-    entries = entries_of([said("m1"), said("m2"), said("m3")])
+    entries = to_entries([appended("m1"), appended("m2"), appended("m3")])
     await store.apply(entries)
 
     with pytest.raises(CorruptionError, match="have applied entry 3, but the log ends at 2"):
@@ -171,9 +171,9 @@ async def test_a_store_that_is_ahead_of_the_log_is_not_used(store: PrimaryStore)
 
 
 async def test_a_store_that_was_folded_from_another_log_is_not_used(store: PrimaryStore) -> None:
-    await store.apply(entries_of([said("m1")]))
+    await store.apply(to_entries([appended("m1")]))
     another = MemoryLog()
-    another.append(said("m1"), term=9)
+    another.append(appended("m1"), term=9)
 
     with pytest.raises(CorruptionError, match="of term 1, but the log has one of term 9"):
         await Projector(another, store).run()
@@ -190,12 +190,12 @@ class LateCommitLog(MemoryLog):
 
 
 async def test_a_store_may_be_ahead_of_what_is_known_to_be_committed(store: PrimaryStore) -> None:
-    await store.apply(entries_of([said("m1"), said("m2"), said("m3")]))
-    log = LateCommitLog(entries_of([said("m1"), said("m2"), said("m3")]))
+    await store.apply(to_entries([appended("m1"), appended("m2"), appended("m3")]))
+    log = LateCommitLog(to_entries([appended("m1"), appended("m2"), appended("m3")]))
     projector = Projector(log, store)
 
     async with running(projector):
-        log.append(said("m4"))
+        log.append(appended("m4"))
         await projector.wait_applied(4, timeout_s=5)
 
     assert store.applied_index == 4
@@ -207,7 +207,7 @@ class Follower(PrimaryStore):
     def __init__(self, log: MemoryLog, store: PrimaryStore) -> None:
         self._store = store
         self.batches: list[int] = []
-        self.projector = Projector(log, self, may_rest=lambda: True)
+        self.projector = Projector(log, self, may_delay=lambda: True)
 
     @property
     def applied_index(self) -> int:
@@ -231,25 +231,23 @@ async def rest_begins(log: MemoryLog, store: PrimaryStore) -> None:
     await wait_until(rests, "the projector rests", within_s=5)
 
 
-async def test_what_comes_while_a_follower_rests_is_folded_together_as_soon_as_somebody_reads(
-    store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("engram.projections.projector.REST_S", 3600.0)
+async def test_read_ends_the_batch_delay_of_a_follower(store: PrimaryStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("engram.projections.projector.BATCH_DELAY_S", 3600.0)
     log = MemoryLog()
     follower = Follower(log, store)
 
     async with running(follower.projector):
-        log.append(said("m1"))
+        log.append(appended("m1"))
         await rest_begins(log, store)
-        log.append(said("m2"))
-        log.append(said("m3"))
+        log.append(appended("m2"))
+        log.append(appended("m3"))
         await follower.projector.catch_up()
 
     assert store.applied_index == 3
     assert follower.batches == [1, 2]
 
 
-async def test_what_comes_while_a_follower_rests_is_folded_though_nobody_reads(store: PrimaryStore) -> None:
+async def test_follower_folds_after_the_batch_delay_without_reads(store: PrimaryStore) -> None:
     log = MemoryLog()
     follower = Follower(log, store)
 
@@ -257,38 +255,36 @@ async def test_what_comes_while_a_follower_rests_is_folded_though_nobody_reads(s
         return store.applied_index == 2
 
     async with running(follower.projector):
-        log.append(said("m1"))
+        log.append(appended("m1"))
         await rest_begins(log, store)
-        log.append(said("m2"))
+        log.append(appended("m2"))
 
         await wait_until(is_folded, "the second entry is folded", within_s=5)
 
 
-async def test_a_follower_that_is_far_behind_does_not_rest(
-    store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("engram.projections.projector.REST_S", 3600.0)
-    entries = entries_of([said(f"m{number}") for number in range(3 * REST_ENTRIES_MAX)])
+async def test_lagging_follower_does_not_delay_batches(store: PrimaryStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("engram.projections.projector.BATCH_DELAY_S", 3600.0)
+    entries = to_entries([appended(f"m{number}") for number in range(3 * BATCH_DELAY_LAG_MAX)])
     follower = Follower(MemoryLog(entries, batch=64), store)
 
     async def has_caught_up() -> bool:
-        return store.applied_index >= 2 * REST_ENTRIES_MAX
+        return store.applied_index >= 2 * BATCH_DELAY_LAG_MAX
 
     async with running(follower.projector):
         await wait_until(has_caught_up, "it folds batch after batch", within_s=5)
 
 
-async def test_whoever_proposes_on_a_node_that_was_a_follower_does_not_wait_for_its_rest(
+async def test_proposal_ends_the_batch_delay_of_a_former_follower(
     store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engram.projections.projector.REST_S", 3600.0)
+    monkeypatch.setattr("engram.projections.projector.BATCH_DELAY_S", 3600.0)
     log = MemoryLog()
     projector = Follower(log, store).projector
 
     async with running(projector):
-        log.append(said("m1"))
+        log.append(appended("m1"))
         await rest_begins(log, store)
-        waiting = projector.expect(2, 1)
-        log.append(said("m2"))
+        waiting = projector.expect_verdicts(2, 1)
+        log.append(appended("m2"))
 
         assert await waiting == [Verdict(Outcome.ACCEPTED, 2)]

@@ -10,14 +10,14 @@ from typing import Any, Final, Literal, NamedTuple, Self
 import aiohttp
 from hypothesis import strategies as st
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.handlers.imports import EXPORT_TYPE
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
-from engram.api.services import Services
-from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.api.services import NodeServices
+from engram.import_export.export_format import ExportHeader, ExportWriter
 from tests.api.node import Entry, Node, running_node
-from tests.projections.histories import said
+from tests.projections.histories import appended
 
 SESSION = st.sampled_from(["s1", "s2"])
 ITEM = st.sampled_from(["i1", "i2", "i3"])
@@ -188,7 +188,7 @@ CASES: Mapping[str, st.SearchStrategy[Ask]] = {
     "import_events": st.builds(lambda session, item, text: Ask("import_events", body=(session, item, text)), SESSION, ITEM, TEXT),
 }  # fmt: skip
 
-ROUTE_OF = {route.name: route for route in ROUTES}
+ROUTE_OF = {route.operation_id: route for route in ROUTES}
 
 
 class Caller:
@@ -223,8 +223,12 @@ class Caller:
 
 def _export(session: str, item: str, text: str) -> bytes:
     writer = ExportWriter()
-    head = ExportHead(engram="0", created_at_ms=1, store_id="another", cluster_id="", after=0, session_id=None)
-    return writer.begin(head) + writer.add(1, [said(item, text, session_id=session)]) + writer.end(1)
+    head = ExportHeader(engram="0", created_at_ms=1, store_id="another", cluster_id="", after=0, session_id=None)
+    return (
+        writer.encode_header(head)
+        + writer.encode_entry(1, [appended(item, text, session_id=session)])
+        + writer.encode_trailer(1)
+    )
 
 
 def _shown(text: str) -> Any:
@@ -285,7 +289,7 @@ class Home:
     async def settle(self) -> None:
         """Wait until the stores beside the read models have what those have."""
 
-    async def served(self, node: Node, opened: AsyncExitStack) -> Services:
+    async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
         """Return what the node is made of."""
         return node.services()
 
@@ -294,9 +298,9 @@ class Home:
             folder = self._folder / str(self._places)
             folder.mkdir(parents=True, exist_ok=True)
             node = await opened.enter_async_context(running_node(folder, self._log))
-            opened.callback(lambda: setattr(self, "_log", node.log.held))
+            opened.callback(lambda: setattr(self, "_log", node.log.stored_entries))
             await node.projector.wait_applied(len(self._log), FOLDED_S)
-            server = HttpServer(build(await self.served(node, opened)), host="127.0.0.1", port=0, stop_s=1)
+            server = HttpServer(build_application(await self.served(node, opened)), host="127.0.0.1", port=0, stop_s=1)
             await server.start()
             opened.push_async_callback(server.stop)
             self.http = await opened.enter_async_context(aiohttp.ClientSession(server.url))

@@ -14,10 +14,10 @@ from engram.events import Event
 from engram.log.address_book import Member
 from engram.log.consensus.types import ConfState, HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from engram.projections.primary.store import PrimaryStore
 from tests.log.logs import opened, retained, run, snapshot_at
-from tests.projections.histories import apply, deleted, embedded, entries_of, open_store, pinned, said
+from tests.projections.histories import appended, apply, deleted, embedded, open_store, pinned, to_entries
 
 STATEMENTS_MAX = 200
 
@@ -77,16 +77,21 @@ BOOK = {1: Member(address="10.0.0.1:9001", store_id="disk-1")}
 LogWork = Callable[[SqliteLog], Awaitable[object]]
 LOG_WORKS: dict[str, LogWork] = {
     "append": lambda log: log.append(
-        [Append(entries=run(7, 9), hard_state=HardState(term=2, vote=2, commit=6)), Append(entries=run(9, 12, term=2))]
+        [
+            AppendRequest(entries=run(7, 9), hard_state=HardState(term=2, vote=2, commit=6)),
+            AppendRequest(entries=run(9, 12, term=2)),
+        ]
     ),
     "append in place of others": lambda log: log.append(
-        [Append(entries=run(5, 6, term=2), hard_state=HardState(term=2, vote=3, commit=4))]
+        [AppendRequest(entries=run(5, 6, term=2), hard_state=HardState(term=2, vote=3, commit=4))]
     ),
     "move the base": lambda log: log.move_base(4, ConfState(voters=(1, 2)), BOOK),
-    "join": lambda log: log.adopt_cluster("7c9e6679"),
-    "stage": lambda log: log.stage(run(10, 11, term=2)),
-    "install": lambda log: log.install(snapshot_at(8, 2), HardState(term=2, vote=0, commit=8)),
-    "install all that is staged": lambda log: log.install(snapshot_at(9, 2), HardState(term=2, vote=0, commit=9)),
+    "join": lambda log: log.join_cluster("7c9e6679"),
+    "stage": lambda log: log.stage_snapshot_entries(run(10, 11, term=2)),
+    "install": lambda log: log.install_snapshot(snapshot_at(8, 2), HardState(term=2, vote=0, commit=8)),
+    "install all that is staged": lambda log: log.install_snapshot(
+        snapshot_at(9, 2), HardState(term=2, vote=0, commit=9)
+    ),
     "erase": lambda log: log.rewrite({2: b"", 3: b"shorter", 4: b"longer" * 1000}),
 }
 
@@ -94,8 +99,8 @@ LOG_WORKS: dict[str, LogWork] = {
 async def prepared(path: Path) -> None:
     """Make a log of six entries, four of them committed, with more that are staged."""
     async with opened(path) as log:
-        await log.append([Append(entries=run(1, 6), hard_state=HardState(term=1, vote=1, commit=4))])
-        await log.stage(run(5, 9, term=2))
+        await log.append([AppendRequest(entries=run(1, 6), hard_state=HardState(term=1, vote=1, commit=4))])
+        await log.stage_snapshot_entries(run(5, 9, term=2))
 
 
 async def content(path: Path) -> tuple[object, ...]:
@@ -131,24 +136,24 @@ async def test_a_write_of_the_log_is_whole_or_has_not_been(tmp_path: Path, name:
 
 # The primary store.
 
-FIRST = [said("m1", "one"), said("m2", "two"), pinned("f1", "a fact"), embedded("m1", 1)]
+FIRST = [appended("m1", "one"), appended("m2", "two"), pinned("f1", "a fact"), embedded("m1", 1)]
 SECOND: list[Event | Sequence[Event]] = [
-    [said("m3", "three"), said("m4", "four")],
+    [appended("m3", "three"), appended("m4", "four")],
     deleted("m1"),
-    [said("m5", "five"), embedded("m5")],
+    [appended("m5", "five"), embedded("m5")],
     pinned("f2", "another"),
-    said("m1", "again"),
+    appended("m1", "again"),
 ]
 
 
 async def seen(store: PrimaryStore) -> tuple[object, ...]:
-    erasures = await store.erasures(limit=100, log_is_clean=False)
+    erasures = await store.pending_erasures(limit=100, log_is_clean=False)
     return await store.digest(), store.applied_index, store.last_at_ms, erasures
 
 
 @pytest.mark.thorough
 async def test_a_batch_of_the_store_is_whole_or_has_not_been(tmp_path: Path) -> None:
-    entries = entries_of([*FIRST, *SECOND])
+    entries = to_entries([*FIRST, *SECOND])
     old, new = entries[: len(FIRST)], entries[len(FIRST) :]
     states: list[tuple[object, ...]] = []
     outcomes: list[bool] = []

@@ -10,19 +10,19 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.inputs import ContextCandidates, exchanges
-from engram.recall.context.packing import Packed, pack
-from engram.recall.context.recent_messages import task_of
+from engram.recall.context.inputs import ContextCandidates, split_into_exchanges
+from engram.recall.context.packing import PackedContext, pack_context
+from engram.recall.context.recent_messages import find_last_user_messages
 from engram.recall.context.render import (
-    continues,
-    conversation_section,
-    inside,
-    memories_section,
-    memory_prefix,
-    turn_prefix,
+    build_conversation_section,
+    build_memories_section,
+    format_memory_prefix,
+    format_turn_prefix,
+    indent_continuation_lines,
+    is_continuation,
 )
-from engram.recall.search_types import Hit
-from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, listed, message, pieces, session, summary
+from engram.recall.search_types import SearchHit
+from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, fact, list_sections, message, section_pieces, session, summary
 
 NASTY = [
     "<|endoftext|>",
@@ -69,27 +69,27 @@ def materials(draw: st.DrawFn) -> ContextCandidates:
     other = [message(place, text, session_key=2) for place, text in enumerate(draw(st.lists(texts, max_size=2)))]
     found = draw(st.permutations([*older, *other, *draw(st.permutations(recent))[:4]]))
     similarities = st.none() | st.floats(-1, 1)
-    hits = [Hit(session(row.session_key), row, draw(st.floats(0, 1)), draw(similarities)) for row in found]
+    hits = [SearchHit(session(row.session_key), row, draw(st.floats(0, 1)), draw(similarities)) for row in found]
     offered = draw(st.integers(0, len(hits)))
     return ContextCandidates(
-        listed=listed(
+        sections=list_sections(
             [fact(number, text) for number, text in enumerate(draw(st.lists(texts, max_size=4)))],
             [summary(number, text, days=number % 2) for number, text in enumerate(draw(st.lists(texts, max_size=3)))],
         ),
         recent=recent,
         hits=hits[:offered],
         reserve=hits[offered:],
-        asked=draw(st.none() | st.sampled_from(recent)) if recent else None,
+        question_message=draw(st.none() | st.sampled_from(recent)) if recent else None,
         memories_max=draw(st.integers(0, 12)),
         similarity_threshold=draw(st.none() | st.floats(-1, 1)),
-        task=draw(st.sampled_from([task_of(recent), task_of(older)])),
+        task=draw(st.sampled_from([find_last_user_messages(recent), find_last_user_messages(older)])),
     )
 
 
 @st.composite
 def budgets(draw: st.DrawFn, material: ContextCandidates) -> int:
     """Any budget, among them the smallest ones and those that nearly fit everything."""
-    whole = pack(material, 1_000_000, TOKENS).tokens
+    whole = pack_context(material, 1_000_000, TOKENS).tokens
     near = st.integers(max(0, whole - 4), whole + 1)
     return draw(st.integers(0, 3) | st.integers(0, whole + 10) | near)
 
@@ -100,7 +100,7 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
     material = data.draw(materials())
     max_tokens = data.draw(budgets(material))
 
-    packed = pack(material, max_tokens, TOKENS)
+    packed = pack_context(material, max_tokens, TOKENS)
 
     assert TOKENS.count(packed.text) <= max_tokens
     assert packed.tokens == TOKENS.count(packed.text)
@@ -112,22 +112,25 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
 def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> None:
     material = data.draw(materials())
     wrong = ContextCandidates(
-        listed=listed(
+        sections=list_sections(
             [
                 fact(number, row.text)._replace(tokens=data.draw(st.integers(0, 50)))
-                for number, row in enumerate(pieces(material, "core"))
+                for number, row in enumerate(section_pieces(material, "core"))
             ],
-            [summary(number, row.text)._replace(tokens=0) for number, row in enumerate(pieces(material, "summaries"))],
+            [
+                summary(number, row.text)._replace(tokens=0)
+                for number, row in enumerate(section_pieces(material, "summaries"))
+            ],
         ),
         recent=[row._replace(tokens=data.draw(st.integers(0, 50))) for row in material.recent],
         hits=[msgspec.structs.replace(found, message=found.message._replace(tokens=0)) for found in material.hits],
-        asked=material.asked,
+        question_message=material.question_message,
         memories_max=12,
         similarity_threshold=None,
     )
     max_tokens = data.draw(budgets(material))
 
-    packed = pack(wrong, max_tokens, TOKENS)
+    packed = pack_context(wrong, max_tokens, TOKENS)
 
     assert packed.tokens == TOKENS.count(packed.text) <= max_tokens
 
@@ -137,19 +140,19 @@ def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> Non
 def test_every_piece_is_shown_or_left_out_with_a_reason_exactly_once(data: st.DataObject) -> None:
     material = data.draw(materials())
 
-    packed = pack(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
 
     left_out: list[tuple[str, int]] = [(omitted.section, id(omitted.piece)) for omitted in packed.omitted]
     shown: list[tuple[str, int]] = [
-        *(("core", id(row)) for row in pieces(packed, "core")),
-        *(("summaries", id(row)) for row in pieces(packed, "summaries")),
+        *(("core", id(row)) for row in section_pieces(packed, "core")),
+        *(("summaries", id(row)) for row in section_pieces(packed, "summaries")),
         *(("memories", id(found.message)) for found in packed.memories if found not in material.reserve),
         *(("conversation", id(row)) for row in spoken(material, packed)),
     ]
     assert sorted(shown + left_out) == sorted(
         [
-            *(("core", id(row)) for row in pieces(material, "core")),
-            *(("summaries", id(row)) for row in pieces(material, "summaries")),
+            *(("core", id(row)) for row in section_pieces(material, "core")),
+            *(("summaries", id(row)) for row in section_pieces(material, "summaries")),
             *(("memories", id(found.message)) for found in material.hits),
             *(("conversation", id(row)) for row in material.conversation),
         ]
@@ -157,16 +160,16 @@ def test_every_piece_is_shown_or_left_out_with_a_reason_exactly_once(data: st.Da
     assert packed.text == "\n\n".join(filter(None, rendered(packed)))
 
 
-def rendered(packed: Packed) -> list[str]:
+def rendered(packed: PackedContext) -> list[str]:
     sections = (
-        *(listed.section for listed in packed.listed),
-        memories_section(found.message for found in packed.memories),
-        conversation_section(packed.conversation, packed.gaps, packed.days),
+        *(listed.text_section for listed in packed.sections),
+        build_memories_section(found.message for found in packed.memories),
+        build_conversation_section(packed.conversation, packed.gaps, packed.days),
     )
-    return [section.written for section in sections]
+    return [section.text for section in sections]
 
 
-def spoken(material: ContextCandidates, packed: Packed) -> list[MessageRow]:
+def spoken(material: ContextCandidates, packed: PackedContext) -> list[MessageRow]:
     """Return the messages of the conversation as they were said."""
     shown = {row.ordinal for row in packed.conversation}
     return [row for row in material.conversation if row.ordinal in shown]
@@ -177,14 +180,14 @@ def spoken(material: ContextCandidates, packed: Packed) -> list[MessageRow]:
 def test_the_conversation_has_no_gap_that_it_does_not_tell_of(data: st.DataObject) -> None:
     material = data.draw(materials())
 
-    packed = pack(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
 
     shown = [row.ordinal for row in packed.conversation]
     places = {row.ordinal: place for place, row in enumerate(material.conversation)}
     for earlier, later in pairwise(shown):
         between = material.recent and later == material.recent[0].ordinal > earlier + 1
         assert (later in packed.gaps) == (places[later] > places[earlier] + 1 or bool(between))
-    for part in exchanges(material.recent):
+    for part in split_into_exchanges(material.recent):
         if not material.task or part[0].ordinal < material.task[0].ordinal:
             assert len({row in packed.conversation for row in part}) == 1 or part[-1] is material.recent[-1]
 
@@ -194,7 +197,7 @@ def test_the_conversation_has_no_gap_that_it_does_not_tell_of(data: st.DataObjec
 def test_what_the_user_said_last_is_there_whatever_else_is(data: st.DataObject) -> None:
     material = data.draw(materials())
 
-    packed = pack(material, data.draw(st.integers(40, 400)), TOKENS)
+    packed = pack_context(material, data.draw(st.integers(40, 400)), TOKENS)
 
     for asked in material.task[-1:]:
         [shown] = [row for row in packed.conversation if row.ordinal == asked.ordinal]
@@ -209,16 +212,16 @@ def test_what_the_user_said_last_is_there_whatever_else_is(data: st.DataObject) 
 def test_memories_repeat_neither_the_conversation_nor_each_other_nor_what_was_asked(data: st.DataObject) -> None:
     material = data.draw(materials())
 
-    packed = pack(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
 
-    asked = [] if material.asked is None else [material.asked.text.strip()]
+    asked = [] if material.question_message is None else [material.question_message.text.strip()]
     memories = [found.message.text.strip() for found in packed.memories]
     said = [row.text.strip() for row in spoken(material, packed)]
     assert len(set(memories)) == len(memories) <= material.memories_max
     assert not set(memories) & {*said, *asked}
     rows = [found.message for found in packed.memories]
     firsts = [row.when_ms for row in rows[:1]]
-    firsts += [row.when_ms for earlier, row in pairwise(rows) if not continues(row, earlier)]
+    firsts += [row.when_ms for earlier, row in pairwise(rows) if not is_continuation(row, earlier)]
     assert firsts == sorted(firsts)
 
 
@@ -227,21 +230,21 @@ def test_memories_repeat_neither_the_conversation_nor_each_other_nor_what_was_as
 def test_a_memory_stands_right_behind_the_one_that_it_continues(data: st.DataObject) -> None:
     material = data.draw(materials())
 
-    packed = pack(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
 
     rows = [found.message for found in packed.memories]
     for row in rows:
         for earlier in rows:
-            assert not continues(row, earlier) or rows.index(row) == rows.index(earlier) + 1
+            assert not is_continuation(row, earlier) or rows.index(row) == rows.index(earlier) + 1
 
 
 @given(st.data())
 def test_a_reason_is_true(data: st.DataObject) -> None:
     material = data.draw(materials())
     threshold = material.similarity_threshold
-    packed = pack(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
     near = {id(found.message): found.similarity for found in material.hits}
-    asked = [] if material.asked is None else [material.asked.text.strip()]
+    asked = [] if material.question_message is None else [material.question_message.text.strip()]
     shown = {row.text.strip() for row in [*spoken(material, packed), *(found.message for found in packed.memories)]}
 
     for section, piece, reason in packed.omitted:
@@ -260,19 +263,19 @@ def test_the_same_material_gives_the_same_context(data: st.DataObject) -> None:
     material = data.draw(materials())
     max_tokens = data.draw(budgets(material))
 
-    assert pack(material, max_tokens, TOKENS) == pack(material, max_tokens, TOKENS)
+    assert pack_context(material, max_tokens, TOKENS) == pack_context(material, max_tokens, TOKENS)
 
 
 @pytest.mark.thorough
 @given(materials())
 def test_a_budget_of_just_what_everything_needs_loses_nothing(material: ContextCandidates) -> None:
-    whole = pack(material, 1_000_000, TOKENS)
+    whole = pack_context(material, 1_000_000, TOKENS)
 
-    exact = pack(material, whole.tokens, TOKENS)
+    exact = pack_context(material, whole.tokens, TOKENS)
 
     # Memories have to wait for their share of a small budget, so which of two equal texts is shown may change.
     assert exact.tokens <= whole.tokens
-    assert pieces(exact, "core") == pieces(whole, "core")
+    assert section_pieces(exact, "core") == section_pieces(whole, "core")
     if not whole.memories:
         assert exact == whole
 
@@ -282,12 +285,17 @@ def test_a_budget_of_just_what_everything_needs_loses_nothing(material: ContextC
 def test_long_hostile_texts_fit_or_are_left_out(text: str, max_tokens: int) -> None:
     rows = [message(place, f"{place}{text}") for place in range(3)]
     material = ContextCandidates(
-        listed=listed([fact(1, text)]), recent=rows, hits=[], asked=rows[-1], memories_max=9, similarity_threshold=None
+        sections=list_sections([fact(1, text)]),
+        recent=rows,
+        hits=[],
+        question_message=rows[-1],
+        memories_max=9,
+        similarity_threshold=None,
     )
 
-    packed = pack(material, max_tokens, TOKENS)
+    packed = pack_context(material, max_tokens, TOKENS)
 
     assert packed.tokens == TOKENS.count(packed.text) <= max_tokens
     for row in packed.conversation:
-        assert turn_prefix(row) + inside(row.text) in packed.text
-    assert all(memory_prefix(found.message) in packed.text for found in packed.memories)
+        assert format_turn_prefix(row) + indent_continuation_lines(row.text) in packed.text
+    assert all(format_memory_prefix(found.message) in packed.text for found in packed.memories)

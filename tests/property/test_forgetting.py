@@ -10,18 +10,18 @@ from hypothesis import strategies as st
 
 from engram.events import decode
 from engram.projections.eraser import Eraser
-from engram.projections.redacted_log import ErasedLog, Forgetting
+from engram.projections.redacted_log import LogRedactor, RedactedLog
 from tests.projections.histories import (
     Entry,
     MemoryLog,
+    appended,
     apply,
     deleted,
-    ended,
-    entries_of,
     open_store,
     pinned,
-    said,
     scratch_folder,
+    session_deleted,
+    to_entries,
     unpinned,
 )
 from tests.property.test_projections import HISTORIES, folded
@@ -34,7 +34,7 @@ async def erased_for_good(entries: Sequence[Entry], up_to: int) -> list[Entry]:
         store = await open_store(Path(folder))
         await apply(store, entries[:up_to])
         eraser = Eraser(log, store, None)
-        while await eraser.clean_log():
+        while await eraser.erase_log_batch():
             pass
         await store.close()
     return log.committed
@@ -42,10 +42,10 @@ async def erased_for_good(entries: Sequence[Entry], up_to: int) -> list[Entry]:
 
 async def left_of(log: MemoryLog, index: int) -> list[Entry]:
     """Return the entries up to `index` without what was forgotten behind it."""
-    left, forgetting = ErasedLog(log), Forgetting()
+    left, forgetting = RedactedLog(log), LogRedactor()
     for entry in log.committed[index:]:
         if entry.data:
-            forgetting.note(decode(entry.data))
+            forgetting.collect_deletions(decode(entry.data))
     if forgetting:
         with scratch_folder() as folder:
             store = await open_store(Path(folder))
@@ -55,8 +55,8 @@ async def left_of(log: MemoryLog, index: int) -> list[Entry]:
 
 
 @pytest.mark.thorough
-@example(entries_of([said("m1"), pinned("f1"), said("m2"), unpinned("f1"), deleted("m1")]), 0, 2)
-@example(entries_of([said("m1"), said("m2"), deleted("m1"), ended("s")]), 3, 1)
+@example(to_entries([appended("m1"), pinned("f1"), appended("m2"), unpinned("f1"), deleted("m1")]), 0, 2)
+@example(to_entries([appended("m1"), appended("m2"), deleted("m1"), session_deleted("s")]), 3, 1)
 @given(HISTORIES, st.integers(0, 10), st.integers(1, 6))
 def test_a_fold_up_to_any_place_is_that_of_the_log_when_all_is_erased(
     entries: list[Entry], erased_up_to: int, behind: int

@@ -15,7 +15,7 @@ from engram.events import Event, MessageAppended, encode
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.key_state import TenantUsage
-from tests.projections.histories import Entry, MemoryLog, aimed, open_store, scratch_folder
+from tests.projections.histories import Entry, MemoryLog, open_store, retarget_summaries, scratch_folder
 from tests.property.test_projections import ENTRIES
 
 RECOUNT = """
@@ -39,7 +39,9 @@ def of_tenant(tenant: str, events: list[Event]) -> list[Event]:
 
 TENANTS = st.sampled_from(["default", "acme"])
 HISTORIES = st.lists(st.builds(of_tenant, TENANTS, ENTRIES), min_size=1, max_size=30).map(
-    lambda history: [Entry(index, encode(events)) for index, events in enumerate(aimed(history), start=1) if events]
+    lambda history: [
+        Entry(index, encode(events)) for index, events in enumerate(retarget_summaries(history), start=1) if events
+    ]
 )
 
 
@@ -58,17 +60,17 @@ def test_the_counts_are_those_of_a_recount_after_crashes_and_replays(
         store, runs = await open_store(folder), 1
         for start in range(0, len(entries), every):
             await store.apply(log.committed[start : start + every])
-            while await Eraser(log, store, None).clean_log():
+            while await Eraser(log, store, None).erase_log_batch():
                 pass
             if data.draw(st.booleans(), "the process is killed"):
                 files, runs = folder.parent / f"run-{runs}", runs + 1
                 shutil.copytree(folder, files)
                 await store.close()
                 folder, store = files, await open_store(files)
-            assert store.keyring.held == recounted(store.path)
+            assert store.keyring.usage == recounted(store.path)
         again = await PrimaryStore.open(folder / "again.db")
         await again.apply(log.committed)
-        assert again.keyring.held == store.keyring.held
+        assert again.keyring.usage == store.keyring.usage
         await again.close()
         await store.close()
 

@@ -23,10 +23,19 @@ from engram.events import (
 )
 from engram.import_export.export_format import ExportReader
 from engram.import_export.import_online import ImportCounts, ImportLine
-from engram.import_export.import_plan import Deletions, ImportStatus
+from engram.import_export.import_plan import DeletionPolicy, ImportStatus
 from tests.api.node import Letters, Node, Words, running_node
-from tests.projections.contents import contents_of
-from tests.projections.histories import aimed, deleted, embedded, ended, said, scratch_folder, stamped, summarized
+from tests.projections.contents import read_contents
+from tests.projections.histories import (
+    appended,
+    deleted,
+    embedded,
+    retarget_summaries,
+    scratch_folder,
+    session_deleted,
+    stamped,
+    summarized,
+)
 from tests.property.test_past import MESSAGES, SESSIONS, TEXTS, chunks, others
 
 pytestmark = pytest.mark.thorough
@@ -39,7 +48,7 @@ def spoken(draw: st.DrawFn) -> list[Event]:
     events: list[Event] = []
     for message_id in draw(st.lists(MESSAGES, min_size=1, max_size=2, unique=True)):
         role: Role = draw(st.sampled_from(get_args(Role)))
-        events.append(said(message_id, draw(TEXTS), session_id=session_id, role=role))
+        events.append(appended(message_id, draw(TEXTS), session_id=session_id, role=role))
         events.append(embedded(message_id, session_id=session_id, model=Letters.model, chunks=draw(chunks())))
     return events
 
@@ -60,7 +69,7 @@ def in_time(entries: Sequence[tuple[Sequence[Event], int]]) -> list[list[Event]]
     for events, pause_ms in entries:
         at_ms += pause_ms
         history.append(stamped([*map(as_made, events)], at_ms))
-    return aimed(history)
+    return retarget_summaries(history)
 
 
 @st.composite
@@ -89,18 +98,20 @@ async def two_nodes() -> AsyncIterator[tuple[Node, Node, Path]]:
 
 
 async def exported(node: Node) -> bytes:
-    copier = node.services().copier
+    copier = node.services().dumper
     assert copier is not None
     return b"".join([part async for part in copier.export(tenant=TENANT_DEFAULT, after=0, session_id=None)])
 
 
 async def take(
-    node: Node, content: bytes, *, deletions: Deletions = "apply", skips_conflicts: bool = False
+    node: Node, content: bytes, *, deletions: DeletionPolicy = "apply", skips_conflicts: bool = False
 ) -> ImportCounts:
-    intake, tally = node.services().intake, ImportCounts()
+    intake, tally = node.services().importer, ImportCounts()
     assert intake is not None
     lines = [ImportLine(number, entry.events) for number, entry in enumerate(ExportReader().feed(content), start=2)]
-    await intake.take(lines, tally, tenant="default", by=None, deletions=deletions, skips_conflicts=skips_conflicts)
+    await intake.import_lines(
+        lines, tally, tenant="default", by=None, deletions=deletions, skips_conflicts=skips_conflicts
+    )
     if tally.deleted_index:
         await node.wait_erased(tally.deleted_index)
     return tally
@@ -113,7 +124,7 @@ async def record(node: Node, history: Sequence[Sequence[Event]]) -> None:
 
 
 async def contents(folder: Path) -> dict[str, list[tuple[Any, ...]]]:
-    return await asyncio.to_thread(contents_of, folder / "projections.db")
+    return await asyncio.to_thread(read_contents, folder / "projections.db")
 
 
 VECTOR = Chunk(start=0, end=1, vector=Letters().embed(["hello"])[0].astype("<f2").tobytes())
@@ -123,7 +134,7 @@ BEGUN_BY_WHAT_WAS_FORGOTTEN = in_time(
             [
                 event
                 for message_id in ("m1", "m2")
-                for event in (said(message_id), embedded(message_id, model=Letters.model, chunks=[VECTOR]))
+                for event in (appended(message_id), embedded(message_id, model=Letters.model, chunks=[VECTOR]))
             ],
             0,
         ),
@@ -152,9 +163,9 @@ def test_the_same_export_twice_records_nothing_the_second_time(history: list[lis
             await record(source, history)
             content = await exported(source)
             await take(target, content)
-            before = len(target.log.held)
+            before = len(target.log.stored_entries)
             again = await take(target, content)
-            assert len(target.log.held) == before
+            assert len(target.log.stored_entries) == before
             assert again.statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
@@ -208,7 +219,7 @@ def test_sessions_that_were_deleted_by_mistake_can_be_had_back(history: list[lis
             await record(source, history)
             before, older = await contents(folder / "source"), await exported(source)
             at_ms = 1 + max(event.at_ms for events in history for event in events)
-            await record(source, [stamped([ended(session_id)], at_ms) for session_id in ("s1", "s2")])
+            await record(source, [stamped([session_deleted(session_id)], at_ms) for session_id in ("s1", "s2")])
 
             await take(source, older, deletions="undo")
 

@@ -12,7 +12,7 @@ from aiohttp import ClientSession
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.node import Entry, Node, running_node
 
@@ -75,7 +75,7 @@ async def serving(folder: Path, log: Sequence[Entry] = ()) -> AsyncIterator[tupl
     await asyncio.to_thread(folder.mkdir)
     async with running_node(folder, log) as node:
         await node.projector.wait_applied(len(log), timeout_s=30)
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         try:
             async with ClientSession(server.url) as http:
@@ -145,10 +145,10 @@ def test_knowledge_follows_from_what_is_left_of_the_log(steps: list[Step]) -> No
         async with serving(folder / "first") as (node, http):
             for step in steps:
                 await write(http, step)
-                whole += node.log.held[len(whole) :]
+                whole += node.log.stored_entries[len(whole) :]
                 for path in ("/sessions/s1/knowledge", "/sessions/s1/context"):  # what is cached now must not stay
                     await (await http.get(path)).read()
-            answered, erased = await answers(http), list(node.log.held)
+            answered, erased = await answers(http), list(node.log.stored_entries)
             for path in LISTS:
                 await check_sources(http, edges_in(answered, f"{path}?history=true"))
                 subjects = [edge["from"] for edge in edges_in(answered, path)]

@@ -25,18 +25,18 @@ from engram.recall.search_types import SearchRequest
 from tests.api.node import Letters, Words
 from tests.projections.histories import (
     MemoryLog,
-    aimed,
+    appended,
     deleted,
     embedded,
-    ended,
     open_store,
     pinned,
-    said,
+    retarget_summaries,
     scratch_folder,
+    session_deleted,
     stamped,
     summarized,
+    summary_abandoned,
     unpinned,
-    unsummarizable,
 )
 
 SESSION_IDS = ("s1", "s2")
@@ -75,7 +75,9 @@ def spoken(draw: st.DrawFn) -> list[Event]:
     events: list[Event] = []
     for message_id in draw(st.lists(MESSAGES, min_size=1, max_size=2, unique=True)):
         role: Role = draw(st.sampled_from(get_args(Role)))
-        events.append(said(message_id, draw(TEXTS), session_id=session_id, role=role, at_ms=draw(st.integers(1, 99))))
+        events.append(
+            appended(message_id, draw(TEXTS), session_id=session_id, role=role, at_ms=draw(st.integers(1, 99)))
+        )
         if draw(st.booleans()):
             events.append(embedded(message_id, session_id=session_id, model=Letters.model, chunks=draw(chunks())))
     return events
@@ -106,7 +108,7 @@ def shortened(draw: st.DrawFn) -> list[Event]:
     """A summary, or the word that there is none."""
     session_id = draw(SESSIONS)
     if not draw(st.integers(0, 4)):
-        return [unsummarizable(draw(MESSAGES), session_id=session_id)]
+        return [summary_abandoned(draw(MESSAGES), session_id=session_id)]
     return [summarized(source_index=draw(st.integers(0, 60)), text=draw(TEXTS), session_id=session_id)]
 
 
@@ -125,7 +127,7 @@ def others(draw: st.DrawFn) -> list[Event]:
                     lambda v: VisibilityChanged(session_id=session_id, at_ms=at_ms, visibility=v),
                     st.sampled_from(["shared", "private"]),
                 ),
-                st.sampled_from([ended(session_id), said("m1", "a table", session_id=session_id)]),
+                st.sampled_from([session_deleted(session_id), appended("m1", "a table", session_id=session_id)]),
             )
         )
     ]
@@ -137,7 +139,7 @@ ENTRIES = st.builds(
     st.integers(1, 99),
     clock_back=st.booleans(),
 )
-HISTORIES = st.lists(ENTRIES, min_size=1, max_size=16).map(aimed)
+HISTORIES = st.lists(ENTRIES, min_size=1, max_size=16).map(retarget_summaries)
 
 
 class Present:
@@ -167,7 +169,7 @@ async def present() -> AsyncIterator[Present]:
 
 async def seen(reads: PrimaryStore | PastReads, searches: object, contexts: ContextReader, row: SessionRow) -> Seen:
     """Return what is seen of a session; its cursors, which no reader is shown, are left out."""
-    scope = [row] if row.agent_id is None else await reads.scope("default", agent_id=row.agent_id)
+    scope = [row] if row.agent_id is None else await reads.owner_sessions("default", agent_id=row.agent_id)
     wanted = ContextRequest(
         row.session_id, max_tokens=1000, long_term_top_k=10, query=QUERY, now_ms=NOW_MS, scope="agent"
     )
@@ -187,19 +189,19 @@ async def seen(reads: PrimaryStore | PastReads, searches: object, contexts: Cont
 async def seen_back(node: Present, log: MemoryLog, index: int) -> list[Seen | None]:
     """Return what is seen of every session as of `index`."""
     lookback = AsOfReader(node.store, log, node.searcher, Words(), model=Letters.model, short_term_count=RECENT)
-    past = lookback.at(index)
+    past = lookback.services_at(index)
     found: list[Seen | None] = []
     for session_id in SESSION_IDS:
         row = await past.reads.session(session_id, TENANT_DEFAULT)
         if row is None:
             found.append(None)
             try:
-                _ = await past.contexts.read(ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT)
+                _ = await past.context_reader.read(ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT)
             except NotFoundError:
                 continue
             raise AssertionError(session_id)
-        whole = await past.reads.whole_session(row)
-        view = await seen(past.reads, past.searches, past.contexts, row)
+        whole = await past.reads.session_with_past_counts(row)
+        view = await seen(past.reads, past.searcher, past.context_reader, row)
         found.append(view._replace(session=whole._replace(next_ordinal=0, vectors_index=0, deletions=0)))
     return found
 
@@ -257,7 +259,7 @@ def test_what_was_forgotten_is_gone_from_the_past_too_before_and_after_the_log_i
                 await node.store.apply([log.append(*events)])
             before = [await seen_back(node, log, index) for index in range(1, len(history) + 1)]
             eraser = Eraser(log, node.store, None)
-            while await eraser.clean_log():
+            while await eraser.erase_log_batch():
                 pass
             after = [await seen_back(node, log, index) for index in range(1, len(history) + 1)]
             assert before == after

@@ -20,24 +20,24 @@ from engram.events import (
     encode,
 )
 from engram.projections.eraser import Eraser
-from engram.projections.state_machine.erasures import ERASED
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD
 from tests.projections.histories import (
     Entry,
     MemoryLog,
-    aimed,
+    appended,
     apply,
     deleted,
     embedded,
-    ended,
-    entries_of,
     open_store,
     pinned,
-    said,
+    retarget_summaries,
     scratch_folder,
+    session_deleted,
     stamped,
     summarized,
+    summary_abandoned,
+    to_entries,
     unpinned,
-    unsummarizable,
     vector,
 )
 
@@ -53,7 +53,7 @@ def written(draw: st.DrawFn) -> list[Event]:
     session_id = draw(SESSIONS)
     events: list[Event] = []
     for message_id in draw(st.lists(MESSAGES, min_size=1, max_size=3, unique=True)):
-        events.append(said(message_id, draw(TEXTS), session_id=session_id, at_ms=draw(st.integers(1, 99))))
+        events.append(appended(message_id, draw(TEXTS), session_id=session_id, at_ms=draw(st.integers(1, 99))))
         if draw(st.booleans()):
             events.append(embedded(message_id, session_id=session_id, model=draw(st.sampled_from(["a", "b"]))))
     return events
@@ -66,7 +66,7 @@ def mixed(draw: st.DrawFn) -> list[Event]:
     fact: Event = pinned(draw(FACTS), draw(TEXTS), session_id=session_id)
     if draw(st.booleans()):
         fact = unpinned(draw(FACTS), session_id=session_id)
-    events: list[Event] = [said(draw(MESSAGES), draw(TEXTS), session_id=session_id), fact]
+    events: list[Event] = [appended(draw(MESSAGES), draw(TEXTS), session_id=session_id), fact]
     return draw(st.permutations(events))
 
 
@@ -111,10 +111,10 @@ def shortened(draw: st.DrawFn) -> list[Event]:
     """A summary of messages that stand together, or of some that do not; here and there in an entry with others."""
     session_id = draw(SESSIONS)
     if not draw(st.integers(0, 5)):
-        return [unsummarizable(draw(MESSAGES), session_id=session_id)]
+        return [summary_abandoned(draw(MESSAGES), session_id=session_id)]
     events: list[Event] = []
     if not draw(st.integers(0, 3)):
-        events.append(said(draw(MESSAGES), draw(TEXTS), session_id=session_id))
+        events.append(appended(draw(MESSAGES), draw(TEXTS), session_id=session_id))
     for _ in range(1 + (not draw(st.integers(0, 9)))):
         ids = draw(st.lists(MESSAGES, max_size=2))
         source = draw(st.integers(0, 60))
@@ -143,7 +143,7 @@ def others(draw: st.DrawFn) -> list[Event]:
                     lambda v: VisibilityChanged(session_id=session_id, at_ms=at_ms, visibility=v),
                     st.sampled_from(["shared", "private"]),
                 ),
-                st.just(ended(session_id)),
+                st.just(session_deleted(session_id)),
             )
         )
     ]
@@ -156,9 +156,10 @@ def as_log(history: Sequence[Sequence[Event]]) -> list[Entry]:
     """
     return [
         Entry(
-            index, encode(stamped(events, events[0].at_ms, clock_back=events[0].at_ms % 3 == 0)) if events else ERASED
+            index,
+            encode(stamped(events, events[0].at_ms, clock_back=events[0].at_ms % 3 == 0)) if events else ERASED_PAYLOAD,
         )
-        for index, events in enumerate(aimed(history), start=1)
+        for index, events in enumerate(retarget_summaries(history), start=1)
     ]
 
 
@@ -195,23 +196,23 @@ async def erased(entries: Sequence[Entry], every: int) -> tuple[MemoryLog, dict[
         eraser = Eraser(log, store, None)
         for start in range(0, len(entries), every):
             await store.apply(entries[start : start + every])
-            while await eraser.clean_log():
+            while await eraser.erase_log_batch():
                 pass
         digest = await store.digest()
         await store.close()
     return log, digest
 
 
-THE_SAME_TEXT_PINNED_AGAIN_AT_ONCE = entries_of([[pinned("f1"), unpinned("f1"), pinned("f2")]])
-ANOTHER_TEXT_UNDER_THE_SAME_ID = entries_of(
+THE_SAME_TEXT_PINNED_AGAIN_AT_ONCE = to_entries([[pinned("f1"), unpinned("f1"), pinned("f2")]])
+ANOTHER_TEXT_UNDER_THE_SAME_ID = to_entries(
     [
         [pinned("f1", "secret-a"), pinned("f2", "secret-b")],
         [pinned("f3", "secret-a"), pinned("f2", "secret-a")],
         unpinned("f2"),
     ]
 )
-PINNED_TWICE_UNDER_ONE_ID = entries_of([[pinned("f1", "secret-a"), unpinned("f1"), pinned("f1", "secret-b")]])
-ORDINALS_BEHIND_A_DELETION = entries_of([said("m1"), said("m2"), deleted("m1"), said("m3")])
+PINNED_TWICE_UNDER_ONE_ID = to_entries([[pinned("f1", "secret-a"), unpinned("f1"), pinned("f1", "secret-b")]])
+ORDINALS_BEHIND_A_DELETION = to_entries([appended("m1"), appended("m2"), deleted("m1"), appended("m3")])
 
 
 @pytest.mark.thorough
@@ -234,7 +235,7 @@ def test_an_erased_history_folds_to_the_same_state_as_the_full_one(entries: list
 
 
 EVERYTHING_FORGOTTEN = [
-    [[ended(session_id)] for session_id in ("s1", "s2")],
+    [[session_deleted(session_id)] for session_id in ("s1", "s2")],
     [
         [event]
         for session_id in ("s1", "s2")
@@ -247,11 +248,11 @@ EVERYTHING_FORGOTTEN = [
 
 
 SAME_TEXT_UNDER_ANOTHER_ID = [
-    [said(f"m{n}", session_id="s1"), pinned(f"f{n}", "secret-a", session_id="s1")] for n in (1, 2)
+    [appended(f"m{n}", session_id="s1"), pinned(f"f{n}", "secret-a", session_id="s1")] for n in (1, 2)
 ]
 
 
-FACTS_THAT_WERE_NEVER_PINNED = [[said("m1", session_id="s1")], [pinned("f1", t, session_id="s1") for t in "ab"]]
+FACTS_THAT_WERE_NEVER_PINNED = [[appended("m1", session_id="s1")], [pinned("f1", t, session_id="s1") for t in "ab"]]
 
 
 @given(st.lists(ENTRIES, max_size=25), st.sampled_from(EVERYTHING_FORGOTTEN), st.integers(1, 8))
@@ -277,7 +278,7 @@ def test_an_erased_history_has_nothing_left_to_erase(entries: list[Entry]) -> No
                 log = MemoryLog(logs[-1].committed)
                 store = await open_store(Path(folder))
                 await store.apply(log.committed)
-                while await Eraser(log, store, None).clean_log():
+                while await Eraser(log, store, None).erase_log_batch():
                     pass
                 await store.close()
                 logs.append(log)
@@ -308,7 +309,7 @@ class SlowLog(MemoryLog):
 
 
 async def test_nothing_is_erased_after_a_start_before_the_log_knows_that_it_is_committed(tmp_path: Path) -> None:
-    log = SlowLog(entries_of([said("m1", "secret-a"), deleted("m1")]))
+    log = SlowLog(to_entries([appended("m1", "secret-a"), deleted("m1")]))
     store = await open_store(tmp_path)
     await store.apply(log.committed)
     eraser = Eraser(log, store, None)

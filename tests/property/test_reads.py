@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import TENANT_DEFAULT
-from engram.projections.primary.queries import EVERY
-from engram.projections.primary.rows import Space
+from engram.projections.primary.queries import NO_LIMIT
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import Entry, open_store, scratch_folder
 from tests.property.test_projections import HISTORIES, erased
@@ -23,16 +23,16 @@ MESSAGE_IDS = ("m1", "m2", "m3", "m4")
 async def everything(store: PrimaryStore) -> dict[str, Any]:
     """Ask every question that readers have."""
     answers: dict[str, Any] = {
-        "sessions": await store.sessions(tenant=TENANT_DEFAULT, limit=EVERY),
+        "sessions": await store.sessions(tenant=TENANT_DEFAULT, limit=NO_LIMIT),
         "one by one": [await store.sessions(tenant=TENANT_DEFAULT, after=after, limit=1) for after in (None, 1, 2, 3)],
-        "of the agent": await store.scope(TENANT_DEFAULT, agent_id="agent"),
+        "of the agent": await store.owner_sessions(TENANT_DEFAULT, agent_id="agent"),
         "counts": await store.counts(),
         "space": await store.embedding_space(),
         "pending": await store.pending_embeddings(limit=100),
         "abandoned": await store.abandoned_embeddings(limit=100),
-        "embedded": await store.embedded_after(0, 100),
-        "of another model": await store.embedded_otherwise(Space("a", 1), after=0, limit=100),
-        "census": await store.census(after=0, limit=100),
+        "embedded": await store.chunks_embedded_after(0, 100),
+        "of another model": await store.find_in_other_spaces(EmbeddingSpace("a", 1), after=0, limit=100),
+        "census": await store.count_by_space(after=0, limit=100),
         "latest stamp": store.last_at_ms,
         "applied": (store.applied_index, store.applied_term),
     }
@@ -42,14 +42,14 @@ async def everything(store: PrimaryStore) -> dict[str, Any]:
         if session is not None:
             key = session.session_key
             answers[f"{session_id} in full"] = (
-                await store.messages(key, limit=EVERY),
+                await store.messages(key, limit=NO_LIMIT),
                 await store.messages(key, after=1, limit=2),
                 await store.messages(key, limit=3, descending=True),
                 [await store.message(key, message_id) for message_id in MESSAGE_IDS],
                 await store.messages_at([(key, 2), (key, 0), (key, 9)]),
-                await store.labels(key, first=1, limit=3),
+                await store.message_labels(key, first=1, limit=3),
                 await store.facts(key),
-                await store.timeline(key, limit=EVERY),
+                await store.timeline(key, limit=NO_LIMIT),
                 await store.recall_delta(key, next_ordinal=1, vectors_index=2),
             )
     return answers

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import TENANT_DEFAULT, Event
-from tests.projections.histories import aimed, scratch_folder
-from tests.projections.redis_scene import Scene, needs_redis, primary_in
+from tests.projections.histories import retarget_summaries, scratch_folder
+from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
 from tests.property.test_projections import mixed, others, shortened, worked, written
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
@@ -27,7 +27,7 @@ MISFORTUNES = st.sampled_from(
 
 
 def with_summaries_of_what_is_there(steps: Sequence[list[Event] | Misfortune]) -> list[list[Event] | Misfortune]:
-    entries = iter(aimed([step for step in steps if not isinstance(step, str)]))
+    entries = iter(retarget_summaries([step for step in steps if not isinstance(step, str)]))
     return [step if isinstance(step, str) else next(entries) for step in steps]
 
 
@@ -45,7 +45,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RedisServer]:
 class Life:
     """A node with its Redis, which fares as the steps say."""
 
-    def __init__(self, server: RedisServer, scene: Scene) -> None:
+    def __init__(self, server: RedisServer, scene: RedisHarness) -> None:
         self._server = server
         self.scene = scene
         self._older: dict[bytes, bytes] = {}
@@ -84,7 +84,7 @@ async def lived(server: RedisServer, steps: Sequence[list[Event] | Misfortune]) 
         async with primary_in(Path(folder)) as primary:
             rest = list(steps)
             while rest:  # once for each start of the node
-                scene = Scene(primary, server.url, window=3)
+                scene = RedisHarness(primary, server.url, window=3)
                 async with AsyncExitStack() as opened:
                     life = Life(server, await opened.enter_async_context(scene.running()))
                     while rest and (step := rest.pop(0)) != "restart":
@@ -94,14 +94,14 @@ async def lived(server: RedisServer, steps: Sequence[list[Event] | Misfortune]) 
                         await come_to_rest(scene)
 
 
-async def told_the_truth(scene: Scene) -> None:
+async def told_the_truth(scene: RedisHarness) -> None:
     for session_id in SESSIONS:
         for limit in (0, 2, 3, 5):
             told = await scene.memory.conversation(session_id, TENANT_DEFAULT, limit)
             assert told == await scene.primary.conversation(session_id, TENANT_DEFAULT, limit)
 
 
-async def come_to_rest(scene: Scene) -> None:
+async def come_to_rest(scene: RedisHarness) -> None:
     """Wait until the last misfortune has been noticed and made good; then Redis holds what it should."""
     await told_the_truth(scene)  # who reads notices parts that are missing
     await scene.settle()

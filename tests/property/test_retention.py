@@ -12,20 +12,20 @@ from hypothesis import strategies as st
 from engram.events import Event, FactPinned, MessageAppended, MessageEmbedded, decode
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.state_machine.erasures import ERASED
-from engram.projections.state_machine.fold import Decoded
-from engram.projections.state_machine.retention import reductions
+from engram.projections.state_machine.erasures import ERASED_PAYLOAD
+from engram.projections.state_machine.fold import DecodedEntry
+from engram.projections.state_machine.retention import prune_entries
 from tests.projections.histories import (
     Entry,
     MemoryLog,
+    appended,
     apply,
     deleted,
     embedded,
-    ended,
     open_store,
     pinned,
-    said,
     scratch_folder,
+    session_deleted,
     unpinned,
 )
 from tests.property.test_projections import ENTRIES, EVERYTHING_FORGOTTEN, as_log, folded
@@ -40,15 +40,15 @@ def embedded_again(draw: st.DrawFn) -> list[list[Event]]:
     session_id, message_id, index = draw(SESSIONS), draw(MESSAGES), draw(st.integers(1, 8))
     models = draw(st.lists(st.sampled_from(["a", "b"]), min_size=1, max_size=3))
     again: list[list[Event]] = [[embedded(message_id, index, session_id=session_id, model=model)] for model in models]
-    return [[said(message_id, session_id=session_id), embedded(message_id, session_id=session_id)], *again]
+    return [[appended(message_id, session_id=session_id), embedded(message_id, session_id=session_id)], *again]
 
 
 PIECES = st.one_of(ENTRIES.map(lambda entry: [entry]), embedded_again())
 HISTORIES = st.lists(PIECES, min_size=1, max_size=12).map(lambda pieces: [entry for piece in pieces for entry in piece])
 
 
-def decoded(entries: Sequence[Entry]) -> list[Decoded]:
-    return [Decoded(entry.index, decode(entry.data) if entry.data else ()) for entry in entries]
+def decoded(entries: Sequence[Entry]) -> list[DecodedEntry]:
+    return [DecodedEntry(entry.index, decode(entry.data) if entry.data else ()) for entry in entries]
 
 
 async def reduce(
@@ -56,7 +56,7 @@ async def reduce(
 ) -> dict[int, bytes]:
     """Reduce the entries up to the horizon that are chosen (the choice repeats); return what was written."""
     old = decoded(log.committed[:horizon])
-    changed = reductions(old, await store.standing(old), horizon)
+    changed = prune_entries(old, await store.current_effects(old), horizon)
     written = {index: data for n, (index, data) in enumerate(changed.items()) if chosen[n % len(chosen)]}
     if written:
         await log.rewrite(written)
@@ -80,13 +80,21 @@ def cases(draw: st.DrawFn) -> Case:
 
 
 REPLACED_BEHIND_THE_HORIZON = Case(
-    as_log([[said("m1"), embedded("m1")], [embedded("m1", 1, model="b")], [said("m1")], [said("m1", "other")]]),
+    as_log(
+        [[appended("m1"), embedded("m1")], [embedded("m1", 1, model="b")], [appended("m1")], [appended("m1", "other")]]
+    ),
     1,
     [True],
 )
-MADE_AGAIN_BEHIND_THE_HORIZON = Case(as_log([[said("m1")], [ended()], [said("m2")]]), 1, [True])
+MADE_AGAIN_BEHIND_THE_HORIZON = Case(as_log([[appended("m1")], [session_deleted()], [appended("m2")]]), 1, [True])
 REPEATED_BESIDE_SOMETHING_NEW = Case(
-    as_log([[said("m1"), embedded("m1")], [said("m1"), embedded("m1"), said("m2"), pinned("f1")], [pinned("f2")]]),
+    as_log(
+        [
+            [appended("m1"), embedded("m1")],
+            [appended("m1"), embedded("m1"), appended("m2"), pinned("f1")],
+            [pinned("f2")],
+        ]
+    ),
     3,
     [True],
 )
@@ -139,7 +147,7 @@ def test_what_is_reduced_by_a_store_that_folded_the_reduced_history_is_what_the_
 
 
 async def erase_all(log: MemoryLog, store: PrimaryStore) -> None:
-    while await Eraser(log, store, None).clean_log():
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
 
@@ -186,7 +194,7 @@ def test_nothing_of_a_reduced_history_is_left_once_all_of_it_is_forgotten(
 
     log = asyncio.run(check())
 
-    left = [event for entry in log.committed if entry.data != ERASED for event in decode(entry.data)]
+    left = [event for entry in log.committed if entry.data != ERASED_PAYLOAD for event in decode(entry.data)]
     assert not any(isinstance(event, MessageAppended | MessageEmbedded | FactPinned) for event in left)
 
 
@@ -196,13 +204,13 @@ def test_the_histories_hold_what_can_be_reduced() -> None:
     async def check() -> dict[int, bytes]:
         entries = as_log(
             [
-                [said("m1"), embedded("m1")],
+                [appended("m1"), embedded("m1")],
                 [embedded("m1", 1, model="b")],
-                [said("m1")],
-                [said("m1", "other")],
+                [appended("m1")],
+                [appended("m1", "other")],
                 [deleted("m1")],
                 [unpinned("f1")],
-                [ended("s1")],
+                [session_deleted("s1")],
             ]
         )
         with scratch_folder() as folder:

@@ -23,9 +23,9 @@ from engram.events import (
     decode,
     encode,
 )
-from engram.projections.primary.queries import EVERY
+from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.state_machine.state import Outcome, Verdict
-from tests.projections.histories import Entry, deleted, open_store, pinned, said, scratch_folder, unpinned
+from tests.projections.histories import Entry, appended, deleted, open_store, pinned, scratch_folder, unpinned
 
 TEXTS = st.sampled_from(["one", "two"])
 MESSAGES = st.sampled_from(["m1", "m2", "m3", "m4"])
@@ -33,7 +33,7 @@ FACTS = st.sampled_from(["f1", "f2"])
 
 WRITES = st.one_of(
     st.dictionaries(MESSAGES, TEXTS, min_size=1, max_size=3).map(
-        lambda texts: [said(message_id, text) for message_id, text in texts.items()]
+        lambda texts: [appended(message_id, text) for message_id, text in texts.items()]
     ),
     st.builds(pinned, FACTS, TEXTS).map(lambda event: [event]),
 )
@@ -139,7 +139,7 @@ async def folded(log: Retried) -> tuple[list[list[Verdict]], dict[str, tuple[str
                 await store.close()
                 store = await open_store(Path(folder))
         session = await store.session("s", TENANT_DEFAULT)
-        messages = [] if session is None else await store.messages(session.session_key, limit=EVERY)
+        messages = [] if session is None else await store.messages(session.session_key, limit=NO_LIMIT)
         facts = [] if session is None else await store.facts(session.session_key)
         await store.close()
     return (

@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from engram.log.consensus.types import ConfState, Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from tests.log.logs import retained, snapshot_at
 from tests.projections.histories import scratch_folder
 
@@ -61,7 +61,7 @@ class Staging(RuleBasedStateMachine):
         reached = self.reached
         start = data.draw(st.integers(max(reached - 2, 0), min(reached, len(self.committed))), "start")
         rows = self.committed[start : data.draw(st.integers(start, len(self.committed)), "end")]
-        self.runner.run(self.log.stage(rows))
+        self.runner.run(self.log.stage_snapshot_entries(rows))
         news = {row.index: row for row in rows if row.index > reached}
         if news:
             self.staged = news if reached == self.commit else self.staged | news
@@ -81,7 +81,7 @@ class Staging(RuleBasedStateMachine):
 
     def write(self, entries: list[Entry], commit: int) -> None:
         self.state = HardState(max(self.state.term, entries[-1].term), 0, commit)
-        self.runner.run(self.log.append([Append(entries=entries, hard_state=self.state)]))
+        self.runner.run(self.log.append([AppendRequest(entries=entries, hard_state=self.state)]))
         self.own = {index: entry for index, entry in self.own.items() if index < entries[0].index}
         self.own |= {entry.index: entry for entry in entries}
 
@@ -99,7 +99,7 @@ class Staging(RuleBasedStateMachine):
         index = data.draw(st.integers(self.commit + 1, self.reached), "index")
         term = self.staged[index].term
         state = HardState(max(self.state.term, term), 0, index)
-        self.runner.run(self.log.install(snapshot_at(index, term), state))
+        self.runner.run(self.log.install_snapshot(snapshot_at(index, term), state))
         kept = {one: entry for one, entry in self.own.items() if one <= self.commit}
         self.own = kept | {one: row for one, row in self.staged.items() if self.commit < one <= index}
         self.state = state

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from engram.api.auth.rights import OF_NODE
+from engram.api.auth.rights import NODE_LEVEL_RIGHTS
 from engram.api.routes import ROUTES
 from engram.events import TENANT_DEFAULT
 from tests.projections.histories import scratch_folder
@@ -23,7 +23,7 @@ Names = tuple[str, str]
 
 
 def test_every_route_that_is_about_a_tenant_has_a_case() -> None:
-    memory = {route.name for route in ROUTES if route.needs not in OF_NODE and route.tag != "access"}
+    memory = {route.operation_id for route in ROUTES if route.needs not in NODE_LEVEL_RIGHTS and route.tag != "access"}
 
     assert set(CASES) == memory
 

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 import engram.recall.scope_pruning
-from engram.api.services import Services
+from engram.api.services import NodeServices
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.store import LanceStore
-from engram.projections.primary.queries import EVERY
+from engram.projections.primary.queries import NO_LIMIT
 from engram.recall.context.reader import ContextReader
 from engram.recall.search import Searcher
 from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
-from tests.projections.redis_scene import Scene, needs_redis
+from tests.projections.redis_scene import RedisHarness, needs_redis
 from tests.property.asking import Ask, Home, owned_by, sought
 from tests.property.test_tenants import ALL, OURS, THEIRS, Step, compare
 from tests.recall.test_scope_pruning import EAGER, LOG_END
@@ -35,12 +35,12 @@ class WithRedis(Home):
         self._url = url
         self._node_id = node_id
 
-    async def served(self, node: Node, opened: AsyncExitStack) -> Services:
-        self._scene = Scene(node.store, self._url, node_id=self._node_id)
+    async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
+        self._scene = RedisHarness(node.store, self._url, node_id=self._node_id)
         await opened.enter_async_context(self._scene.running())
         memory = self._scene.memory
         contexts = ContextReader(memory, node.searcher, Words(), short_term_count=20)
-        return replace(node.services(), core=memory, contexts=contexts)
+        return replace(node.services(), core_memory=memory, context_reader=contexts)
 
     async def settle(self) -> None:
         await self._scene.settle()
@@ -68,7 +68,7 @@ async def test_redis_tells_a_tenant_nothing_of_another(server: RedisServer, tmp_
 class WithLance(Home):
     """A node that searches eight messages of a wide scope, and asks LanceDB which."""
 
-    async def served(self, node: Node, opened: AsyncExitStack) -> Services:
+    async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
         self._node = node
         self._feed = LanceFeed(
             LanceStore(str(node.folder / "wide"), model=Letters.model, dimension=Letters.dimension),
@@ -81,10 +81,10 @@ class WithLance(Home):
             node.store, Letters(), self._feed, cache_bytes_max=1_000_000, metrics=metrics, scope_rows_max=8
         )
         opened.callback(searcher.close)
-        return replace(node.services(), searches=searcher)
+        return replace(node.services(), searcher=searcher)
 
     async def settle(self) -> None:
-        found = [await self._node.store.sessions(tenant=tenant, limit=EVERY) for tenant in (OURS, THEIRS)]
+        found = [await self._node.store.sessions(tenant=tenant, limit=NO_LIMIT) for tenant in (OURS, THEIRS)]
         last = max((session.vectors_index for sessions in found for session in sessions), default=0)
 
         async def is_there() -> bool:

@@ -7,7 +7,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from engram.log.consensus.storage import CompactedError, EntryUnavailableError
 from engram.log.consensus.types import Entry
-from engram.log.disk.tail_cache import ENTRY_OVERHEAD_BYTES, Window
+from engram.log.disk.tail_cache import ENTRY_OVERHEAD_BYTES, TailCache
 
 sizes = st.lists(st.sampled_from((0, 1, 300, 2_000)), min_size=1, max_size=5)
 
@@ -35,7 +35,7 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
     def begin(self, base: int, bytes_max: int) -> None:
         self.base, self.start_term = base, int(base > 0)
         self.first = base + 1
-        self.window = Window(base_index=base, base_term=self.start_term, bytes_max=bytes_max)
+        self.window = TailCache(base_index=base, base_term=self.start_term, bytes_max=bytes_max)
 
     @rule(data=st.data(), sizes=sizes)
     def append(self, data: st.DataObject, sizes: list[int]) -> None:
@@ -74,14 +74,14 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
     def restart(self, data: st.DataObject) -> None:
         self.base = data.draw(st.integers(self.last, self.last + 3), "base")
         self.start_term, self.first, self.log = self.term, self.base + 1, {}
-        self.window.restart(self.base, self.start_term)
+        self.window.reset(self.base, self.start_term)
 
     @rule(data=st.data(), size=st.sampled_from((0, 700)))
     def replace(self, data: st.DataObject, size: int) -> None:
         indexes = data.draw(st.sets(st.integers(0, self.last + 1), max_size=4), "indexes")
         for index in indexes & self.log.keys():
             self.log[index] = Entry(self.log[index].term, index, data=b"r" * size)
-        self.window.replace(dict.fromkeys(indexes, b"r" * size))
+        self.window.replace_payloads(dict.fromkeys(indexes, b"r" * size))
 
     @invariant()
     def what_is_here_is_the_log(self) -> None:
@@ -90,15 +90,15 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
         assert self.first <= self.base + 1
         here = [self.log[index] for index in range(self.first, self.last + 1)]
         assert window.entries(self.first, self.last + 1) == here
-        assert window.recent(self.first - 1, self.last) == here
+        assert window.get_if_cached(self.first - 1, self.last) == here
         terms = [window.term(index) for index in range(self.first - 1, self.last + 1)]
         assert terms == [self.term_of(index) for index in range(self.first - 1, self.last + 1)]
 
     @invariant()
     def what_is_not_here_is_said_to_be_elsewhere(self) -> None:
         window = self.window
-        assert window.recent(self.first - 2, self.last) is None
-        assert window.recent(self.last, self.last + 1) is None
+        assert window.get_if_cached(self.first - 2, self.last) is None
+        assert window.get_if_cached(self.last, self.last + 1) is None
         with pytest.raises(CompactedError):
             window.entries(self.first - 1, self.last + 1)
         with pytest.raises(CompactedError):

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from engram.events import TENANT_DEFAULT, Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
-from engram.recall.context.facts import core
+from engram.recall.context.facts import build_facts_section
 from engram.recall.context.inputs import ContextCandidates
-from engram.recall.context.items import Piece
-from engram.recall.context.packing import Packed
-from engram.recall.context.sections import ListSection, SectionName, summaries
-from engram.recall.search_types import Hit
+from engram.recall.context.items import ContextPiece
+from engram.recall.context.packing import PackedContext
+from engram.recall.context.sections import ListSection, SectionName, build_summaries_section
+from engram.recall.search_types import SearchHit
 
 TOKENS = TokenCounter()
 
@@ -73,8 +73,8 @@ def fact(number: int, text: str) -> FactRow:
     return FactRow(fact_id=f"f{number}", text=text, tokens=TOKENS.count(text), log_index=number, at_ms=NOON_MS)
 
 
-def hit(found: MessageRow, *, score: float = 0.5, similarity: float | None = 0.5) -> Hit:
-    return Hit(session(found.session_key), found, score, similarity)
+def hit(row: MessageRow, *, score: float = 0.5, similarity: float | None = 0.5) -> SearchHit:
+    return SearchHit(session(row.session_key), row, score, similarity)
 
 
 def summary(number: int, text: str, *, days: int = 0) -> SummaryRow:
@@ -94,11 +94,11 @@ def summary(number: int, text: str, *, days: int = 0) -> SummaryRow:
     )
 
 
-def listed(facts: Sequence[FactRow] = (), rows: Sequence[SummaryRow] = ()) -> Sequence[ListSection]:
+def list_sections(facts: Sequence[FactRow] = (), rows: Sequence[SummaryRow] = ()) -> Sequence[ListSection]:
     """Return what a context lists of pinned facts and summaries."""
-    return core(facts), summaries(rows)
+    return build_facts_section(facts), build_summaries_section(rows)
 
 
-def pieces(of: ContextCandidates | Packed, name: SectionName) -> list[Piece]:
+def section_pieces(of: ContextCandidates | PackedContext, name: SectionName) -> list[ContextPiece]:
     """Return the pieces of a section that lists something."""
-    return [row for each in of.listed if each.name == name for row in each.rows]
+    return [row for each in of.sections if each.name == name for row in each.rows]

@@ -22,7 +22,7 @@ class Entry:
     kind: int = 0
 
 
-class AtOnce(Recorder):
+class ImmediateRecorder(Recorder):
     """A recorder of one node without a disk."""
 
     def __init__(self, store: PrimaryStore, tokens: TokenCounter) -> None:
@@ -37,7 +37,7 @@ class AtOnce(Recorder):
         (verdicts,) = await self._store.apply([Entry(index, encode(events))])
         return Receipt(index, verdicts)
 
-    async def say(
+    async def add_message(
         self,
         message_id: str,
         text: str,

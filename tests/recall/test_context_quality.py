@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.recall.context_quality import AIM_TOKENS, AIMS, measure
-from benchmarks.recall.datasets import FILES, load
+from benchmarks.recall.datasets import FILES, load_conversations
 from benchmarks.recall.search_quality import DATA
 from engram.inference.builtin import BuiltinEmbedder
 from tests.recall.rows import TOKENS
@@ -25,7 +25,7 @@ CONVERSATIONS_MAX = {"LoCoMo": 1}
 def test_the_evidence_is_shown(name: str) -> None:
     if not (DATA / FILES[name]).exists():
         pytest.skip(f"NOT CHECKED: no {FILES[name]} in {Path('..') / 'shared' / 'data'}")
-    talks = load(name, DATA)[: CONVERSATIONS_MAX.get(name)]
+    talks = load_conversations(name, DATA)[: CONVERSATIONS_MAX.get(name)]
 
     [line] = asyncio.run(measure(name, talks, BuiltinEmbedder(), TOKENS, [AIM_TOKENS]))
 

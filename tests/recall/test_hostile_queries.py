@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from engram.inference.builtin import BuiltinEmbedder
 from engram.projections.primary.rows import RecallDelta, VectorRow
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking.explanation import explained_hits
-from engram.recall.ranking.rank import QUERY_WORDS_MAX, rank, scored, understand
+from engram.recall.ranking.explanation import explain_hits
+from engram.recall.ranking.rank import QUERY_WORDS_MAX, parse_query, rank_messages, score_scope
 from engram.recall.text import date_parsing, query_cues
 from engram.recall.text.date_parsing import SPANS_MAX
-from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, said
+from tests.recall.conversation import DAY_MS, MINUTE_MS, START_MS, make_message
 
 EMBEDDER = BuiltinEmbedder()
 
@@ -69,64 +69,68 @@ HOSTILE = {
 ORDINALS_MAX = 10**6
 
 
-def index_of_talk() -> SessionIndex:
+def build_talk_index() -> SessionIndex:
     messages = [
-        said(place, text, "assistant" if place % 5 == 4 else "user", when_ms=START_MS + place * MINUTE_MS)
-        for place, text in enumerate(TALK)
+        make_message(
+            position, text, "assistant" if position % 5 == 4 else "user", when_ms=START_MS + position * MINUTE_MS
+        )
+        for position, text in enumerate(TALK)
     ]
     vectors = EMBEDDER.embed([message.text for message in messages]).astype("<f2")
     index = SessionIndex.empty()
-    index.fold(RecallDelta(messages, [VectorRow(place, 0, 0, row.tobytes()) for place, row in enumerate(vectors)]))
+    index.fold(
+        RecallDelta(messages, [VectorRow(position, 0, 0, row.tobytes()) for position, row in enumerate(vectors)])
+    )
     return index
 
 
-INDEX = index_of_talk()
+INDEX = build_talk_index()
 
 
-def answers(query: str, top_k: int = ORDINALS_MAX, indexes: Sequence[SessionIndex] = (INDEX,)) -> list[int]:
+def search_and_check(query: str, top_k: int = ORDINALS_MAX, indexes: Sequence[SessionIndex] = (INDEX,)) -> list[int]:
     """Return the ordinals that are found, after a look at their scores and their explanations."""
-    understood = understand(query, START_MS + DAY_MS)
-    found = rank(indexes, understood, EMBEDDER.embed_query, top_k)
-    explained = explained_hits(found, scored(indexes, understood, EMBEDDER.embed_query))
+    parsed = parse_query(query, START_MS + DAY_MS)
+    hits = rank_messages(indexes, parsed, EMBEDDER.embed_query, top_k)
+    explained = explain_hits(hits, score_scope(indexes, parsed, EMBEDDER.embed_query))
 
-    scores = [row.score for row in found]
+    scores = [row.score for row in hits]
     assert scores == sorted(scores, reverse=True)
     assert all(0 < score < 1 for score in scores)
-    assert all(row.similarity is None or -1 <= row.similarity <= 1 for row in found)
-    for row, why in zip(found, explained, strict=True):
-        assert all(map(math.isfinite, (*why.evidence.values(), *why.lifts.values())))
-        assert why.total == pytest.approx(sum(why.lifts.values()), abs=1e-4)
-        assert row.score == pytest.approx(1 / (1 + math.exp(-min(max(why.total, -30), 30))), abs=1e-4)
-    return [row.ordinal for row in found]
+    assert all(row.similarity is None or -1 <= row.similarity <= 1 for row in hits)
+    for row, explanation in zip(hits, explained, strict=True):
+        assert all(map(math.isfinite, (*explanation.evidence.values(), *explanation.lifts.values())))
+        assert explanation.total == pytest.approx(sum(explanation.lifts.values()), abs=1e-4)
+        assert row.score == pytest.approx(1 / (1 + math.exp(-min(max(explanation.total, -30), 30))), abs=1e-4)
+    return [row.ordinal for row in hits]
 
 
 @pytest.mark.thorough
 def test_every_query_finds_every_message_once(subtests: pytest.Subtests) -> None:
     for name, query in HOSTILE.items():
         with subtests.test(query=name):
-            found = answers(query)
+            ordinals = search_and_check(query)
 
-            assert sorted(found) == list(range(len(TALK)))
-            assert answers(query) == found
+            assert sorted(ordinals) == list(range(len(TALK)))
+            assert search_and_check(query) == ordinals
 
 
 @pytest.mark.thorough
 def test_no_more_is_found_than_asked_for(subtests: pytest.Subtests) -> None:
-    asked = (-1, 0, 1, 2, len(TALK), 200)
+    limits = (-1, 0, 1, 2, len(TALK), 200)
 
     for name, query in HOSTILE.items():
         with subtests.test(query=name):
-            found = answers(query)
+            ordinals = search_and_check(query)
 
-            assert {top_k: answers(query, top_k) for top_k in asked} == {
-                top_k: found[: max(top_k, 0)] for top_k in asked
+            assert {top_k: search_and_check(query, top_k) for top_k in limits} == {
+                top_k: ordinals[: max(top_k, 0)] for top_k in limits
             }
 
 
 def test_what_is_read_out_of_a_query_is_bounded(subtests: pytest.Subtests) -> None:
     for name, query in HOSTILE.items():
         with subtests.test(query=name):
-            understood = understand(query, START_MS)
+            understood = parse_query(query, START_MS)
 
             assert len(understood.terms) <= QUERY_WORDS_MAX
             assert len(understood.spans) <= SPANS_MAX
@@ -136,27 +140,27 @@ def test_what_is_read_out_of_a_query_is_bounded(subtests: pytest.Subtests) -> No
 def test_cues_are_looked_for_in_the_beginning_only() -> None:
     far = " " * max(query_cues.QUERY_CHARS_MAX, date_parsing.QUERY_CHARS_MAX)
 
-    assert query_cues.asks_when("when?")
-    assert not query_cues.asks_when(f"{far}when?")
-    assert not query_cues.asks_assistant(f"{far}what did you suggest")
-    assert query_cues.named(f"{far}Ann", ["ann", "bob", ""]) == set()
-    assert date_parsing.read(f"{far}yesterday", START_MS).spans == []
+    assert query_cues.is_time_question("when?")
+    assert not query_cues.is_time_question(f"{far}when?")
+    assert not query_cues.asks_about_assistant(f"{far}what did you suggest")
+    assert query_cues.find_named_speakers(f"{far}Ann", ["ann", "bob", ""]) == set()
+    assert date_parsing.parse_times(f"{far}yesterday", START_MS).spans == []
 
 
 def test_the_first_words_of_ten_thousand_are_searched_for() -> None:
     index = SessionIndex.empty()
-    index.fold(RecallDelta([said(0, "violin"), said(1, "garden", when_ms=START_MS + DAY_MS)], []))
+    index.fold(RecallDelta([make_message(0, "violin"), make_message(1, "garden", when_ms=START_MS + DAY_MS)], []))
     padding = " ".join(f"word{number}" for number in range(10_000))
 
-    assert answers(f"violin {padding} garden", 1, [index]) == [0]
-    assert answers(f"garden {padding} violin", 1, [index]) == [1]
+    assert search_and_check(f"violin {padding} garden", 1, [index]) == [0]
+    assert search_and_check(f"garden {padding} violin", 1, [index]) == [1]
 
 
 def test_invisible_characters_do_not_hide_a_word_from_a_query_that_has_them_too() -> None:
     index = SessionIndex.empty()
-    index.fold(RecallDelta([said(0, "vio\u200blin"), said(1, "garden", when_ms=START_MS + DAY_MS)], []))
+    index.fold(RecallDelta([make_message(0, "vio\u200blin"), make_message(1, "garden", when_ms=START_MS + DAY_MS)], []))
 
-    assert answers("vio\u200blin", 1, [index]) == [0]
+    assert search_and_check("vio\u200blin", 1, [index]) == [0]
 
 
 strange = st.text(st.characters(codec="utf-8"), max_size=60)
@@ -164,14 +168,18 @@ strange = st.text(st.characters(codec="utf-8"), max_size=60)
 
 @given(strange, st.integers(1, 200))
 def test_any_query_at_all_has_an_answer(query: str, top_k: int) -> None:
-    assert len(answers(query, top_k)) == min(top_k, len(TALK))
+    assert len(search_and_check(query, top_k)) == min(top_k, len(TALK))
 
 
 @given(st.lists(strange, min_size=1, max_size=6), strange)
 def test_any_messages_at_all_can_be_searched(texts: list[str], query: str) -> None:
     index = SessionIndex.empty()
-    messages = [said(place, text, name="Ann" if place % 2 else None) for place, text in enumerate(texts)]
+    messages = [
+        make_message(position, text, name="Ann" if position % 2 else None) for position, text in enumerate(texts)
+    ]
     vectors = EMBEDDER.embed(texts).astype("<f2")
-    index.fold(RecallDelta(messages, [VectorRow(place, 0, 0, row.tobytes()) for place, row in enumerate(vectors)]))
+    index.fold(
+        RecallDelta(messages, [VectorRow(position, 0, 0, row.tobytes()) for position, row in enumerate(vectors)])
+    )
 
-    assert len(answers(query, 99, [index, INDEX])) == len(texts) + len(TALK)
+    assert len(search_and_check(query, 99, [index, INDEX])) == len(texts) + len(TALK)

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from benchmarks.quality.aims import AIMS
-from benchmarks.recall.ablation import CHANGES, STEPS, changed, marks
-from benchmarks.recall.datasets import FILES, Conversation, load
-from benchmarks.recall.search_quality import DATA, Recipe, measure, score
+from benchmarks.recall.ablation import RANKING_MODULES, VARIANTS, mean_scores, override_constants
+from benchmarks.recall.datasets import FILES, Conversation, load_conversations
+from benchmarks.recall.search_quality import DATA, EngramSearch, compute_measures, measure
 from engram.inference.builtin import BuiltinEmbedder
 
 EMBEDDER = BuiltinEmbedder()
@@ -18,17 +18,17 @@ MEASURE_OF = {"recall_any@5": "any@5", "recall_all@10": "all@10", "ndcg@10": "ND
 def conversations(name: str) -> Sequence[Conversation]:
     if not (DATA / FILES[name]).exists():
         pytest.skip(f"NOT CHECKED: no {FILES[name]} in {Path('..') / 'shared' / 'data'}")
-    return load(name, DATA)
+    return load_conversations(name, DATA)
 
 
 def test_measures_are_those_of_their_definitions() -> None:
-    measured = score(["x", "a", "y", "z", "w", "b"], frozenset({"a", "b"}))
+    measured = compute_measures(["x", "a", "y", "z", "w", "b"], frozenset({"a", "b"}))
 
     assert measured == pytest.approx((1.0, 1.0, 0.0, 1.0, 0.5, (0.6309 + 0.3562) / (1 + 0.6309)), abs=1e-3)
 
 
-def test_nothing_right_is_zero_everywhere() -> None:
-    assert score(["x"], frozenset({"a"})) == (0.0, 0.0, 0.0, 0.0, 0.0, 0.0)
+def test_all_measures_are_zero_without_a_correct_hit() -> None:
+    assert compute_measures(["x"], frozenset({"a"})) == (0.0, 0.0, 0.0, 0.0, 0.0, 0.0)
 
 
 @pytest.mark.timeout(180)
@@ -38,10 +38,10 @@ def test_nothing_right_is_zero_everywhere() -> None:
 def test_the_recipe_reaches_its_aims(name: str) -> None:
     talks = conversations(name)
 
-    means = marks(talks, [Recipe(talk.messages, EMBEDDER) for talk in talks])
+    means = mean_scores(talks, [EngramSearch(talk.messages, EMBEDDER) for talk in talks])
 
     measured = {aim: round(means[MEASURE_OF[aim.measure]], 3) for aim in AIMS[name]}
-    assert {aim: value for aim, value in measured.items() if value < aim.least} == {}
+    assert {aim: value for aim, value in measured.items() if value < aim.minimum} == {}
 
 
 @pytest.mark.thorough
@@ -49,16 +49,16 @@ def test_the_recipe_reaches_its_aims(name: str) -> None:
 def test_the_recipe_finds_clearly_more_than_plain_methods(name: str) -> None:
     lines = measure(name, conversations(name)[:1], EMBEDDER)
 
-    found = {line.method: line.measures["NDCG@10"] for line in lines if line.level == "message"}
-    assert found["engram"] > max(found["plain BM25"], found["plain dense"]) + 0.05
+    ndcg = {line.method: line.measures["NDCG@10"] for line in lines if line.level == "message"}
+    assert ndcg["engram"] > max(ndcg["plain BM25"], ndcg["plain dense"]) + 0.05
 
 
-def test_a_changed_step_is_as_before_afterwards() -> None:
-    before = [dict(vars(step)) for step in STEPS]
+def test_an_ablated_step_is_restored_afterwards() -> None:
+    before = [dict(vars(step)) for step in RANKING_MODULES]
 
-    for constants in CHANGES.values():
-        with changed(constants):
-            now = {name: value for step in STEPS for name, value in vars(step).items() if name in constants}
+    for constants in VARIANTS.values():
+        with override_constants(constants):
+            now = {name: value for step in RANKING_MODULES for name, value in vars(step).items() if name in constants}
             assert now == constants
 
-    assert [dict(vars(step)) for step in STEPS] == before
+    assert [dict(vars(step)) for step in RANKING_MODULES] == before

@@ -18,7 +18,7 @@ from tests.recall.conversation import DAY_MS, START_MS, MemoryReads
 Vector = npt.NDArray[np.float32]
 
 
-class Compass:
+class CompassEmbedder:
     """A local embedder of two directions: "east" in a text points there, everything else north."""
 
     model = "compass"
@@ -32,63 +32,63 @@ class Compass:
         return direction / np.float32(np.linalg.norm(direction))
 
 
-class RemoteCompass:
+class RemoteCompassEmbedder:
     """The same far away: it can fail, and it can be slow."""
 
     model = "compass"
     dimension = 2
     chunk_bytes_max = None
 
-    def __init__(self, *, fails: bool = False, answers: bool = True) -> None:
-        self.asked: list[str] = []
+    def __init__(self, *, fails: bool = False, responds: bool = True) -> None:
+        self.embedded_texts: list[str] = []
         self._fails = fails
-        self._answers = answers
+        self._responds = responds
 
     async def embed(self, texts: Sequence[str]) -> Vector:
-        self.asked += texts
+        self.embedded_texts += texts
         if self._fails:
             raise EmbedderError("away", permanent=False)
-        if not self._answers:
+        if not self._responds:
             await asyncio.Event().wait()
-        return Compass().embed(texts)
+        return CompassEmbedder().embed(texts)
 
 
-class Stages(Metrics):
+class StageRecorder(Metrics):
     """Notes which stages it was told of."""
 
     def __init__(self) -> None:
         super().__init__(version="0")
         self.seen: list[str] = []
 
-    def searched(self, stage: str, seconds: float) -> None:
+    def observe_search_stage(self, stage: str, seconds: float) -> None:
         assert seconds >= 0
         self.seen.append(stage)
 
 
 @asynccontextmanager
-async def searcher_of(
-    reads: MemoryReads, embedder: LocalEmbedder | RemoteEmbedder | None = None, stages: Stages | None = None
+async def open_searcher(
+    reads: MemoryReads, embedder: LocalEmbedder | RemoteEmbedder | None = None, stages: StageRecorder | None = None
 ) -> AsyncIterator[Searcher]:
-    searcher = Searcher(reads, embedder, cache_bytes_max=10**8, metrics=stages or Stages())
+    searcher = Searcher(reads, embedder, cache_bytes_max=10**8, metrics=stages or StageRecorder())
     try:
         yield searcher
     finally:
         searcher.close()
 
 
-def texts(result: SearchResult) -> list[str]:
+def hit_texts(result: SearchResult) -> list[str]:
     return [hit.message.text for hit in result.hits]
 
 
 async def test_the_message_that_fits_comes_first() -> None:
     reads = MemoryReads()
     for text in ("tea in the garden", "a boat on the lake", "the old violin"):
-        reads.say(text)
+        reads.add_message(text)
 
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("Who has a violin?", top_k=2, now_ms=None))
 
-    assert texts(result)[0] == "the old violin"
+    assert hit_texts(result)[0] == "the old violin"
     assert len(result.hits) == 2
     assert result.hits[0].session == reads.row()
     assert all(0 < hit.score < 1 and hit.similarity is None for hit in result.hits)
@@ -98,66 +98,66 @@ async def test_the_message_that_fits_comes_first() -> None:
 async def test_a_long_query_finds_what_a_short_one_finds() -> None:
     reads = MemoryReads()
     for text in ("tea in the garden", "a boat on the lake", "the old violin"):
-        reads.say(text)
+        reads.add_message(text)
     query = "Who has a violin?"
 
-    async with searcher_of(reads, Compass()) as searcher:
+    async with open_searcher(reads, CompassEmbedder()) as searcher:
         short = await searcher.search([reads.row()], SearchRequest(query, top_k=3, now_ms=DAY_MS))
         long = await searcher.search(
             [reads.row()], SearchRequest(query + " " * SMALL_QUERY_CHARACTERS, top_k=3, now_ms=DAY_MS)
         )
 
-    assert texts(long)[0] == "the old violin"
+    assert hit_texts(long)[0] == "the old violin"
     assert long == short
 
 
 async def test_a_message_is_found_by_the_next_search() -> None:
     reads = MemoryReads()
-    reads.say("tea")
-    async with searcher_of(reads) as searcher:
+    reads.add_message("tea")
+    async with open_searcher(reads) as searcher:
         await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
-        reads.say("the old violin")
+        reads.add_message("the old violin")
 
         result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
-    assert texts(result) == ["the old violin"]
+    assert hit_texts(result) == ["the old violin"]
 
 
 async def test_a_deleted_message_is_not_found() -> None:
     reads = MemoryReads()
-    reads.say("tea")
-    ordinal = reads.say("the old violin")
-    async with searcher_of(reads) as searcher:
+    reads.add_message("tea")
+    ordinal = reads.add_message("the old violin")
+    async with open_searcher(reads) as searcher:
         await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None))
         reads.delete(ordinal)
 
         result = await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None))
 
-    assert texts(result) == ["tea"]
+    assert hit_texts(result) == ["tea"]
 
 
 async def test_a_message_deleted_after_the_row_was_read_is_left_out() -> None:
     reads = MemoryReads()
-    reads.say("tea")
-    ordinal = reads.say("the old violin")
+    reads.add_message("tea")
+    ordinal = reads.add_message("the old violin")
     row = reads.row()
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         await searcher.search([row], SearchRequest("violin", top_k=5, now_ms=None))
         reads.delete(ordinal)
 
         result = await searcher.search([row], SearchRequest("violin", top_k=5, now_ms=None))
 
-    assert texts(result) == ["tea"]
+    assert hit_texts(result) == ["tea"]
 
 
 async def test_sessions_are_searched_as_one() -> None:
     reads = MemoryReads()
     for key in (1, 2, 3):
-        reads.say(f"tea number {key}", session_key=key)
-    reads.say("the old violin", session_key=2)
+        reads.add_message(f"tea number {key}", session_key=key)
+    reads.add_message("the old violin", session_key=2)
     scope = [reads.row(key) for key in (3, 1, 2)]
 
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         result = await searcher.search(scope, SearchRequest("violin", top_k=2, now_ms=None))
 
     assert (result.hits[0].session.session_id, result.hits[0].message.text) == ("s2", "the old violin")
@@ -166,10 +166,10 @@ async def test_sessions_are_searched_as_one() -> None:
 async def test_the_order_of_the_scope_changes_nothing() -> None:
     reads = MemoryReads()
     for key in (1, 2, 3):
-        reads.say("tea", session_key=key)
+        reads.add_message("tea", session_key=key)
     scope = [reads.row(key) for key in (1, 2, 3)]
 
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         forwards = await searcher.search(scope, SearchRequest("lake", top_k=3, now_ms=None))
         backwards = await searcher.search(scope[::-1], SearchRequest("lake", top_k=3, now_ms=None))
 
@@ -179,7 +179,7 @@ async def test_the_order_of_the_scope_changes_nothing() -> None:
 async def test_no_sessions_have_no_hits() -> None:
     reads = MemoryReads()
 
-    async with searcher_of(reads, Compass()) as searcher:
+    async with open_searcher(reads, CompassEmbedder()) as searcher:
         nowhere = await searcher.search([], SearchRequest("lake", top_k=3, now_ms=None))
         empty = await searcher.search([reads.row()], SearchRequest("lake", top_k=3, now_ms=None))
 
@@ -189,103 +189,103 @@ async def test_no_sessions_have_no_hits() -> None:
 async def test_hits_below_the_least_score_are_left_out() -> None:
     reads = MemoryReads()
     for text in ("tea", "coffee", "milk", "the old violin"):
-        reads.say(text)
+        reads.add_message(text)
 
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("violin", top_k=5, now_ms=None, min_score=0.6))
 
-    assert texts(result) == ["the old violin"]
+    assert hit_texts(result) == ["the old violin"]
 
 
 async def test_a_local_embedder_finds_what_words_do_not() -> None:
     reads = MemoryReads()
-    reads.say("alpha", numbers=[0, 1])
-    reads.say("beta", numbers=[1, 0])
-    reads.say("gamma", numbers=[0, 1])
+    reads.add_message("alpha", numbers=[0, 1])
+    reads.add_message("beta", numbers=[1, 0])
+    reads.add_message("gamma", numbers=[0, 1])
 
-    async with searcher_of(reads, Compass()) as searcher:
+    async with open_searcher(reads, CompassEmbedder()) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("eastwards", top_k=1, now_ms=None))
 
-    assert texts(result) == ["beta"]
+    assert hit_texts(result) == ["beta"]
     assert result.hits[0].similarity == pytest.approx(1.0, abs=0.01)
 
 
 async def test_a_query_of_stop_words_is_embedded_as_it_stands() -> None:
     reads = MemoryReads()
-    reads.say("alpha", numbers=[1, 0])
-    reads.say("beta", numbers=[0, 1])
+    reads.add_message("alpha", numbers=[1, 0])
+    reads.add_message("beta", numbers=[0, 1])
 
-    async with searcher_of(reads, Compass()) as searcher:
+    async with open_searcher(reads, CompassEmbedder()) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("who are you?", top_k=2, now_ms=None))
 
     assert [hit.similarity for hit in result.hits] == pytest.approx([1.0, 0.0], abs=0.01)
 
 
 async def test_a_remote_embedder_is_asked_once_for_a_query() -> None:
-    reads, embedder = MemoryReads(), RemoteCompass()
-    reads.say("alpha", numbers=[0, 1])
-    reads.say("beta", numbers=[1, 0])
+    reads, embedder = MemoryReads(), RemoteCompassEmbedder()
+    reads.add_message("alpha", numbers=[0, 1])
+    reads.add_message("beta", numbers=[1, 0])
 
-    async with searcher_of(reads, embedder) as searcher:
+    async with open_searcher(reads, embedder) as searcher:
         for _ in range(2):
             await searcher.search([reads.row()], SearchRequest("to the east", top_k=1, now_ms=None))
         result = await searcher.search([reads.row()], SearchRequest("to the east", top_k=1, now_ms=None))
 
-    assert embedder.asked == ["to the east"]
-    assert texts(result) == ["beta"]
+    assert embedder.embedded_texts == ["to the east"]
+    assert hit_texts(result) == ["beta"]
     assert not result.degraded
 
 
 async def test_only_the_latest_queries_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(searching, "QUERY_CACHE_MAX", 2)
-    reads, embedder = MemoryReads(), RemoteCompass()
+    reads, embedder = MemoryReads(), RemoteCompassEmbedder()
 
-    async with searcher_of(reads, embedder) as searcher:
+    async with open_searcher(reads, embedder) as searcher:
         for query in ("a", "b", "a", "c", "a", "b"):
             await searcher.search([reads.row()], SearchRequest(query, top_k=1, now_ms=None))
 
-    assert embedder.asked == ["a", "b", "c", "b"]
+    assert embedder.embedded_texts == ["a", "b", "c", "b"]
 
 
-async def test_a_failing_embedder_leaves_words_and_says_so() -> None:
-    reads, stages = MemoryReads(), Stages()
-    reads.say("tea")
-    reads.say("the old violin", numbers=[1, 0])
+async def test_a_failing_embedder_gives_a_degraded_search_by_words() -> None:
+    reads, stages = MemoryReads(), StageRecorder()
+    reads.add_message("tea")
+    reads.add_message("the old violin", numbers=[1, 0])
 
-    async with searcher_of(reads, RemoteCompass(fails=True), stages) as searcher:
+    async with open_searcher(reads, RemoteCompassEmbedder(fails=True), stages) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
     assert result.degraded
-    assert texts(result) == ["the old violin"]
+    assert hit_texts(result) == ["the old violin"]
     assert result.hits[0].similarity is None
 
 
 async def test_a_slow_embedder_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(searching, "QUERY_EMBEDDING_S", 0.001)
+    monkeypatch.setattr(searching, "QUERY_EMBEDDING_TIMEOUT_S", 0.001)
     reads = MemoryReads()
-    reads.say("the old violin")
+    reads.add_message("the old violin")
 
-    async with searcher_of(reads, RemoteCompass(answers=False)) as searcher:
+    async with open_searcher(reads, RemoteCompassEmbedder(responds=False)) as searcher:
         result = await searcher.search([reads.row()], SearchRequest("violin", top_k=1, now_ms=None))
 
     assert result.degraded
-    assert texts(result) == ["the old violin"]
+    assert hit_texts(result) == ["the old violin"]
 
 
 async def test_times_are_relative_to_now_or_to_the_latest_message() -> None:
     reads = MemoryReads()
     for days in range(4):
-        reads.say("we saw the lake")
+        reads.add_message("we saw the lake")
         stored = reads.held[1].messages
         stored[days] = stored[days]._replace(occurred_at_ms=START_MS + days * 10 * DAY_MS)
 
-    async with searcher_of(reads) as searcher:
+    async with open_searcher(reads) as searcher:
         latest = await searcher.search(
             [reads.row()], SearchRequest("What did we see 10 days ago?", top_k=1, now_ms=None)
         )
-        given = START_MS + 20 * DAY_MS
+        now_ms = START_MS + 20 * DAY_MS
         then = await searcher.search(
-            [reads.row()], SearchRequest("What did we see 10 days ago?", top_k=1, now_ms=given)
+            [reads.row()], SearchRequest("What did we see 10 days ago?", top_k=1, now_ms=now_ms)
         )
 
     assert [hit.message.ordinal for hit in latest.hits] == [2]
@@ -295,21 +295,21 @@ async def test_times_are_relative_to_now_or_to_the_latest_message() -> None:
 async def test_many_searches_at_a_time_see_the_same() -> None:
     reads = MemoryReads()
     for number in range(50):
-        reads.say(f"tea number {number}", numbers=[1, 0])
+        reads.add_message(f"tea number {number}", numbers=[1, 0])
 
-    async with searcher_of(reads, Compass()) as searcher:
-        found = await asyncio.gather(
+    async with open_searcher(reads, CompassEmbedder()) as searcher:
+        results = await asyncio.gather(
             *(searcher.search([reads.row()], SearchRequest("number 7", top_k=3, now_ms=None)) for _ in range(20))
         )
 
-    assert all(result == found[0] for result in found)
+    assert all(result == results[0] for result in results)
 
 
 async def test_every_stage_is_timed() -> None:
-    reads, stages = MemoryReads(), Stages()
-    reads.say("tea")
+    reads, stages = MemoryReads(), StageRecorder()
+    reads.add_message("tea")
 
-    async with searcher_of(reads, RemoteCompass(), stages) as searcher:
+    async with open_searcher(reads, RemoteCompassEmbedder(), stages) as searcher:
         await searcher.search([reads.row()], SearchRequest("tea", top_k=1, now_ms=None))
 
     assert sorted(stages.seen) == ["embed", "fetch", "load", "rank"]

@@ -9,13 +9,15 @@ import re
 import pytest
 
 from engram.recall.text import instructions
-from engram.recall.text.instruction_phrases import LANGUAGES
+from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE
 from tests.regexes.backtracking import slow_attack
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
-    "engram.knowledge.extraction._rule": [],  # its patterns are in a table of the module
-    "engram.recall.text.instructions.patterns_of": [instructions.patterns_of(language) for language in LANGUAGES],
+    "engram.knowledge.extraction._compile_rule": [],  # its patterns are in a table of the module
+    "engram.recall.text.instructions.compile_patterns": [
+        instructions.compile_patterns(language) for language in PHRASES_BY_LANGUAGE
+    ],
 }
 """Functions that compile patterns at run time, and all that they can return."""
 
@@ -43,9 +45,9 @@ def test_patterns_are_found_in_variables_tables_and_functions() -> None:
     names = {regex.name for module in modules() for regex in discover(module).regexes}
 
     assert names >= {
-        "engram.api.session_titles._BLANK",
+        "engram.api.session_titles._WHITESPACE",
         "engram.knowledge.extraction._RULES",
-        "engram.api.session_titles.shortened",
+        "engram.api.session_titles.shorten_text",
     }
 
 

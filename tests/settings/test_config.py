@@ -40,28 +40,28 @@ def test_paths_follow_the_data_directory_unless_they_are_set_themselves() -> Non
     assert config.lance_uri == "s3://bucket/memory"
 
 
-def test_everything_wrong_is_said_in_one_message() -> None:
-    found = problems(
+def test_all_problems_are_reported_in_one_message() -> None:
+    reported = problems(
         {"SHORT_TERM_COUNT": "0", "LOG_FORMAT": "xml", "ENGRAM_DATADIR": "x", "OPENAI_BASE_URL": "nowhere"}
     )
 
-    assert len(found) == 4
-    assert "SHORT_TERM_COUNT is '0': it takes an integer from 1 to 100000" in found
-    assert "LOG_FORMAT is 'xml': it takes pretty, json" in found
-    assert "ENGRAM_DATADIR is not a setting; did you mean ENGRAM_DATA_DIR?" in found
+    assert len(reported) == 4
+    assert "SHORT_TERM_COUNT is '0': it takes an integer from 1 to 100000" in reported
+    assert "LOG_FORMAT is 'xml': it takes pretty, json" in reported
+    assert "ENGRAM_DATADIR is not a setting; did you mean ENGRAM_DATA_DIR?" in reported
 
 
-def test_a_wrong_value_is_said_once_however_often_it_is_needed() -> None:
+def test_invalid_value_is_reported_once() -> None:
     assert len(problems({"ENGRAM_ELECTION_MS": "soon", "EMBEDDING_DIMENSION": "wide", "EMBEDDER": "openia"})) == 3
 
 
-def test_a_name_that_looks_like_ours_and_is_not_known_is_refused(subtests: pytest.Subtests) -> None:
+def test_unknown_name_with_the_engram_prefix_is_rejected(subtests: pytest.Subtests) -> None:
     for name in ["ENGRAM_X", "ENGRAM_BIND_ADDRESS", "ENGRAM_"]:
         with subtests.test(name=name):
             assert problems({name: "1"})[0].startswith(f"{name} is not a setting")
 
 
-def test_what_kubernetes_says_of_a_service_is_passed_over(subtests: pytest.Subtests) -> None:
+def test_kubernetes_service_variables_are_ignored(subtests: pytest.Subtests) -> None:
     """As it does in every container of the namespace, for a Service called `engram`, `engram-http`, ..."""
     for service in ["ENGRAM", "ENGRAM_HTTP", "ENGRAM_2"]:
         with subtests.test(service=service):
@@ -79,20 +79,20 @@ def test_what_kubernetes_says_of_a_service_is_passed_over(subtests: pytest.Subte
             assert Config.from_env(variables) == Config.from_env({})
 
 
-def test_what_a_linked_container_says_is_passed_over() -> None:
+def test_docker_link_variables_are_ignored() -> None:
     variables = {"ENGRAM_NAME": "/app/engram", "ENGRAM_ENV_LANG": "C"}
     a_range = {f"ENGRAM_PORT_3000_TCP_{end}": "x" for end in ("START", "END", "PORT_START", "PORT_END")}
 
     assert Config.from_env(variables | a_range) == Config.from_env({})
 
 
-def test_what_the_client_libraries_read_is_not_the_nodes() -> None:
+def test_client_library_variables_are_ignored() -> None:
     names = ("ENGRAM_URL", "ENGRAM_KEY", "ENGRAM_CA_FILE", "ENGRAM_USER", "ENGRAM_SESSION")
 
     assert Config.from_env(dict.fromkeys(names, "x")) == Config.from_env({})
 
 
-def test_a_name_that_people_try_leads_to_the_one_that_does_it(subtests: pytest.Subtests) -> None:
+def test_common_wrong_name_suggests_the_right_setting(subtests: pytest.Subtests) -> None:
     for name, meant in [
         ("ENGRAM_PORT", "ENGRAM_BIND_ADDR"),
         ("ENGRAM_HOST", "ENGRAM_BIND_ADDR"),
@@ -106,11 +106,11 @@ def test_a_name_that_people_try_leads_to_the_one_that_does_it(subtests: pytest.S
             assert problems({name: "3500"}) == [f"{name} is not a setting; did you mean {meant}?"]
 
 
-def test_a_name_is_not_taken_for_another_for_its_prefix() -> None:
+def test_shared_prefix_alone_causes_no_suggestion() -> None:
     assert problems({"ENGRAM_TOKEN": "x"}) == ["ENGRAM_TOKEN is not a setting"]
 
 
-def test_a_name_in_small_letters_is_told(tmp_path: Path) -> None:
+def test_lower_case_name_causes_a_warning(tmp_path: Path) -> None:
     (tmp_path / ".env").write_text("redis_url=redis://cache\n")
 
     assert Config.from_env({"engram_data_dir": "/srv"}, tmp_path / ".env").warnings == (
@@ -119,7 +119,7 @@ def test_a_name_in_small_letters_is_told(tmp_path: Path) -> None:
     )
 
 
-def test_a_name_of_somebody_else_is_left_alone() -> None:
+def test_variable_of_another_program_is_ignored() -> None:
     assert Config.from_env({"PATH": "/bin", "SHORT_TERM": "1"}).warnings == ()
 
 
@@ -134,7 +134,7 @@ def test_host_and_port_of_the_command_line_win_one_by_one() -> None:
         Config.from_env(environ, host="here:80")
 
 
-def test_a_place_for_lancedb_that_it_cannot_open_is_named() -> None:
+def test_unsupported_lancedb_uri_is_rejected() -> None:
     [problem] = problems({"LANCE_DB_PATH": "s4://bucket/memories"})
 
     assert "LANCE_DB_PATH" in problem
@@ -146,7 +146,7 @@ def test_a_place_for_lancedb_that_it_cannot_open_is_named() -> None:
 class TestPaths:
     """Values that a shell would have changed, but did not see."""
 
-    def test_they_are_what_a_shell_would_make_of_them(self, subtests: pytest.Subtests) -> None:
+    def test_paths_are_expanded_as_by_a_shell(self, subtests: pytest.Subtests) -> None:
         for value, name in product(
             [
                 "~/memory",
@@ -162,14 +162,14 @@ class TestPaths:
             with subtests.test(value=value, name=name):
                 config = Config.from_env({"HOME": "/home/ada", name: value})
 
-                found = {
+                paths = {
                     "ENGRAM_DATA_DIR": config.data_dir,
                     "RAFT_DB_PATH": config.log_path,
                     "LANCE_DB_PATH": config.lance_uri,
                 }
-                assert str(found[name]) == "/home/ada/memory"
+                assert str(paths[name]) == "/home/ada/memory"
 
-    def test_what_is_no_path_of_this_system_is_refused(self, subtests: pytest.Subtests) -> None:
+    def test_invalid_path_is_rejected(self, subtests: pytest.Subtests) -> None:
         for value, problem in [
             ('"/data', "at one end only"),
             ("$NOWHERE/data", "NOWHERE, which it names, is not set"),
@@ -183,16 +183,16 @@ class TestPaths:
             ("file:///data", "takes a folder"),
         ]:
             with subtests.test(value=value):
-                (found,) = problems({"ENGRAM_DATA_DIR": value})
+                (message,) = problems({"ENGRAM_DATA_DIR": value})
 
-                assert found.startswith("ENGRAM_DATA_DIR is ")
-                assert problem in found
+                assert message.startswith("ENGRAM_DATA_DIR is ")
+                assert problem in message
 
-    def test_a_drive_is_no_place_for_lancedb_either(self) -> None:
+    def test_windows_drive_is_rejected_for_lancedb(self) -> None:
         assert "of this system" in problems({"LANCE_DB_PATH": "C:/engram"})[0]
 
     @pytest.mark.parametrize("value", ["~/memory", "'memory'", "me#m $ory", "mem\\ory"])
-    def test_a_folder_that_has_that_very_name_keeps_it(
+    def test_existing_folder_with_the_literal_name_is_used(
         self, value: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.chdir(tmp_path)
@@ -200,7 +200,7 @@ class TestPaths:
 
         assert Config.from_env({"ENGRAM_DATA_DIR": value}).data_dir == Path(value)
 
-    def test_that_it_does_is_said_where_another_was_meant(
+    def test_literal_folder_causes_a_warning_if_expansion_differs(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.chdir(tmp_path)
@@ -212,7 +212,7 @@ class TestPaths:
             f"ENGRAM_DATA_DIR is taken literally, since {tmp_path}/~/memory is there: move that to /home/ada/memory"
         )
 
-    def test_an_address_stays_as_it_is(self) -> None:
+    def test_url_is_not_expanded_as_a_path(self) -> None:
         assert Config.from_env({"LANCE_DB_PATH": "az://$web/a%20b%20"}).lance_uri == "az://$web/a%20b%20"
 
 
@@ -248,40 +248,40 @@ FREE_TEXT = {
 }
 
 
-def test_every_setting_that_is_no_free_text_refuses_what_it_does_not_take(subtests: pytest.Subtests) -> None:
+def test_every_typed_setting_rejects_invalid_values(subtests: pytest.Subtests) -> None:
     for name in [setting.name for setting in SETTINGS if setting.name not in FREE_TEXT]:
         with subtests.test(name=name):
             assert any(name in problem for problem in problems({name: "\x01"}))
 
 
 class TestEmbedder:
-    def test_a_key_or_a_server_of_ones_own_means_openai(self) -> None:
+    def test_openai_key_or_base_url_selects_the_openai_embedder(self) -> None:
         assert Config.from_env({"OPENAI_API_KEY": SECRET}).embedder == "openai"
         assert Config.from_env({"OPENAI_BASE_URL": "http://127.0.0.1:8085/v1"}).embedder == "openai"
 
-    def test_the_builtin_one_can_be_asked_for_beside_a_key(self) -> None:
+    def test_builtin_embedder_can_be_chosen_despite_an_openai_key(self) -> None:
         assert Config.from_env({"OPENAI_API_KEY": SECRET, "EMBEDDER": "builtin"}).embedder == "builtin"
 
     def test_openai_without_a_key_and_a_server_is_refused(self) -> None:
         assert problems({"EMBEDDER": "openai"}) == ["EMBEDDER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL"]
 
-    def test_the_width_is_the_models_own(self) -> None:
+    def test_dimension_defaults_to_that_of_the_model(self) -> None:
         large = {"OPENAI_API_KEY": SECRET, "EMBEDDING_MODEL": "text-embedding-3-large"}
 
         assert Config.from_env({"OPENAI_API_KEY": SECRET}).embedding_dimension == 1536
         assert Config.from_env(large).embedding_dimension == 3072
         assert Config.from_env({**large, "EMBEDDING_DIMENSION": "1024"}).embedding_dimension == 1024
 
-    def test_a_model_of_unknown_width_needs_one(self) -> None:
+    def test_unknown_model_needs_a_dimension(self) -> None:
         unknown = {"OPENAI_BASE_URL": "http://localhost:1", "EMBEDDING_MODEL": "all-MiniLM-L6-v2"}
 
         assert problems(unknown) == ["EMBEDDING_DIMENSION must be set: the dimension of 'all-MiniLM-L6-v2' is unknown"]
         assert Config.from_env({**unknown, "EMBEDDING_DIMENSION": "384"}).embedding_dimension == 384
 
-    def test_the_builtin_one_has_one_width(self) -> None:
+    def test_builtin_embedder_has_a_fixed_dimension(self) -> None:
         assert "256 dimensions" in problems({"EMBEDDING_DIMENSION": "1536"})[0]
 
-    def test_minilm_is_asked_for_by_name_and_has_one_width(self) -> None:
+    def test_minilm_is_chosen_by_name_and_has_a_fixed_dimension(self) -> None:
         config = Config.from_env({"EMBEDDER": "minilm", "OPENAI_API_KEY": SECRET})
 
         assert (config.embedder, config.embedding_dimension) == ("minilm", 384)
@@ -299,43 +299,43 @@ class TestEmbedder:
         assert other.embedder == "builtin"
         assert "memory can be moved to that model" in other.warnings[0]
 
-    def test_a_model_that_nothing_would_use_is_said(self) -> None:
+    def test_unused_embedding_model_causes_a_warning(self) -> None:
         assert "EMBEDDING_MODEL" in Config.from_env({"EMBEDDING_MODEL": "text-embedding-3-large"}).warnings[0]
         assert "'minilm'" in Config.from_env({"EMBEDDER": "minilm", "EMBEDDING_MODEL": "x"}).warnings[0]
 
 
 class TestSecrets:
-    def test_no_secret_stands_in_the_repr(self) -> None:
+    def test_repr_contains_no_secret(self) -> None:
         config = Config.from_env({"OPENAI_API_KEY": SECRET, "OPENAI_BASE_URL": f"https://user:{SECRET}@host/v1"})
 
         assert SECRET not in repr(config)
         assert config.openai_api_key == SECRET
 
-    def test_no_secret_stands_in_an_error(self) -> None:
-        found = problems({"OPENAI_BASE_URL": f"ftp://user:{SECRET}@host", "REDIS_URL": f"http://:{SECRET}@host"})
+    def test_errors_contain_no_secret(self) -> None:
+        reported = problems({"OPENAI_BASE_URL": f"ftp://user:{SECRET}@host", "REDIS_URL": f"http://:{SECRET}@host"})
 
-        assert len(found) == 2
-        assert SECRET not in "".join(found)
+        assert len(reported) == 2
+        assert SECRET not in "".join(reported)
 
-    def test_a_key_that_no_header_can_carry_is_refused_unseen(self, subtests: pytest.Subtests) -> None:
+    def test_key_invalid_in_a_header_is_rejected_without_showing_it(self, subtests: pytest.Subtests) -> None:
         for junk in ["é", "\x7f", " two words", "\ttab"]:
             with subtests.test(junk=junk):
-                (found,) = problems({"OPENAI_API_KEY": f"{SECRET}{junk}end"})
+                (message,) = problems({"OPENAI_API_KEY": f"{SECRET}{junk}end"})
 
-                assert "OPENAI_API_KEY is malformed (its value is not shown)" in found
-                assert SECRET not in found
+                assert "OPENAI_API_KEY is malformed (its value is not shown)" in message
+                assert SECRET not in message
 
-    def test_an_address_that_cannot_be_asked_is_refused_unseen(self, subtests: pytest.Subtests) -> None:
+    def test_invalid_base_url_is_rejected_without_showing_it(self, subtests: pytest.Subtests) -> None:
         for address in ["http://[::1", "http://host:99999/v1", f"http://host:{SECRET}/v1", "http://a b"]:
             with subtests.test(address=address):
-                (found,) = problems({"OPENAI_BASE_URL": address, "EMBEDDER": "builtin"})
+                (message,) = problems({"OPENAI_BASE_URL": address, "EMBEDDER": "builtin"})
 
-                assert "OPENAI_BASE_URL is malformed (its value is not shown)" in found
-                assert SECRET not in found
+                assert "OPENAI_BASE_URL is malformed (its value is not shown)" in message
+                assert SECRET not in message
 
 
 class TestOldNames:
-    def test_they_are_taken_with_a_warning(self) -> None:
+    def test_old_names_are_accepted_with_a_warning(self) -> None:
         config = Config.from_env({"LANCEDB_PATH": "/old", "RUST_LOG": "debug"})
 
         assert (config.lance_uri, config.log_level) == ("/old", "debug")
@@ -344,10 +344,10 @@ class TestOldNames:
             "RUST_LOG is an old name; use LOG_LEVEL",
         )
 
-    def test_the_new_name_wins(self) -> None:
+    def test_new_name_wins_over_the_old_one(self) -> None:
         assert Config.from_env({"LANCEDB_PATH": "/old", "LANCE_DB_PATH": "/new"}).lance_uri == "/new"
 
-    def test_directives_are_understood(self, subtests: pytest.Subtests) -> None:
+    def test_rust_log_directives_are_parsed(self, subtests: pytest.Subtests) -> None:
         for value, level in [
             ("warn", "warning"),
             ("info,engram=trace", "debug"),
@@ -357,12 +357,12 @@ class TestOldNames:
             with subtests.test(value=value):
                 assert Config.from_env({"RUST_LOG": value}).log_level == level
 
-    def test_directives_without_a_level_for_us_are_refused(self) -> None:
+    def test_log_directives_without_a_level_for_engram_are_rejected(self) -> None:
         assert "RUST_LOG" in problems({"RUST_LOG": "hyper=debug"})[0]
 
 
 class TestRedis:
-    def test_its_address_is_taken_and_its_password_is_not_shown(self) -> None:
+    def test_redis_url_is_accepted_and_its_password_is_hidden(self) -> None:
         url = f"rediss://user:{SECRET}@cache:6380/3"
 
         config = Config.from_env({"REDIS_URL": url})
@@ -371,27 +371,27 @@ class TestRedis:
         assert config.warnings == ()
         assert SECRET not in repr(config)
 
-    def test_without_an_address_there_is_none(self) -> None:
+    def test_redis_is_off_without_a_url(self) -> None:
         assert Config.from_env({}).redis_url is None
 
-    def test_a_database_that_is_no_number_is_refused_unseen(self, subtests: pytest.Subtests) -> None:
+    def test_non_numeric_redis_database_is_rejected_without_showing_the_url(self, subtests: pytest.Subtests) -> None:
         for database in ["cache", "1/2", "-1", "٣"]:
             with subtests.test(database=database):
-                (found,) = problems({"REDIS_URL": f"redis://:{SECRET}@cache/{database}"})
+                (message,) = problems({"REDIS_URL": f"redis://:{SECRET}@cache/{database}"})
 
-                assert found.startswith("REDIS_URL is malformed (its value is not shown)")
-                assert SECRET not in found
+                assert message.startswith("REDIS_URL is malformed (its value is not shown)")
+                assert SECRET not in message
 
-    def test_an_address_that_is_no_redis_is_refused_unseen(self, subtests: pytest.Subtests) -> None:
+    def test_non_redis_url_is_rejected_without_showing_it(self, subtests: pytest.Subtests) -> None:
         for url in ["cache:6379", "http://cache", "redis://", f"redis://:{SECRET}@cache:65536"]:
             with subtests.test(url=url):
-                (found,) = problems({"REDIS_URL": url})
+                (message,) = problems({"REDIS_URL": url})
 
-                assert found.startswith("REDIS_URL is malformed (its value is not shown): it takes an address")
+                assert message.startswith("REDIS_URL is malformed (its value is not shown): it takes an address")
 
 
 class TestWhatThisVersionCannotDo:
-    def test_settings_that_nothing_uses_yet_are_checked_and_said(self) -> None:
+    def test_unused_settings_are_validated_and_cause_a_warning(self) -> None:
         assert Config.from_env({"KNOWLEDGE_MAX_WORKERS": "4"}).warnings == (
             "KNOWLEDGE_MAX_WORKERS is set, but nothing in this version uses it yet",
         )
@@ -406,12 +406,12 @@ class TestWhatThisVersionCannotDo:
 
 
 class TestSummarizer:
-    def test_nothing_has_to_be_set(self) -> None:
+    def test_summarizer_needs_no_settings(self) -> None:
         summaries = Config.from_env({}).summaries
 
         assert (summaries.summarizer, summaries.threshold, summaries.window) == ("extractive", 50, 20)
 
-    def test_a_model_needs_a_server(self) -> None:
+    def test_openai_summarizer_needs_a_server(self) -> None:
         assert problems({"SUMMARIZER": "openai"}) == [
             "SUMMARIZER is 'openai': it needs OPENAI_API_KEY or OPENAI_BASE_URL, or SUMMARIZER_API_KEY or SUMMARIZER_BASE_URL"
         ]
@@ -426,22 +426,22 @@ class TestSummarizer:
             ({"SUMMARIZER_API_KEY": "own-key"}, ("http://shared", "own-key")),
         ],
     )
-    def test_a_server_of_its_own_never_gets_the_shared_key(self, own: dict[str, str], expected: object) -> None:
+    def test_summarizer_server_never_gets_the_shared_key(self, own: dict[str, str], expected: object) -> None:
         shared = {"SUMMARIZER": "openai", "OPENAI_BASE_URL": "http://shared", "OPENAI_API_KEY": "shared-key"}
 
         summaries = Config.from_env(shared | own).summaries
 
         assert (summaries.base_url, summaries.api_key) == expected
 
-    def test_a_server_of_its_own_leaves_the_embedder_alone(self) -> None:
+    def test_summarizer_server_does_not_affect_the_embedder(self) -> None:
         assert Config.from_env({"SUMMARIZER": "openai", "SUMMARIZER_BASE_URL": "http://own"}).embedder == "builtin"
 
-    def test_a_model_that_nobody_asks_is_said(self) -> None:
+    def test_unused_summarizer_model_causes_a_warning(self) -> None:
         assert Config.from_env({"SUMMARIZER_MODEL": "m"}).warnings == (
             "SUMMARIZER_MODEL is set, but SUMMARIZER is 'extractive', which uses no model",
         )
 
-    def test_a_typo_is_no_summarizer(self) -> None:
+    def test_misspelled_summarizer_is_rejected(self) -> None:
         assert "did you mean extractive?" in problems({"SUMMARIZER": "extractiv"})[0]
 
 
@@ -456,14 +456,14 @@ class TestCluster:
         assert (config.node_id, config.raft_bind, config.raft_address, config.http_address) == (None, None, "", "")
         assert (config.peers, config.http_peers) == ({}, {})
 
-    def test_a_member_is_reached_where_it_listens_unless_it_says_otherwise(self) -> None:
+    def test_member_advertises_its_bind_address_by_default(self) -> None:
         config = Config.from_env(NODE)
 
         assert (config.node_id, config.raft_bind) == (1, Address("10.0.0.1", 9001))
         assert (config.raft_address, config.http_address) == ("10.0.0.1:9001", "10.0.0.1:3000")
         assert config.warnings == ()
 
-    def test_what_it_announces_is_said_apart_from_what_it_binds(self) -> None:
+    def test_advertised_address_can_differ_from_the_bind_address(self) -> None:
         config = Config.from_env(
             {
                 "NODE_ID": "1",
@@ -480,7 +480,7 @@ class TestCluster:
     def test_clients_are_sent_to_the_host_of_the_log_when_http_binds_all_interfaces(self) -> None:
         assert Config.from_env({**NODE, "ENGRAM_BIND_ADDR": "0.0.0.0:3000"}).http_address == "10.0.0.1:3000"
 
-    def test_an_address_for_clients_that_only_this_machine_reaches_is_said(self) -> None:
+    def test_loopback_client_address_causes_a_warning(self) -> None:
         config = Config.from_env({"NODE_ID": "1", "RAFT_ADDR": "10.0.0.1:9001"})
 
         assert config.warnings == (
@@ -500,7 +500,7 @@ class TestCluster:
         assert config.http_peers == {2: "10.0.0.2:3000", 3: "[fd00::3]:3000"}
         assert config.http_address == "10.0.0.1:3000"
 
-    def test_the_nodes_own_line_among_the_peers_says_where_clients_come(self) -> None:
+    def test_own_entry_in_http_peers_sets_the_client_address(self) -> None:
         config = Config.from_env({**NODE, "ENGRAM_BIND_ADDR": "0.0.0.0:3000", "CLUSTER_HTTP_PEERS": "1:web:81"})
 
         assert config.http_address == "web:81"
@@ -548,29 +548,29 @@ class TestCluster:
             with subtests.test(changed=changed):
                 assert problems({**NODE, **changed}) == [problem]
 
-    def test_certificates_are_there_to_be_asked_for(self, subtests: pytest.Subtests) -> None:
-        for given, mode in [
+    def test_certificates_make_raft_tls_required_by_default(self, subtests: pytest.Subtests) -> None:
+        for environ, mode in [
             ({}, "off"),
             ({"RAFT_TLS_DIR": "certs"}, "required"),
             ({"RAFT_TLS_DIR": "certs", "RAFT_TLS": "both"}, "both"),
             ({"RAFT_TLS_DIR": "certs", "RAFT_TLS": "off"}, "off"),
         ]:
-            with subtests.test(given=given):
-                assert Config.from_env({**NODE, **given}).raft_tls == mode
+            with subtests.test(given=environ):
+                assert Config.from_env({**NODE, **environ}).raft_tls == mode
 
     def test_tls_without_certificates_is_refused(self) -> None:
         assert problems({**NODE, "RAFT_TLS": "both"}) == ["RAFT_TLS is 'both': it needs RAFT_TLS_DIR"]
 
-    def test_everything_wrong_is_said_at_once(self) -> None:
-        found = problems({"NODE_ID": "0", "CLUSTER_PEERS": "1:a:1,1:b:2", "RAFT_ADDR": "0.0.0.0:5000"})
+    def test_all_cluster_problems_are_reported_at_once(self) -> None:
+        reported = problems({"NODE_ID": "0", "CLUSTER_PEERS": "1:a:1,1:b:2", "RAFT_ADDR": "0.0.0.0:5000"})
 
-        assert [problem.split(" ")[0] for problem in found] == ["CLUSTER_PEERS", "NODE_ID", "0.0.0.0:5000"]
+        assert [problem.split(" ")[0] for problem in reported] == ["CLUSTER_PEERS", "NODE_ID", "0.0.0.0:5000"]
 
     def test_lost_disks_are_replaced_unless_that_is_turned_off(self) -> None:
         assert Config.from_env({}).replaces_lost_disks
         assert not Config.from_env({"ENGRAM_REPLACE_LOST_DISKS": "Off"}).replaces_lost_disks
 
-    def test_settings_of_a_cluster_without_an_id_are_checked_and_said(self) -> None:
+    def test_cluster_settings_without_a_node_id_are_validated_and_cause_a_warning(self) -> None:
         config = Config.from_env({"RAFT_ADDR": "0.0.0.0:9001", "CLUSTER_PEERS": "2:b:9001"})
 
         assert config.node_id is None
@@ -581,8 +581,8 @@ class TestCluster:
         assert "id:host:port" in problems({"CLUSTER_PEERS": "b:9001"})[0]
 
 
-def test_a_part_of_what_goes_together_is_refused(subtests: pytest.Subtests) -> None:
-    for given, problem in [
+def test_incomplete_group_of_settings_is_rejected(subtests: pytest.Subtests) -> None:
+    for names, problem in [
         (
             ["ENGRAM_TLS_ADDR"],
             "ENGRAM_TLS_CERT and ENGRAM_TLS_KEY must be set with ENGRAM_TLS_ADDR: TLS needs all three",
@@ -596,8 +596,8 @@ def test_a_part_of_what_goes_together_is_refused(subtests: pytest.Subtests) -> N
             "ENGRAM_TLS_ADDR must be set with ENGRAM_TLS_CERT and ENGRAM_TLS_KEY: TLS needs all three",
         ),
     ]:
-        with subtests.test(given=given):
-            assert problems(dict.fromkeys(given, "here:1")) == [problem]
+        with subtests.test(given=names):
+            assert problems(dict.fromkeys(names, "here:1")) == [problem]
 
 
 def test_settings_that_bound_each_other_are_checked_together(subtests: pytest.Subtests) -> None:
@@ -609,17 +609,17 @@ def test_settings_that_bound_each_other_are_checked_together(subtests: pytest.Su
             assert problems(environ)[0].startswith(name)
 
 
-def test_an_election_timeout_of_two_heartbeats_is_taken() -> None:
+def test_election_timeout_of_two_heartbeats_is_accepted() -> None:
     assert Config.from_env({"ENGRAM_HEARTBEAT_MS": "150", "ENGRAM_ELECTION_MS": "300"}).election_ms == 300
 
 
 class TestHosts:
-    def test_names_are_kept_as_a_host_header_has_them(self) -> None:
+    def test_hosts_are_normalized_like_a_host_header(self) -> None:
         config = Config.from_env({"ENGRAM_HOSTS": "Memory.Example., 10.0.0.5,[FD00::1],fd00::2,, bücher.example"})
 
         assert config.hosts == {"memory.example", "10.0.0.5", "fd00::1", "fd00::2", "xn--bcher-kva.example"}
 
-    def test_what_is_no_name_is_refused(self, subtests: pytest.Subtests) -> None:
+    def test_invalid_host_is_rejected(self, subtests: pytest.Subtests) -> None:
         for value in ["memory.example:80", "https://memory.example", "*", "a b", "a/b", "fd00::x"]:
             with subtests.test(value=value):
                 assert f"{value!r} is not one" in problems({"ENGRAM_HOSTS": f"fine,{value}"})[0]
@@ -633,12 +633,12 @@ class TestHosts:
             "https://app.example.com", "http://localhost:5173", "https://a", "http://[::1]"
         }  # fmt: skip
 
-    def test_what_is_no_origin_is_refused(self, subtests: pytest.Subtests) -> None:
+    def test_invalid_origin_is_rejected(self, subtests: pytest.Subtests) -> None:
         for value in ["*", "null", "app.example.com", "https://a/page", "ftp://a", "https://a:x", "https://u@a"]:
             with subtests.test(value=value):
                 assert f"{value!r} is not one" in problems({"ENGRAM_CORS_ORIGINS": value})[0]
 
-    def test_servers_that_embed_are_named_with_a_port_or_without(self) -> None:
+    def test_embedder_hosts_may_have_a_port(self) -> None:
         config = Config.from_env({"ENGRAM_EMBEDDER_HOSTS": "Ollama:11434,tei.example,[::1]:8080,::1"})
 
         assert config.embedder_hosts == {"ollama:11434", "tei.example", "[::1]:8080", "::1"}
@@ -656,7 +656,7 @@ class TestDisk:
             with subtests.test(value=value):
                 assert "000 to 077" in problems({"ENGRAM_UMASK": value})[0]
 
-    def test_the_reserve_is_kept_in_bytes(self) -> None:
+    def test_disk_reserve_is_converted_to_bytes(self) -> None:
         assert Config.from_env({}).disk_reserve_bytes is None
         assert Config.from_env({"ENGRAM_DISK_RESERVE_MB": "0"}).disk_reserve_bytes == 0
 
@@ -670,22 +670,22 @@ class TestDotenv:
 
         assert (config.short_term_count, config.log_level, config.log_format) == (7, "debug", "json")
 
-    def test_a_missing_file_is_no_fault(self, tmp_path: Path) -> None:
+    def test_missing_dotenv_is_not_an_error(self, tmp_path: Path) -> None:
         assert Config.from_env({}, tmp_path / ".env") == Config.from_env({})
 
-    def test_a_line_that_is_no_setting_is_named_by_its_number(self, tmp_path: Path) -> None:
+    def test_malformed_dotenv_line_is_reported_by_number(self, tmp_path: Path) -> None:
         file = tmp_path / ".env"
         file.write_text(f"SHORT_TERM_COUNT=5\nOPENAI_API_KEY='{SECRET}\n")
 
         assert problems({}, file) == [f"{file} line 2 is not NAME=value"]
 
-    def test_a_file_of_bytes_is_refused(self, tmp_path: Path) -> None:
+    def test_binary_dotenv_is_rejected(self, tmp_path: Path) -> None:
         file = tmp_path / ".env"
         file.write_bytes(b"\xff\xfe")
 
         assert "cannot be read" in problems({}, file)[0]
 
-    def test_it_is_read_as_editors_and_shells_save_it(self, subtests: pytest.Subtests, tmp_path: Path) -> None:
+    def test_dotenv_is_read_as_editors_and_shells_save_it(self, subtests: pytest.Subtests, tmp_path: Path) -> None:
         for encoding, line_end in product(["utf-8", "utf-8-sig", "utf-16"], ["\n", "\r\n", "\r"]):
             with subtests.test(encoding=encoding, line_end=line_end):
                 file = tmp_path / ".env"
@@ -696,18 +696,18 @@ class TestDotenv:
 
                 assert (config.short_term_count, config.data_dir, config.log_level) == (5, Path("/srv/größe"), "debug")
 
-    def test_a_folder_of_its_name_is_somebody_elses(self, tmp_path: Path) -> None:
+    def test_folder_named_dotenv_is_ignored(self, tmp_path: Path) -> None:
         (tmp_path / ".env").mkdir()
 
         assert Config.from_env({}, tmp_path / ".env") == Config.from_env({})
 
-    def test_a_file_in_an_older_encoding_is_refused_by_its_line(self, tmp_path: Path) -> None:
+    def test_dotenv_in_a_legacy_encoding_is_rejected_with_its_line(self, tmp_path: Path) -> None:
         file = tmp_path / ".env"
         file.write_bytes("SHORT_TERM_COUNT=5\r\n# Größe\r\n".encode("cp1252"))
 
         assert problems({}, file) == [f"{file} cannot be read: line 2 is not in UTF-8; save the file in that encoding"]
 
-    def test_a_likely_typo_is_said(self, tmp_path: Path) -> None:
+    def test_likely_typo_in_dotenv_causes_a_warning(self, tmp_path: Path) -> None:
         file = tmp_path / ".env"
         file.write_text("SHORT_TERM_COUNTS=5\nPOSTGRES_PASSWORD=x\n")
 

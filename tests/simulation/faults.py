@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from engram.log.address_book import Member, encode_book
+from engram.log.address_book import Member, encode_address_book
 from engram.log.consensus.types import Change, ChangeKind, ConfChange, ConfState, Entry, EntryKind, Transition
 from tests.simulation.disk import Disk
 from tests.simulation.weather import ELECTION_TICKS, TICK_US
@@ -271,7 +271,7 @@ class Nemesis:
             for change in changes
             if change.kind in {ChangeKind.ADD_LEARNER, ChangeKind.ADD_VOTER}
         }
-        change = ConfChange(tuple(changes), transition, encode_book(book))
+        change = ConfChange(tuple(changes), transition, encode_address_book(book))
         self._do(leader, lambda node: node.do(lambda raw: raw.propose_conf_change(change)))
 
     def step_down(self) -> None:

@@ -76,7 +76,7 @@ def _has_all(node: "Node", leader: "Node") -> bool:
         node.applied_index == leader.applied_index == node.raw.committed == last_index == len(node.disk.rows)
         and node.disk.rows[-1].term == leader.disk.rows[-1].term
         and node.roster.members == leader.roster.members
-        and node.roster.book == leader.roster.book
+        and node.roster.address_book == leader.roster.address_book
     )
 
 
@@ -116,7 +116,7 @@ def _let_arrive(world: "World") -> None:
 def _look_at_stores(world: "World", model: Remembering) -> None:
     leader = world.leader()
     assert leader is not None
-    nodes = [world.nodes[node_id] for node_id in leader.raw.raft.tracker.ids()]
+    nodes = [world.nodes[node_id] for node_id in leader.raw.raft.tracker.member_ids()]
     for _ in range(ELECTIONS_MAX):
         machines = [node.machine for node in nodes if isinstance(node.machine, Folding)]
         for node, machine in zip(nodes, machines, strict=True):

@@ -148,7 +148,7 @@ class Network:
 
     @staticmethod
     def _member_index(node: "Node") -> int:
-        member = node.roster.book.get(node.id)
+        member = node.roster.address_book.get(node.id)
         return node.applied_index if member is not None and member.store_id == node.disk.state.store_id else 0
 
     @staticmethod
@@ -156,7 +156,7 @@ class Network:
         newer = node.newer_disks.get(other_id)
         if newer is not None and newer.log_index > node.applied_index:
             return newer.store_id
-        member = node.roster.book.get(other_id)
+        member = node.roster.address_book.get(other_id)
         return "" if member is None else member.store_id
 
     # Snapshots: one is sent by a node at a time, and one is taken by a node at a time, the newer one.

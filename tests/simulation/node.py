@@ -1,11 +1,11 @@
-"""A node: the real core, driven as the product's `Driver` drives it, but by the simulation's clock instead of tasks."""
+"""A node: the real core, driven as the product's `RaftDriver` drives it, but by the simulation's clock instead of tasks."""
 
 from collections import deque
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from engram.log.address_book import Roster
+from engram.log.address_book import ClusterMembership
 from engram.log.consensus.rawnode import RawNode, Ready
 from engram.log.consensus.types import (
     LOCAL_APPEND_THREAD,
@@ -21,7 +21,7 @@ from engram.log.consensus.types import (
     Role,
     decode_conf_change,
 )
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from tests.simulation.clients import Waiting
 from tests.simulation.disk import Disk
 from tests.simulation.machine import Machine
@@ -57,7 +57,7 @@ class Node:
         self.applied_ever = 0
         """The highest index that a process of this node has applied with this disk."""
         self.raw: RawNode
-        self.roster = Roster(ConfState())
+        self.roster = ClusterMembership(ConfState())
         self.applied_index = 0
         self._waiting = Waiting()
         self.members_seen: object = None
@@ -101,7 +101,7 @@ class Node:
         life = self.life
         disk.open(lambda: self._fail(life))
         self._hard_state, members = disk.initial_state()
-        self.roster = Roster(members, disk.state.base_book)
+        self.roster = ClusterMembership(members, disk.state.base_book)
         self.applied_index = self._hard_state.commit
         self._appends, self._released = [], []
         self._applies = deque()
@@ -313,19 +313,19 @@ class Node:
             before = batch[first:place]
             if any(one.entries for one in before):
                 state = HardState(hard_state.term, hard_state.vote)  # the commit index is the snapshot's
-                appends = [*_appends(before), Append(hard_state=state)]
+                appends = [*_appends(before), AppendRequest(hard_state=state)]
                 yield lambda done, appends=appends, before=before: disk.append(appends, before, done)  # type: ignore[misc]
             yield lambda done, snapshot=message.snapshot: disk.install(snapshot, hard_state, done)  # type: ignore[misc]
             self._installed()
             first = place
         rest = batch[first:]
-        appends = [*_appends(rest), Append(hard_state=hard_state)]
+        appends = [*_appends(rest), AppendRequest(hard_state=hard_state)]
         yield lambda done: disk.append(appends, rest, done)
         self._release(batch)
         if self._base_due or disk.needs_base_move(self.applied_index, self._weather.snapshot_threshold):
             self._base_due = False
             if self.applied_index > disk.state.base_index:
-                index, members, book = self.applied_index, self.roster.members, self.roster.snapshot_book
+                index, members, book = self.applied_index, self.roster.members, self.roster.snapshot_address_book
                 yield lambda done: disk.move_base(index, members, book, done)
 
     def _release(self, batch: Sequence[Message]) -> None:
@@ -393,5 +393,5 @@ class Node:
         self._world.referee.members_changed(self, entry.index, members)
 
 
-def _appends(batch: Sequence[Message]) -> list[Append]:
-    return [Append(entries=message.entries) for message in batch if message.entries]
+def _appends(batch: Sequence[Message]) -> list[AppendRequest]:
+    return [AppendRequest(entries=message.entries) for message in batch if message.entries]

@@ -15,7 +15,7 @@ from engram.log.consensus.raft import Raft
 from engram.log.consensus.rawnode import Ready
 from engram.log.consensus.tracker import ProgressState
 from engram.log.consensus.types import NO_NODE, ConfState, Entry, Message, MessageType, Role
-from engram.log.disk.rows import State
+from engram.log.disk.rows import LogState
 
 if TYPE_CHECKING:
     from tests.simulation.machine import Model
@@ -132,7 +132,7 @@ class Referee:
         node.term_seen, node.vote_seen, node.committed_seen = raft.term, raft.vote, raft.log.committed
         node.members_seen = None
 
-    def recorded(self, node_id: int, before: State, after: State) -> None:
+    def recorded(self, node_id: int, before: LogState, after: LogState) -> None:
         """Check what a transaction makes of a node's state: term and vote are kept, and the base is what it says."""
         if after.term < before.term or (after.term == before.term and before.vote not in {NO_NODE, after.vote}):
             raise Foul(
@@ -143,7 +143,7 @@ class Referee:
         if after.base_index != before.base_index:
             self._look_at_base(node_id, after)
 
-    def _look_at_base(self, node_id: int, state: State) -> None:
+    def _look_at_base(self, node_id: int, state: LogState) -> None:
         index = state.base_index
         if self._known(index, f"the base of node {node_id}").term != state.base_term:
             raise Foul(f"node {node_id}: the base {index}/{state.base_term} is not what was committed")
@@ -199,7 +199,7 @@ class Referee:
 
         A disk that was lost without that must not vote.
         """
-        member = self._world.nodes[candidate_id].roster.book.get(node.id)
+        member = self._world.nodes[candidate_id].roster.address_book.get(node.id)
         return member is not None and member.store_id == node.disk.state.store_id
 
     # What is committed.
@@ -341,5 +341,9 @@ class Referee:
             raise Foul(f"nodes {self._leaders[term]} and {raft.id} lead in term {term}")
         node.elected_at = raft.log.last_index
         index = max((last for in_term, last in self._committed_in.items() if in_term < term), default=0)
-        if index and not raft.log.has(index, self.committed[index - 1].term) and index >= raft.log.first_index - 1:
+        if (
+            index
+            and not raft.log.matches_term(index, self.committed[index - 1].term)
+            and index >= raft.log.first_index - 1
+        ):
             raise Foul(f"leader {raft.id} of term {term} lacks entry {index}, which was committed before")

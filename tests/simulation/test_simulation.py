@@ -16,7 +16,7 @@ from engram.log.consensus import elections
 from engram.log.consensus.raft import Raft
 from engram.log.consensus.raftlog import RaftLog
 from engram.log.consensus.types import Message, MessageType
-from engram.projections.state_machine.key_state import Key
+from engram.projections.state_machine.key_state import ApiKey
 from tests.simulation.run import Outcome, explained, run_seed
 
 PROJECT = Path(__file__).parents[2]
@@ -149,7 +149,7 @@ def test_a_commit_of_an_older_term_by_counting_is_found(monkeypatch: pytest.Monk
 
 
 def test_a_write_that_counts_behind_the_end_of_its_key_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Key, "is_good", lambda key, at_ms: True)
+    monkeypatch.setattr(ApiKey, "is_valid_at", lambda key, at_ms: True)
 
     outcome = found(range(11, 100), projections=True)
 
@@ -157,6 +157,6 @@ def test_a_write_that_counts_behind_the_end_of_its_key_is_found(monkeypatch: pyt
 
 
 def test_a_cluster_without_a_leader_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(elections, "start", lambda raft: None)
+    monkeypatch.setattr(elections, "start_election", lambda raft: None)
 
     assert "nobody leads" in found().failure

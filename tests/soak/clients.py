@@ -5,8 +5,8 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
-from benchmarks.measurement.http_connection import Answer, build_request
-from benchmarks.measurement.random_conversations import Conversations
+from benchmarks.measurement.http_connection import HttpResponse, build_request
+from benchmarks.measurement.random_conversations import ConversationGenerator
 from tests.cluster.asking import told
 from tests.projection_drill.expectations import Expected, Said
 from tests.soak import readings, sessions
@@ -40,7 +40,7 @@ class Client:
         self._tally = tally
         self._journal = journal
         self._rng = random.Random(f"{seed} client {number}")
-        self._said = Conversations(self._rng.randrange(2**32))
+        self._said = ConversationGenerator(self._rng.randrange(2**32))
         self._wire = Wire(pace, tally)
         self._sessions: list[Session] = []
         self._forgotten: deque[str] = deque(maxlen=FORGOTTEN_KEPT)
@@ -201,7 +201,7 @@ class Client:
         self._tally.check(reading.promise, None if wrong is None else f"{method} {reading.path} on {where}: {wrong}")
         self._tally.check("what was deleted is in no answer", sessions.remembered(self._forgotten, answer.body))
 
-    async def _write(self, session: Session, kind: str, method: str, path: str, body: object = None) -> Answer:
+    async def _write(self, session: Session, kind: str, method: str, path: str, body: object = None) -> HttpResponse:
         """Have a write acknowledged, wherever the leader is.
 
         Raises:

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer
+from benchmarks.measurement.http_connection import HttpResponse
 from tests.cluster.asking import told
 from tests.projection_drill.expectations import shown, wrong_facts, wrong_hits, wrong_page
 from tests.soak import sessions
@@ -24,7 +24,7 @@ class Reading(NamedTuple):
     kind: str
     promise: str
     path: str
-    judge: Callable[[Answer], str | None]
+    judge: Callable[[HttpResponse], str | None]
     body: object = None
     """What is posted; None: it is a GET."""
 
@@ -122,7 +122,7 @@ def past(session: Session, rng: random.Random, question: str) -> Reading:
 def export(session: Session, _rng: random.Random, _question: str) -> Reading:
     """Export a session."""
 
-    def judge(answer: Answer) -> str | None:
+    def judge(answer: HttpResponse) -> str | None:
         return told(answer) if answer.status != 200 else sessions.wrong_export(session, answer.body)
 
     asked = urlencode({"session_id": session.expected.session_id, "after": max(0, session.first_index - 1)})
@@ -144,7 +144,7 @@ def owned(user_id: str, session_ids: Collection[str]) -> Reading:
 def metrics() -> Reading:
     """Read the metrics."""
 
-    def judge(answer: Answer) -> str | None:
+    def judge(answer: HttpResponse) -> str | None:
         return None if answer.status == 200 and b"\nengram_" in answer.body else told(answer)
 
     return Reading("metrics", "metrics are there", "/metrics", judge)
@@ -176,5 +176,5 @@ WAYS: Mapping[Way, float] = {
 """How often each comes."""
 
 
-def _json(judge: Callable[[Any], str | None], answer: Answer) -> str | None:
+def _json(judge: Callable[[Any], str | None], answer: HttpResponse) -> str | None:
     return told(answer) if answer.status != 200 else judge(msgspec.json.decode(answer.body))

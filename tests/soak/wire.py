@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from benchmarks.measurement.http_connection import Answer, Connection
+from benchmarks.measurement.http_connection import HttpConnection, HttpResponse
 from tests.cluster.asking import header, told
 from tests.cluster.waiting import pause
 from tests.soak.tally import Tally
@@ -46,9 +46,9 @@ class Wire:
     def __init__(self, pace: Pace, tally: Tally) -> None:
         self._pace = pace
         self._tally = tally
-        self._connections: dict[tuple[int, int], Connection] = {}
+        self._connections: dict[tuple[int, int], HttpConnection] = {}
 
-    async def ask(self, kind: str, port: int, request: bytes, *, lane: int = 0) -> tuple[Answer, int]:
+    async def ask(self, kind: str, port: int, request: bytes, *, lane: int = 0) -> tuple[HttpResponse, int]:
         """Return the answer and the port that gave it.
 
         Raises:
@@ -75,8 +75,8 @@ class Wire:
         await self._pace.turn()
         self._tally.requests[kind] += 1
         with suppress(OSError, TimeoutError):
-            async with Connection.to(port) as connection, asyncio.timeout(after_s):
-                await connection.ask(request)
+            async with HttpConnection.connect(port) as connection, asyncio.timeout(after_s):
+                await connection.send(request)
 
     def close(self) -> None:
         """Hang up everywhere."""
@@ -84,15 +84,15 @@ class Wire:
             connection.close()
         self._connections.clear()
 
-    async def _once(self, kind: str, port: int, lane: int, request: bytes) -> Answer | None:
+    async def _once(self, kind: str, port: int, lane: int, request: bytes) -> HttpResponse | None:
         """Return an answer; None when the node hung up, as it may on a connection that was idle for long."""
         await self._pace.turn()
         self._tally.requests[kind] += 1
         try:
             connection = self._connections.get((port, lane))
             if connection is None or not connection.is_open:
-                connection = self._connections[port, lane] = await Connection.open(port)
-            return await connection.ask(request)
+                connection = self._connections[port, lane] = await HttpConnection.open(port)
+            return await connection.send(request)
         except OSError as error:
             self._connections.pop((port, lane), None)
             self._tally.refused[type(error).__name__] += 1
@@ -101,7 +101,7 @@ class Wire:
             self._connections.pop((port, lane)).close()
             raise
 
-    def _judge_refusal(self, answer: Answer | None, asked: str) -> None:
+    def _judge_refusal(self, answer: HttpResponse | None, asked: str) -> None:
         if answer is None:
             return
         code = problem_code(answer)
@@ -111,7 +111,7 @@ class Wire:
             raise GivenUpError
 
 
-def problem_code(answer: Answer) -> str:
+def problem_code(answer: HttpResponse) -> str:
     """Return the code of an error answer, its status where it has none."""
     try:
         problem: dict[str, Any] = msgspec.json.decode(answer.body)
@@ -120,11 +120,11 @@ def problem_code(answer: Answer) -> str:
         return str(answer.status)
 
 
-def log_index(answer: Answer) -> int:
+def log_index(answer: HttpResponse) -> int:
     """Return the log index that an answer names."""
     return int(header(answer, b"engram-index") or 0)
 
 
-def _leader_port(answer: Answer) -> int:
+def _leader_port(answer: HttpResponse) -> int:
     location = header(answer, b"location") or b""
     return int(location.split(b":")[2].split(b"/")[0])

@@ -12,7 +12,7 @@ from aiohttp.test_utils import TestServer
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.util.clock import SystemClock
-from tools.local_embed_server import Server, main
+from tools.local_embed_server import EmbeddingServer, main
 
 TEXTS = ["My sister plays the viola.", "The train was late."]
 
@@ -24,14 +24,14 @@ def embedder() -> BuiltinEmbedder:
 
 @pytest.fixture
 async def url(embedder: BuiltinEmbedder) -> AsyncIterator[str]:
-    served = Server(embedder, name="builtin", dimension=64, normalizes=True)
-    async with TestServer(served.application()) as server:
+    served = EmbeddingServer(embedder, name="builtin", dimension=64, normalizes=True)
+    async with TestServer(served.build_application()) as server:
         yield f"http://127.0.0.1:{server.port}"
 
 
-async def ask(url: str, body: Any) -> tuple[int, Any]:
-    async with aiohttp.ClientSession() as session, session.post(f"{url}/v1/embeddings", json=body) as answer:
-        return answer.status, await answer.json()
+async def post_embeddings(url: str, body: Any) -> tuple[int, Any]:
+    async with aiohttp.ClientSession() as session, session.post(f"{url}/v1/embeddings", json=body) as response:
+        return response.status, await response.json()
 
 
 async def test_a_nodes_own_client_gets_the_embedders_vectors(url: str, embedder: BuiltinEmbedder) -> None:
@@ -53,15 +53,15 @@ async def test_a_nodes_own_client_gets_the_embedders_vectors(url: str, embedder:
     assert np.allclose(vectors, cut / np.linalg.norm(cut, axis=1, keepdims=True), atol=1e-6)
 
 
-async def test_one_text_gets_numbers_under_the_name_that_was_asked(url: str) -> None:
-    status, body = await ask(url, {"input": TEXTS[0], "model": "mine", "dimensions": 8})
+async def test_single_text_is_embedded_under_the_requested_model_name(url: str) -> None:
+    status, body = await post_embeddings(url, {"input": TEXTS[0], "model": "mine", "dimensions": 8})
 
     assert status == 200
     assert (body["model"], body["usage"]["total_tokens"], len(body["data"][0]["embedding"])) == ("mine", 5, 8)
 
 
 @pytest.mark.parametrize(
-    ("body", "told"),
+    ("body", "expected_error"),
     [
         ({"input": []}, "at least one"),
         ({"input": ["a", " "]}, "input[1] is blank"),
@@ -69,25 +69,25 @@ async def test_one_text_gets_numbers_under_the_name_that_was_asked(url: str) -> 
         ([], "no object"),
     ],
 )
-async def test_what_cannot_be_embedded_is_refused(url: str, body: Any, told: str) -> None:
-    status, answer = await ask(url, body)
+async def test_invalid_requests_are_rejected(url: str, body: Any, expected_error: str) -> None:
+    status, response = await post_embeddings(url, body)
 
     assert status == 400
-    assert told in answer["error"]["message"]
+    assert expected_error in response["error"]["message"]
 
 
-async def test_it_says_that_it_is_there_and_what_it_runs(url: str) -> None:
+async def test_health_and_models_report_the_model(url: str) -> None:
     async with aiohttp.ClientSession() as session:
-        async with session.get(f"{url}/health") as answer:
-            health = await answer.json()
-        async with session.get(f"{url}/v1/models") as answer:
-            models = await answer.json()
+        async with session.get(f"{url}/health") as response:
+            health = await response.json()
+        async with session.get(f"{url}/v1/models") as response:
+            models = await response.json()
 
     assert health == {"status": "ok", "model": "builtin", "embedding_dimension": 64}
     assert [model["id"] for model in models["data"]] == ["builtin"]
 
 
-def test_more_numbers_than_the_model_has_are_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_dimension_above_the_models_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--embedding-dimension", "257"]) == 2
     assert "--embedding-dimension is 257: vectors of builtin have 256 numbers" in capsys.readouterr().err
     with pytest.raises(SystemExit):

@@ -11,7 +11,7 @@ from engram.util.addresses import Address, parse_address
     ("value", "host", "port"),
     [("localhost:80", "localhost", 80), ("[::1]:0", "::1", 0), ("10.0.0.1:65535", "10.0.0.1", 65535)],
 )
-def test_names_and_both_kinds_of_numbers_are_taken(value: str, host: str, port: int) -> None:
+def test_host_names_ipv4_and_ipv6_are_parsed(value: str, host: str, port: int) -> None:
     assert parse_address(value) == Address(host, port)
     assert str(parse_address(value)) == value
 
@@ -19,7 +19,7 @@ def test_names_and_both_kinds_of_numbers_are_taken(value: str, host: str, port: 
 @pytest.mark.parametrize(
     "value", ["", "3000", ":3000", "host", "host:", "host:65536", "host:-1", "::1:80", "a b:1", "[]:1", "h:٣"]
 )
-def test_everything_else_is_refused(value: str) -> None:
+def test_invalid_addresses_are_refused(value: str) -> None:
     with pytest.raises(ValueError, match="it"):
         parse_address(value)
 

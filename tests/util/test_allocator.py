@@ -13,7 +13,7 @@ def resident_bytes() -> int:
 
 
 def test_large_blocks_go_back_to_the_system_when_they_are_freed() -> None:
-    allocator.bound_memory()
+    allocator.configure_malloc()
     block = bytearray(64 * 1024 * 1024)
     with_block = resident_bytes()
 
@@ -29,5 +29,5 @@ def test_another_c_library_is_left_alone(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(ctypes, "CDLL", without_symbols)
 
-    allocator.bound_memory()
+    allocator.configure_malloc()
     allocator.trim_memory()

@@ -26,7 +26,7 @@ def test_putting_again_counts_once() -> None:
     assert (len(cache), cache.size) == (1, 40)
 
 
-def test_a_value_larger_than_the_bound_stays_until_the_next() -> None:
+def test_oversized_value_stays_until_the_next_put() -> None:
     cache: LRU[int, str] = LRU(size_max=10)
     cache.put(1, "value", 99)
     assert cache.get(1) is not None
@@ -37,7 +37,7 @@ def test_a_value_larger_than_the_bound_stays_until_the_next() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 50))))
-def test_the_bound_holds_whatever_is_put(puts: list[tuple[int, int]]) -> None:
+def test_size_limit_holds_for_any_puts(puts: list[tuple[int, int]]) -> None:
     cache: LRU[int, str] = LRU(size_max=60)
     sizes: dict[int, int] = {}
     for key, size in puts:
@@ -49,7 +49,7 @@ def test_the_bound_holds_whatever_is_put(puts: list[tuple[int, int]]) -> None:
     assert not puts or cache.get(puts[-1][0]) is not None
 
 
-def test_who_has_more_than_half_makes_room_first() -> None:
+def test_owner_with_more_than_half_is_evicted_first() -> None:
     cache: LRU[int, str] = LRU(size_max=100)
     cache.put(0, "value", 20, owner="modest")
     for key in range(1, 9):
@@ -61,7 +61,7 @@ def test_who_has_more_than_half_makes_room_first() -> None:
     assert [key for key in range(13) if cache.get(key) is not None] == [7, 8, 10, 11, 12]
 
 
-def test_alone_an_owner_has_all_of_it() -> None:
+def test_single_owner_can_use_the_whole_cache() -> None:
     cache: LRU[int, str] = LRU(size_max=100)
     for key in range(9):
         cache.put(key, "value", 20, owner="greedy")

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from engram.errors import UnavailableError
 from engram.events import TENANT_DEFAULT, Event, MessageEmbedded, WorkAbandoned
 from engram.observability.metrics import Metrics
-from engram.projections.primary.embeddings import Others
-from engram.projections.primary.rows import PendingEmbedding, Space
+from engram.projections.primary.embeddings import OtherSpacePage
+from engram.projections.primary.rows import EmbeddingSpace, PendingEmbedding
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt, Recorder
@@ -47,13 +47,13 @@ class Notes(Metrics):
     def __init__(self) -> None:
         super().__init__(version="test")
         self.calls: list[tuple[str, float]] = []
-        self.given_up: list[str] = []
+        self.abandoned_work: list[str] = []
 
-    def embedded(self, model: str, seconds: float) -> None:
+    def observe_embedding(self, model: str, seconds: float) -> None:
         self.calls.append((model, seconds))
 
-    def abandoned(self, work: str) -> None:
-        self.given_up.append(work)
+    def count_abandoned_work(self, work: str) -> None:
+        self.abandoned_work.append(work)
 
 
 def page(messages: Sequence[PendingEmbedding], after: int, limit: int) -> list[PendingEmbedding]:
@@ -74,14 +74,14 @@ class Memory(PrimaryStore, Recorder):
         self.away: UnavailableError | None = None
         self.changed = asyncio.Event()
         self.looks = 0
-        self.looked = asyncio.Event()
-        for place, text in enumerate(texts):
-            self.append(text, session_id=f"s{place % sessions}", log_index=1 + place // entry_messages)
+        self.polled = asyncio.Event()
+        for position, text in enumerate(texts):
+            self.append(text, session_id=f"s{position % sessions}", log_index=1 + position // entry_messages)
 
     def append(self, text: str, *, session_id: str = "s0", log_index: int | None = None) -> None:
-        place = len(self.written)
-        index = place + 1 if log_index is None else log_index
-        self.written.append(PendingEmbedding(TENANT_DEFAULT, session_id, f"m{place}", index, text))
+        position = len(self.written)
+        index = position + 1 if log_index is None else log_index
+        self.written.append(PendingEmbedding(TENANT_DEFAULT, session_id, f"m{position}", index, text))
 
     def waiting(self) -> list[PendingEmbedding]:
         return [
@@ -92,27 +92,27 @@ class Memory(PrimaryStore, Recorder):
 
     async def pending_embeddings(self, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
         self.looks += 1
-        self.looked.set()
+        self.polled.set()
         return page(self.waiting(), after, limit)
 
-    async def next_embeddings(self, *, limit: int) -> list[PendingEmbedding]:
+    async def next_embedding_batch(self, *, limit: int) -> list[PendingEmbedding]:
         return await self.pending_embeddings(limit=limit)
 
     async def abandoned_embeddings(self, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
-        given_up = [message for message in self.written if message.message_id in self.abandoned]
-        return page([message for message in given_up if message.message_id not in self.vectors], after, limit)
+        abandoned = [message for message in self.written if message.message_id in self.abandoned]
+        return page([message for message in abandoned if message.message_id not in self.vectors], after, limit)
 
-    async def embedded_otherwise(self, space: Space, *, after: int, limit: int) -> Others:
+    async def find_in_other_spaces(self, space: EmbeddingSpace, *, after: int, limit: int) -> OtherSpacePage:
         stretch = self.written[after : after + limit]
         embedded = [message for message in stretch if message.message_id in self.vectors]
-        return Others(
+        return OtherSpacePage(
             [message for message in embedded if self._space(message.message_id) != space],
             after + limit if len(stretch) == limit else None,
         )
 
-    def _space(self, message_id: str) -> Space:
+    def _space(self, message_id: str) -> EmbeddingSpace:
         event = self.vectors[message_id]
-        return Space(event.model, event.dimension)
+        return EmbeddingSpace(event.model, event.dimension)
 
     def stamp_ms(self) -> int:
         return AT_MS

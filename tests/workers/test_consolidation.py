@@ -18,28 +18,28 @@ from engram.projections.primary.rows import SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Receipt
 from engram.workers.consolidation import (
-    ANSWERS_MAX,
     ATTEMPTS_MAX,
-    GROWN,
+    BAD_ANSWERS_MAX,
+    BATCH_CHARACTERS_MAX,
+    BATCH_MESSAGES_MAX,
+    DUTY_CYCLE,
+    OVERDUE_FACTOR,
     PAUSE_S_MAX,
-    PORTION_CHARACTERS_MAX,
-    PORTION_MESSAGES_MAX,
-    REST_MS,
-    SHARE,
+    QUIET_PERIOD_MS,
+    ConsolidationLimits,
     ConsolidationWorker,
-    Limits,
     transcript_lines,
 )
 from tests.fake_openai import FakeOpenAI, hangs, needs_for_characters, refuses
 from tests.recall.rows import NOON_MS, TOKENS, message
-from tests.recall.stored import AT_MS, AtOnce
+from tests.recall.stored import AT_MS, ImmediateRecorder
 from tests.workers.memory import Clock, Naps
 
 THRESHOLD, WINDOW = 10, 4
 LATER_S = 1_000.0
 
 
-class Log(AtOnce):
+class Log(ImmediateRecorder):
     """Records at once, unless it is away."""
 
     def __init__(self, store: PrimaryStore) -> None:
@@ -59,7 +59,7 @@ class LaterClock(Clock):
 
     def __init__(self) -> None:
         super().__init__()
-        self.wall_ms = AT_MS + REST_MS
+        self.wall_ms = AT_MS + QUIET_PERIOD_MS
 
     def now_ms(self) -> int:
         return self.wall_ms
@@ -72,18 +72,18 @@ class Notes(Metrics):
         super().__init__(version="test")
         self.models: list[str] = []
         self.messages: list[int] = []
-        self.given_up: list[str] = []
+        self.abandoned_work: list[str] = []
         self.counted = asyncio.Event()
 
-    def summarized(self, model: str, seconds: float) -> None:
+    def observe_summarization(self, model: str, seconds: float) -> None:
         self.models.append(model)
 
-    def consolidated(self, messages: int) -> None:
+    def count_consolidation(self, messages: int) -> None:
         self.messages.append(messages)
         self.counted.set()
 
-    def abandoned(self, work: str) -> None:
-        self.given_up.append(work)
+    def count_abandoned_work(self, work: str) -> None:
+        self.abandoned_work.append(work)
 
 
 class Slow(MockSummarizer):
@@ -120,7 +120,7 @@ class Rig:
             self.store,
             self.log,
             summarizer,
-            Limits(threshold=THRESHOLD, window=WINDOW, concurrency_max=2, claim_max=claim_max),
+            ConsolidationLimits(threshold=THRESHOLD, window=WINDOW, concurrency_max=2, claim_max=claim_max),
             count_tokens=self._count,
             new_id=lambda: f"summary-{next(ids)}",
             clock=self.clock,
@@ -132,7 +132,7 @@ class Rig:
     async def _count(self, text: str) -> int:
         return TOKENS.count(text)
 
-    async def say(self, count: int, *, session_id: str = "s1", text: str = "Hello") -> None:
+    async def add_messages(self, count: int, *, session_id: str = "s1", text: str = "Hello") -> None:
         row = await self.store.session(session_id, TENANT_DEFAULT)
         first = 0 if row is None else row.next_ordinal
         drafts = [
@@ -173,13 +173,13 @@ async def server() -> AsyncIterator[FakeOpenAI]:
 
 @pytest.fixture
 async def remote(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
-    made = OpenAISummarizer(model="fake-model", base_url=server.url, api_key=None, clock=Clock())
-    yield made
-    await made.close()
+    summarizer = OpenAISummarizer(model="fake-model", base_url=server.url, api_key=None, clock=Clock())
+    yield summarizer
+    await summarizer.close()
 
 
 async def test_the_oldest_messages_of_a_long_conversation_are_summarized(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
 
     assert await rig.worker.consolidate()
     assert not await rig.worker.consolidate()
@@ -192,31 +192,31 @@ async def test_the_oldest_messages_of_a_long_conversation_are_summarized(rig: Ri
 
 
 async def test_a_conversation_at_the_threshold_stays_as_it_is(rig: Rig) -> None:
-    await rig.say(THRESHOLD)
+    await rig.add_messages(THRESHOLD)
 
     assert not await rig.worker.consolidate()
 
 
-async def test_a_conversation_that_goes_on_is_left_alone_until_it_has_grown_far(rig: Rig) -> None:
-    rig.clock.wall_ms = AT_MS + REST_MS - 1
-    await rig.say(GROWN * THRESHOLD)
+async def test_active_conversation_is_skipped_until_it_is_far_over_the_threshold(rig: Rig) -> None:
+    rig.clock.wall_ms = AT_MS + QUIET_PERIOD_MS - 1
+    await rig.add_messages(OVERDUE_FACTOR * THRESHOLD)
     assert not await rig.worker.consolidate()
     assert rig.worker.waiting == 1
 
-    await rig.say(1)
+    await rig.add_messages(1)
 
     assert await rig.worker.consolidate()
 
 
-async def test_a_clock_that_was_put_back_does_not_hold_it_up(rig: Rig) -> None:
+async def test_clock_set_back_does_not_delay_summaries(rig: Rig) -> None:
     rig.clock.wall_ms = AT_MS - 1_000_000
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
 
     assert await rig.worker.consolidate()
 
 
-async def test_a_long_past_is_summarized_in_parts_of_one_size(rig: Rig) -> None:
-    await rig.say(WINDOW + 2 * PORTION_MESSAGES_MAX + 2)
+async def test_long_history_is_summarized_in_equal_batches(rig: Rig) -> None:
+    await rig.add_messages(WINDOW + 2 * BATCH_MESSAGES_MAX + 2)
 
     await rig.worker.consolidate()
 
@@ -225,23 +225,23 @@ async def test_a_long_past_is_summarized_in_parts_of_one_size(rig: Rig) -> None:
 
 
 async def test_long_messages_are_summarized_fewer_at_a_time(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1, text="x" * (PORTION_CHARACTERS_MAX // 3))
+    await rig.add_messages(THRESHOLD + 1, text="x" * (BATCH_CHARACTERS_MAX // 3))
 
     await rig.worker.consolidate()
 
     assert await rig.sizes() == [2, 2, 2, 1]
 
 
-async def test_a_summary_made_here_is_followed_by_a_rest_many_times_as_long(rig: Rig) -> None:
-    await rig.say(WINDOW + 2 * PORTION_MESSAGES_MAX)
+async def test_local_summary_is_followed_by_a_much_longer_pause(rig: Rig) -> None:
+    await rig.add_messages(WINDOW + 2 * BATCH_MESSAGES_MAX)
 
     await rig.worker_of(Slow(rig.clock)).consolidate()
 
-    assert rig.naps.taken_s == pytest.approx([0.02 * (1 / SHARE - 1)] * 2)
+    assert rig.naps.taken_s == pytest.approx([0.02 * (1 / DUTY_CYCLE - 1)] * 2)
 
 
-async def test_the_last_part_of_a_conversation_follows_without_a_rest(rig: Rig) -> None:
-    await rig.say(WINDOW + 3 * PORTION_MESSAGES_MAX)
+async def test_last_batch_follows_without_a_pause(rig: Rig) -> None:
+    await rig.add_messages(WINDOW + 3 * BATCH_MESSAGES_MAX)
     summaries_before_rests: list[int] = []
     rig.naps = Naps(lambda: summaries_before_rests.append(len(rig.notes.messages)))
 
@@ -250,63 +250,61 @@ async def test_the_last_part_of_a_conversation_follows_without_a_rest(rig: Rig) 
     assert summaries_before_rests == [1, 3, 3]
 
 
-async def test_a_busy_machine_does_not_make_it_rest_for_ever(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1)
+async def test_pause_is_capped_on_a_busy_machine(rig: Rig) -> None:
+    await rig.add_messages(THRESHOLD + 1)
 
     await rig.worker_of(Slow(rig.clock, takes_s=1.0)).consolidate()
 
     assert rig.naps.taken_s == [PAUSE_S_MAX]
 
 
-async def test_whoever_asks_gets_a_summary_of_a_short_conversation(rig: Rig) -> None:
+async def test_short_conversation_is_summarized_on_request(rig: Rig) -> None:
     rig.clock.wall_ms = AT_MS
-    await rig.say(WINDOW + 1)
+    await rig.add_messages(WINDOW + 1)
 
-    assert await rig.worker.ask(await rig.session()) == 1
+    assert await rig.worker.request_summary(await rig.session()) == 1
     await rig.worker.consolidate()
 
     assert await rig.sizes() == [1]
     assert not await rig.worker.consolidate()
 
 
-async def test_another_summarizer_replaces_what_is_summarized_when_it_is_asked_to(
+async def test_resummarizing_replaces_existing_summaries(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
     await rig.worker.consolidate()
     worker = rig.worker_of(remote)
     with pytest.raises(ConflictError):
-        await worker.ask(await rig.session())
+        await worker.request_summary(await rig.session())
 
-    assert await worker.ask(await rig.session(), again=True) == 7
+    assert await worker.request_summary(await rig.session(), again=True) == 7
     await worker.consolidate()
 
     (summary,) = await rig.summaries()
     assert (summary.message_count, summary.model, summary.text) == (7, "fake-model", server.says)
 
 
-async def test_a_summary_stays_where_the_other_summarizer_makes_none(
-    rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
-) -> None:
-    await rig.say(THRESHOLD + 1)
+async def test_old_summary_stays_if_resummarizing_fails(rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer) -> None:
+    await rig.add_messages(THRESHOLD + 1)
     await rig.worker.consolidate()
     worker = rig.worker_of(remote)
     server.says = "..."
 
-    await worker.ask(await rig.session(), again=True)
+    await worker.request_summary(await rig.session(), again=True)
     await worker.consolidate()
 
     assert [summary.model for summary in await rig.summaries()] == ["mock"]
     assert not await worker.consolidate()
 
 
-async def test_whoever_asks_does_not_wait_for_a_long_past(rig: Rig) -> None:
-    await rig.say(10 * PORTION_MESSAGES_MAX, session_id="s0")
-    await rig.say(WINDOW + 1)
+async def test_requested_summary_does_not_wait_for_routine_work(rig: Rig) -> None:
+    await rig.add_messages(10 * BATCH_MESSAGES_MAX, session_id="s0")
+    await rig.add_messages(WINDOW + 1)
     short = await rig.session()
     summarizer = Slow(rig.clock)
     worker = rig.worker_of(summarizer)
-    summarizer.then = lambda: worker.ask(short)
+    summarizer.then = lambda: worker.request_summary(short)
 
     await worker.consolidate()
     await worker.consolidate()
@@ -315,18 +313,18 @@ async def test_whoever_asks_does_not_wait_for_a_long_past(rig: Rig) -> None:
     assert summarized[:3] == ["s0", "s1", "s0"]
 
 
-async def test_who_asks_again_while_a_summary_is_made_gets_another_one(rig: Rig) -> None:
-    await rig.say(WINDOW + 1)
+async def test_request_during_a_summary_gets_another_one(rig: Rig) -> None:
+    await rig.add_messages(WINDOW + 1)
     summarizer = Slow(rig.clock)
     worker = rig.worker_of(summarizer)
 
     async def say_more() -> None:
-        await rig.say(1)
-        await worker.ask(await rig.session())
+        await rig.add_messages(1)
+        await worker.request_summary(await rig.session())
 
     summarizer.then = say_more
 
-    await worker.ask(await rig.session())
+    await worker.request_summary(await rig.session())
     await worker.consolidate()
     await worker.consolidate()
 
@@ -334,28 +332,28 @@ async def test_who_asks_again_while_a_summary_is_made_gets_another_one(rig: Rig)
 
 
 async def test_there_is_nothing_to_summarize_in_the_newest_messages(rig: Rig) -> None:
-    await rig.say(WINDOW)
+    await rig.add_messages(WINDOW)
 
     with pytest.raises(ConflictError, match=r"has 4 messages that are in no summary: the newest 4 stay"):
-        await rig.worker.ask(await rig.session())
+        await rig.worker.request_summary(await rig.session())
 
 
-async def test_only_so_many_may_wait_because_somebody_asked(rig: Rig) -> None:
+async def test_pending_summary_requests_are_limited(rig: Rig) -> None:
     worker = rig.worker_of(MockSummarizer(), claim_max=1)
-    await rig.say(WINDOW + 1)
-    await rig.say(WINDOW + 1, session_id="s2")
-    await worker.ask(await rig.session())
-    await worker.ask(await rig.session())
+    await rig.add_messages(WINDOW + 1)
+    await rig.add_messages(WINDOW + 1, session_id="s2")
+    await worker.request_summary(await rig.session())
+    await worker.request_summary(await rig.session())
 
     with pytest.raises(OverloadedError, match="1 sessions wait"):
-        await worker.ask(await rig.session("s2"))
+        await worker.request_summary(await rig.session("s2"))
 
 
-async def test_a_session_that_was_forgotten_meanwhile_is_forgotten_here(rig: Rig) -> None:
-    await rig.say(WINDOW + 1)
-    await rig.worker.ask(await rig.session())
+async def test_request_for_a_forgotten_session_is_dropped(rig: Rig) -> None:
+    await rig.add_messages(WINDOW + 1)
+    await rig.worker.request_summary(await rig.session())
     await rig.log.record(delete_session(tenant=TENANT_DEFAULT, session_id="s1", at_ms=AT_MS))
-    await rig.say(WINDOW + 1)
+    await rig.add_messages(WINDOW + 1)
 
     assert not await rig.worker.consolidate()
 
@@ -363,9 +361,9 @@ async def test_a_session_that_was_forgotten_meanwhile_is_forgotten_here(rig: Rig
 
 
 async def test_messages_whose_summary_was_forgotten_are_summarized_again(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
     await rig.worker.consolidate()
-    await rig.say(THRESHOLD)
+    await rig.add_messages(THRESHOLD)
     await rig.worker.consolidate()
     await rig.log.record(delete_message(tenant=TENANT_DEFAULT, session_id="s1", message_id="m3", at_ms=AT_MS))
     assert await rig.sizes() == [10]
@@ -376,16 +374,16 @@ async def test_messages_whose_summary_was_forgotten_are_summarized_again(rig: Ri
     assert "Hello 3;" not in (await rig.summaries())[0].text
 
 
-async def test_pages_of_sessions_come_in_turn(rig: Rig) -> None:
+async def test_sessions_are_processed_page_by_page(rig: Rig) -> None:
     worker = rig.worker_of(MockSummarizer(), claim_max=2)
     rig.clock.wall_ms = AT_MS
     for number in range(3):
-        await rig.say(THRESHOLD + 1, session_id=f"s{number}")
+        await rig.add_messages(THRESHOLD + 1, session_id=f"s{number}")
     await worker.consolidate()
     assert worker.waiting == 2
     await worker.consolidate()
     assert worker.waiting == 3
-    rig.clock.wall_ms += REST_MS
+    rig.clock.wall_ms += QUIET_PERIOD_MS
 
     for _ in range(3):
         await worker.consolidate()
@@ -397,7 +395,7 @@ async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
     server.poison = "Hello 0"
-    await rig.say(30)
+    await rig.add_messages(30)
     worker = rig.worker_of(remote)
 
     for _ in range(ATTEMPTS_MAX):
@@ -410,7 +408,7 @@ async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given
     assert isinstance(event, WorkAbandoned)
     assert (event.work, event.message_id, event.attempts) == ("summary", "m0", ATTEMPTS_MAX)
     assert event.error == "the summarizer answered 400: it refuses the request"
-    assert rig.notes.given_up == ["summary"]
+    assert rig.notes.abandoned_work == ["summary"]
     refused, others = await rig.summaries()
     assert (refused.text, refused.model, refused.message_count) == ("user: Hello 0", "extractive", 1)
     assert (others.model, others.message_count) == ("fake-model", 25)
@@ -418,28 +416,28 @@ async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given
     assert not await worker.consolidate()
 
 
-@pytest.mark.parametrize("says", ["[2026-05-01]", "user:", "Hello, I am a new assistant.", "The team is new. " * 40])
-async def test_a_part_that_a_model_has_no_summary_of_gets_an_extractive_one(
-    says: str, rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
+@pytest.mark.parametrize("reply", ["[2026-05-01]", "user:", "Hello, I am a new assistant.", "The team is new. " * 40])
+async def test_extractive_fallback_is_used_if_the_model_gives_no_summary(
+    reply: str, rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
-    server.says = says
-    await rig.say(THRESHOLD + 1)
+    server.says = reply
+    await rig.add_messages(THRESHOLD + 1)
     worker = rig.worker_of(remote)
 
-    for _ in range(ANSWERS_MAX):
+    for _ in range(BAD_ANSWERS_MAX):
         await worker.consolidate()
         rig.clock.now_s += LATER_S
 
     assert [(summary.model, summary.message_count) for summary in await rig.summaries()] == [("extractive", 7)]
-    assert len(server.prompts) == ANSWERS_MAX
+    assert len(server.prompts) == BAD_ANSWERS_MAX
     assert worker.error is None
 
 
-async def test_a_server_that_ends_its_answers_early_is_not_away_and_it_is_said_what_to_set(
+async def test_truncated_answers_are_no_outage_and_the_error_says_what_to_set(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
     server.finish_reason = "length"
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
     worker = rig.worker_of(remote)
 
     await worker.consolidate()
@@ -455,7 +453,7 @@ async def test_a_server_that_ends_its_answers_early_is_not_away_and_it_is_said_w
 async def test_a_slow_server_gets_as_much_as_it_summarizes_in_time(rig: Rig, server: FakeOpenAI) -> None:
     server.chat_always = needs_for_characters(0.00002)
     slow = OpenAISummarizer(model="fake-model", base_url=server.url, api_key=None, clock=Clock(), deadline_s=0.4)
-    await rig.say(50, text="I moved to Oslo last week, and it rains. " * 20)
+    await rig.add_messages(50, text="I moved to Oslo last week, and it rains. " * 20)
     worker = rig.worker_of(slow)
 
     for _ in range(20):
@@ -471,7 +469,7 @@ async def test_a_model_with_a_short_context_gets_no_more_than_it_reads(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
     server.context_tokens = 4096
-    await rig.say(40, text="I moved to Oslo last week, and it rains. " * 30)
+    await rig.add_messages(40, text="I moved to Oslo last week, and it rains. " * 30)
     worker = rig.worker_of(remote)
 
     for _ in range(3):
@@ -479,27 +477,29 @@ async def test_a_model_with_a_short_context_gets_no_more_than_it_reads(
         rig.clock.now_s += LATER_S
 
     assert sum(await rig.sizes()) == 40 - WINDOW
-    assert rig.notes.given_up == []
+    assert rig.notes.abandoned_work == []
     assert len(server.prompts) <= 2 + len(await rig.sizes())
 
 
-async def test_what_was_given_up_is_tried_again_when_somebody_asks(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1)
-    given_up = abandon_work(
+async def test_abandoned_summary_is_retried_on_request(rig: Rig) -> None:
+    await rig.add_messages(THRESHOLD + 1)
+    abandoned = abandon_work(
         tenant=TENANT_DEFAULT, session_id="s1", message_id="m6", work="summary", error="no", attempts=5, at_ms=AT_MS
     )
-    await rig.log.record(given_up)
+    await rig.log.record(abandoned)
     assert not await rig.worker.consolidate()
 
-    assert await rig.worker.ask(await rig.session()) == 7
+    assert await rig.worker.request_summary(await rig.session()) == 7
     await rig.worker.consolidate()
 
     assert await rig.sizes() == [7]
     assert not (await rig.session()).summary_given_up
 
 
-async def test_a_server_that_is_away_is_nobodys_fault(rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer) -> None:
-    await rig.say(THRESHOLD + 1)
+async def test_server_outage_does_not_count_against_sessions(
+    rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
+) -> None:
+    await rig.add_messages(THRESHOLD + 1)
     worker = rig.worker_of(remote)
     for _ in range(2 * ATTEMPTS_MAX):
         server.chat_faults.extend([refuses(503), refuses(503)])
@@ -512,8 +512,8 @@ async def test_a_server_that_is_away_is_nobodys_fault(rig: Rig, server: FakeOpen
     assert worker.error is None
 
 
-async def test_a_log_that_is_away_costs_nothing_but_time(rig: Rig) -> None:
-    await rig.say(THRESHOLD + 1)
+async def test_unavailable_log_only_delays_summaries(rig: Rig) -> None:
+    await rig.add_messages(THRESHOLD + 1)
     rig.log.away = True
     await rig.worker.consolidate()
     rig.log.away = False
@@ -526,7 +526,7 @@ async def test_a_log_that_is_away_costs_nothing_but_time(rig: Rig) -> None:
 async def test_a_summary_that_came_too_late_does_not_count(
     rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
-    await rig.say(THRESHOLD + 1)
+    await rig.add_messages(THRESHOLD + 1)
     server.chat_faults.append(hangs)
     worker = rig.worker_of(remote)
 
@@ -541,18 +541,18 @@ async def test_a_summary_that_came_too_late_does_not_count(
     assert rig.notes.messages == [7]
 
 
-async def test_it_sleeps_until_the_log_grows_or_somebody_asks(rig: Rig) -> None:
+async def test_worker_sleeps_until_the_log_grows_or_a_request_comes(rig: Rig) -> None:
     async with asyncio.TaskGroup() as tasks:
         running = tasks.create_task(rig.worker.run())
-        await rig.say(WINDOW + 1)
-        await rig.worker.ask(await rig.session())
+        await rig.add_messages(WINDOW + 1)
+        await rig.worker.request_summary(await rig.session())
         await rig.notes.counted.wait()
         running.cancel()
 
     assert await rig.sizes() == [1]
 
 
-def test_a_summary_is_told_the_days_that_the_user_had() -> None:
+def test_summarizer_gets_the_local_dates_of_the_user() -> None:
     rows = [
         message(1, "I swam", at_ms=NOON_MS + 11 * 3_600_000)._replace(utc_offset_min=120),
         message(2, "Nice", "assistant", at_ms=NOON_MS + 11 * 3_600_000),
@@ -561,7 +561,7 @@ def test_a_summary_is_told_the_days_that_the_user_had() -> None:
     assert [each.day for each in transcript_lines(rows)] == ["2026-05-02", "2026-05-02"]
 
 
-def test_a_summary_is_not_told_that_the_user_said_what_a_tool_returned() -> None:
+def test_tool_results_are_not_attributed_to_the_user() -> None:
     original = '{"role":"user","content":[{"type":"tool_result","tool_use_id":"t1","content":"12 degrees"}]}'
     rows = [message(1, "How cold is it?"), message(2, "12 degrees")._replace(original=original)]
 

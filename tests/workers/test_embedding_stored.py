@@ -10,16 +10,16 @@ from engram.commands import delete_message
 from engram.events import TENANT_DEFAULT
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.observability.metrics import Metrics
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.context.reader import ContextReader, ContextRequest
 from engram.recall.context.response import Context
 from engram.recall.search import Searcher
-from engram.workers.embedding.reembedding import Reembedded, reembed
+from engram.workers.embedding.reembedding import ReembedResult, reembed
 from engram.workers.embedding.worker import EmbeddingWorker
 from tests.fake_openai import FakeOpenAI
 from tests.recall.rows import TOKENS
-from tests.recall.stored import AT_MS, AtOnce
+from tests.recall.stored import AT_MS, ImmediateRecorder
 from tests.workers.memory import Clock, Notes
 
 DIMENSION = 8
@@ -31,7 +31,7 @@ class Node:
     def __init__(self, store: PrimaryStore, server: FakeOpenAI) -> None:
         self.store = store
         self.server = server
-        self.log = AtOnce(store, TOKENS)
+        self.log = ImmediateRecorder(store, TOKENS)
         self.clock = Clock()
         self.embedder = self.connect("fake-model")
         self.searcher = Searcher(
@@ -81,21 +81,21 @@ class Node:
 async def node(tmp_path: Path) -> AsyncIterator[Node]:
     async with FakeOpenAI(DIMENSION) as server:
         store = await PrimaryStore.open(tmp_path / "projections.db")
-        made = Node(store, server)
-        yield made
-        made.searcher.close()
-        await made.embedder.close()
+        instance = Node(store, server)
+        yield instance
+        instance.searcher.close()
+        await instance.embedder.close()
         await store.close()
 
 
 async def fill(node: Node) -> None:
     await node.log.pin("f1", "Lives in Oslo")
-    for place in range(10):
-        await node.log.say(f"m{place}", f"Saying number {place} is about the {place * 7}th house.")
+    for index in range(10):
+        await node.log.add_message(f"m{index}", f"Saying number {index} is about the {index * 7}th house.")
 
 
 @pytest.mark.thorough
-async def test_what_waits_is_embedded_and_then_found(node: Node) -> None:
+async def test_pending_messages_are_embedded_and_then_found(node: Node) -> None:
     await fill(node)
     before = await node.read("Saying number 3 is about the 21th house.")
 
@@ -145,6 +145,8 @@ async def test_everything_can_be_embedded_again_by_another_model(node: Node) -> 
 
     done = await reembed(node.store, node.log, other, lambda _: None, clock=node.clock, metrics=Notes())
 
-    assert done == Reembedded(embedded=10, refused=0)
-    assert (await node.store.census(after=0, limit=100)).messages == {Space("other-model", other.dimension): 10}
+    assert done == ReembedResult(embedded=10, refused=0)
+    assert (await node.store.count_by_space(after=0, limit=100)).messages == {
+        EmbeddingSpace("other-model", other.dimension): 10
+    }
     await other.close()

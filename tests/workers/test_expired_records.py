@@ -5,7 +5,7 @@ from pathlib import Path
 from engram.events import RecordPut, decode
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
-from engram.workers.expired_records import BATCH, ExpiredRecords
+from engram.workers.expired_records import BATCH_SIZE, RecordExpiryWorker
 from tests.api.node import StoppedClock
 from tests.projections.histories import MemoryLog, open_store
 from tests.workers.test_tenant_removal import Writer
@@ -28,8 +28,8 @@ async def test_only_what_has_expired_is_deleted_and_erased(tmp_path: Path) -> No
     for event in (put("old", now_ms), put("kept", None), put("young", now_ms + 1), put("again", 5), put("again", None)):
         await writer.record([event])
 
-    assert await ExpiredRecords(store, writer, clock).delete() == 1
-    while await Eraser(log, store, None).clean_log():
+    assert await RecordExpiryWorker(store, writer, clock).delete_expired() == 1
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
     assert sorted(await names(store)) == ["again", "kept", "young"]
@@ -43,7 +43,7 @@ async def test_a_version_that_was_written_meanwhile_stays(tmp_path: Path) -> Non
     writer = Writer(store, MemoryLog([]))
     await writer.record([put("k", 5)])
 
-    class Slow(ExpiredRecords):
+    class Slow(RecordExpiryWorker):
         """A client is faster than it."""
 
     record = writer.record
@@ -54,18 +54,18 @@ async def test_a_version_that_was_written_meanwhile_stays(tmp_path: Path) -> Non
         return await record(events)
 
     writer.record = later  # type: ignore[method-assign]
-    await Slow(store, writer, clock).delete()
+    await Slow(store, writer, clock).delete_expired()
 
     assert await names(store) == ["k"]
     await store.close()
 
 
-async def test_many_are_deleted_in_batches(tmp_path: Path) -> None:
+async def test_expired_documents_are_deleted_in_batches(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     writer = Writer(store, MemoryLog([]))
-    for number in range(BATCH + 1):
+    for number in range(BATCH_SIZE + 1):
         await writer.record([put(f"k{number}", 5)])
-    worker = ExpiredRecords(store, writer, StoppedClock())
+    worker = RecordExpiryWorker(store, writer, StoppedClock())
 
-    assert [await worker.delete() for _ in range(3)] == [BATCH, 1, 0]
+    assert [await worker.delete_expired() for _ in range(3)] == [BATCH_SIZE, 1, 0]
     await store.close()

@@ -12,9 +12,9 @@ from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Receipt
 from engram.session_ids import home_id, namespace_id
 from engram.workers import idle_sessions
-from engram.workers.idle_sessions import DAY_MS, UnusedSessions
+from engram.workers.idle_sessions import DAY_MS, IdleSessionWorker
 from tests.api.node import NOW_MS, StoppedClock
-from tests.projections.histories import MemoryLog, created, embedded, open_store, pinned, said
+from tests.projections.histories import MemoryLog, appended, created, embedded, open_store, pinned
 from tests.workers.test_tenant_removal import Writer
 
 DAYS = 30
@@ -28,28 +28,28 @@ async def no_pause(_: float) -> None:
     """Go on at once."""
 
 
-def worker_of(store: PrimaryStore, writer: Writer) -> UnusedSessions:
-    return UnusedSessions(store, writer, StoppedClock(), days=DAYS, may_record=lambda: True, sleep=no_pause)
+def make_worker(store: PrimaryStore, writer: Writer) -> IdleSessionWorker:
+    return IdleSessionWorker(store, writer, StoppedClock(), days=DAYS, may_record=lambda: True, sleep=no_pause)
 
 
-async def left(store: PrimaryStore) -> list[str]:
+async def remaining_sessions(store: PrimaryStore) -> list[str]:
     return [row.session_id for row in await store.sessions(tenant="default", limit=99)]
 
 
 async def test_a_session_is_forgotten_when_its_last_message_or_fact_is_old(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(idle_sessions, "BATCH", 3)
+    monkeypatch.setattr(idle_sessions, "BATCH_SIZE", 3)
     store, log = await open_store(tmp_path), MemoryLog([])
     writer = Writer(store, log)
     namespace, home = namespace_id(["notes"]), home_id("ann")
     for event in (
-        ago(DAYS + 1, said("m", "secret", session_id="old")),
-        ago(DAYS + 1, said("m", session_id="written to")),
-        ago(DAYS - 1, said("n", session_id="written to")),
-        ago(DAYS + 1, said("m", session_id="pinned to")),
+        ago(DAYS + 1, appended("m", "secret", session_id="old")),
+        ago(DAYS + 1, appended("m", session_id="written to")),
+        ago(DAYS - 1, appended("n", session_id="written to")),
+        ago(DAYS + 1, appended("m", session_id="pinned to")),
         ago(1, pinned("f", session_id="pinned to")),
-        ago(DAYS + 1, said("m", "secret", session_id="embedded again")),
+        ago(DAYS + 1, appended("m", "secret", session_id="embedded again")),
         ago(1, embedded("m", 6, session_id="embedded again")),
         ago(DAYS + 1, created("empty")),
         ago(DAYS - 1, created("new and empty")),
@@ -58,13 +58,13 @@ async def test_a_session_is_forgotten_when_its_last_message_or_fact_is_old(
     ):
         await writer.record([event])
 
-    assert await worker_of(store, writer).forget() == 3
-    while await Eraser(log, store, None).clean_log():
+    assert await make_worker(store, writer).forget_idle_sessions() == 3
+    while await Eraser(log, store, None).erase_log_batch():
         pass
 
-    assert await left(store) == ["written to", "pinned to", "new and empty", namespace, home]
+    assert await remaining_sessions(store) == ["written to", "pinned to", "new and empty", namespace, home]
     assert not any(b"secret" in entry.data for entry in log.committed)
-    assert await worker_of(store, writer).forget() == 0
+    assert await make_worker(store, writer).forget_idle_sessions() == 0
     await store.close()
 
 
@@ -74,16 +74,16 @@ async def test_a_session_that_is_written_to_meanwhile_stays(tmp_path: Path) -> N
 
         async def record(self, events: Sequence[Event]) -> Receipt:
             if isinstance(events[0], SessionExpired):
-                await super().record([ago(0, said("n"))])
+                await super().record([ago(0, appended("n"))])
             return await super().record(events)
 
     store, log = await open_store(tmp_path), MemoryLog([])
     writer = Late(store, log)
-    await writer.record([ago(DAYS + 1, said("m"))])
+    await writer.record([ago(DAYS + 1, appended("m"))])
 
-    assert await worker_of(store, writer).forget() == 0
+    assert await make_worker(store, writer).forget_idle_sessions() == 0
 
-    assert await left(store) == ["s"]
+    assert await remaining_sessions(store) == ["s"]
     assert [type(decode(entry.data)[0]).__name__ for entry in log.committed] == [
         "MessageAppended", "MessageAppended", "SessionExpired",
     ]  # fmt: skip

@@ -24,17 +24,17 @@ from engram.log.status import ReplicaStatus
 from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
-from engram.workers.retention import DAY_MS, PASS_S, SHARE, STEP_ENTRIES, Reduced, Retention
+from engram.workers.retention import DAY_MS, DUTY_CYCLE, PASS_INTERVAL_S, STEP_ENTRIES, ReductionResult, RetentionWorker
 from tests.projections.histories import (
     TERM,
     History,
+    appended,
     apply,
     deleted,
     embedded,
-    entries_of,
     open_store,
     pinned,
-    said,
+    to_entries,
     vector,
 )
 from tests.workers.memory import Naps
@@ -46,7 +46,7 @@ class HistoryLog(Replica):
     """A committed log in memory, with a base; all of it is history unless that is said."""
 
     def __init__(self, history: History, base_index: int | None = None) -> None:
-        self.committed = [Entry(term=TERM, index=each.index, data=each.data) for each in entries_of(history)]
+        self.committed = [Entry(term=TERM, index=each.index, data=each.data) for each in to_entries(history)]
         self.rewritten: list[dict[int, bytes]] = []
         self.base_index = len(self.committed) if base_index is None else base_index
 
@@ -80,14 +80,14 @@ class Clock:
 
     def __init__(self, days: float = HISTORY_DAYS + 1) -> None:
         self.days = days
-        self.shown_s = 0.0
+        self.now_s = 0.0
 
     def now_ms(self) -> int:
         return int(self.days * DAY_MS)
 
     def monotonic_s(self) -> float:
-        self.shown_s += 1.0
-        return self.shown_s
+        self.now_s += 1.0
+        return self.now_s
 
 
 class Counter(Metrics):
@@ -95,7 +95,7 @@ class Counter(Metrics):
         super().__init__(version="test")
         self.entries = self.bytes_saved = 0
 
-    def history_reduced(self, entries: int, bytes_saved: int) -> None:
+    def count_history_reduction(self, entries: int, bytes_saved: int) -> None:
         self.entries += entries
         self.bytes_saved += bytes_saved
 
@@ -107,7 +107,7 @@ async def store(tmp_path: Path) -> AsyncIterator[PrimaryStore]:
     await opened.close()
 
 
-class Kept:
+class Rig:
     """A store with a log, and what keeps its history short."""
 
     def __init__(
@@ -119,30 +119,30 @@ class Kept:
         self.naps = Naps()
         self.counted = Counter()
         self.eraser = Eraser(log, store, None)
-        self.retention = Retention(
+        self.retention = RetentionWorker(
             log,
             store,
             self.clock,
             history_days=HISTORY_DAYS,
-            rewriting=self.eraser.rewriting,
+            rewrite_lock=self.eraser.rewrite_lock,
             metrics=self.counted,
             sleep=self.naps,
-            is_rehearsal=is_rehearsal,
+            is_dry_run=is_rehearsal,
             only_records=only_records,
         )
 
-    async def reduce(self) -> Reduced:
+    async def reduce(self) -> ReductionResult:
         await self.retention.find_horizon()
-        return await self.retention.reduce()
+        return await self.retention.reduce_history()
 
     def left(self) -> list[list[Event]]:
         return [decode(entry.data) if entry.data else [] for entry in self.log.committed]
 
 
-async def kept(store: PrimaryStore, history: History, base_index: int | None = None) -> Kept:
+async def make_rig(store: PrimaryStore, history: History, base_index: int | None = None) -> Rig:
     log = HistoryLog(history, base_index)
     await apply(store, log.committed)
-    return Kept(store, log)
+    return Rig(store, log)
 
 
 def abandoned(message_id: str, at_ms: int = 1) -> WorkAbandoned:
@@ -151,23 +151,23 @@ def abandoned(message_id: str, at_ms: int = 1) -> WorkAbandoned:
 
 EDITED: History = [
     SessionCreated(session_id="s", at_ms=1),
-    [said("m1"), embedded("m1", chunks=[vector(fill=7)])],
+    [appended("m1"), embedded("m1", chunks=[vector(fill=7)])],
     SessionCreated(session_id="s", at_ms=1),
-    said("m2"),
-    said("m1"),
-    said("m1", "in conflict"),
+    appended("m2"),
+    appended("m1"),
+    appended("m1", "in conflict"),
     abandoned("m2"),
     embedded("m2", 4),
     abandoned("m2"),
     [embedded("m1", 2, model="b"), embedded("m2", 4, model="b")],
     pinned("f1", "fact"),
-    [said("m3"), said("m1"), pinned("f2", "fact")],
+    [appended("m3"), appended("m1"), pinned("f2", "fact")],
     deleted("gone"),
 ]
 
 
-async def test_memory_stays_and_old_edits_go(store: PrimaryStore) -> None:
-    old = await kept(store, EDITED)
+async def test_retention_keeps_current_state_and_drops_old_edits(store: PrimaryStore) -> None:
+    old = await make_rig(store, EDITED)
     before = old.left()
 
     reduced = await old.reduce()
@@ -177,7 +177,7 @@ async def test_memory_stays_and_old_edits_go(store: PrimaryStore) -> None:
     assert left[1] == [before[1][0], embedded("m1", chunks=[])]
     assert left[6] == [WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m2", error="", attempts=2)]
     assert left[7] == [embedded("m2", 4, chunks=[])]
-    assert left[11] == [said("m3")]
+    assert left[11] == [appended("m3")]
     assert [left[index] for index in (0, 3, 9, 10, 12)] == [before[index] for index in (0, 3, 9, 10, 12)]
     assert reduced.entries == old.counted.entries == 8
     assert reduced.bytes_saved == old.counted.bytes_saved > 0
@@ -198,7 +198,7 @@ async def test_old_versions_of_documents_lose_their_values_and_nothing_else_goes
         ]
     )
     await apply(store, log.committed)
-    old = Kept(store, log, only_records=True)
+    old = Rig(store, log, only_records=True)
     before, digest = old.left(), await store.digest()
 
     reduced = await old.reduce()
@@ -207,16 +207,16 @@ async def test_old_versions_of_documents_lose_their_values_and_nothing_else_goes
     assert (reduced.horizon_index, reduced.entries) == (16, 1)
     folder = store.path.parent / "again"
     folder.mkdir()
-    again = await open_store(folder)
-    await apply(again, log.committed)
-    assert await again.digest() == digest
-    await again.close()
+    rebuilt = await open_store(folder)
+    await apply(rebuilt, log.committed)
+    assert await rebuilt.digest() == digest
+    await rebuilt.close()
 
 
 async def test_without_documents_nothing_is_read(store: PrimaryStore) -> None:
     log = HistoryLog(EDITED)
     await apply(store, log.committed)
-    old = Kept(store, log, only_records=True)
+    old = Rig(store, log, only_records=True)
     log.read = None  # type: ignore[method-assign,assignment]  # it would fail
 
     with pytest.raises(TimeoutError):  # and no other error
@@ -225,7 +225,7 @@ async def test_without_documents_nothing_is_read(store: PrimaryStore) -> None:
 
 
 async def test_a_second_pass_finds_nothing_to_do(store: PrimaryStore) -> None:
-    old = await kept(store, EDITED)
+    old = await make_rig(store, EDITED)
     await old.reduce()
     rewritten = len(old.log.rewritten)
 
@@ -233,17 +233,17 @@ async def test_a_second_pass_finds_nothing_to_do(store: PrimaryStore) -> None:
     assert len(old.log.rewritten) == rewritten
 
 
-async def test_a_rehearsal_counts_and_changes_nothing(store: PrimaryStore) -> None:
+async def test_dry_run_counts_and_changes_nothing(store: PrimaryStore) -> None:
     log = HistoryLog(EDITED)
     await apply(store, log.committed)
 
-    assert (await Kept(store, log, is_rehearsal=True).reduce()).entries == 8
+    assert (await Rig(store, log, is_rehearsal=True).reduce()).entries == 8
     assert log.rewritten == []
 
 
 def dated(*days: int) -> History:
     """Return a repetition a day: each but the first can go once it is old enough."""
-    return [said("m1", at_ms=day * DAY_MS) for day in days]
+    return [appended("m1", at_ms=day * DAY_MS) for day in days]
 
 
 @pytest.mark.parametrize(
@@ -265,7 +265,7 @@ async def test_only_what_is_history_and_older_than_the_days_is_reduced(
 
     What is of a later day was stamped by a clock that was ahead, and is as old as what comes after it.
     """
-    old = await kept(store, dated(*days), base_index)
+    old = await make_rig(store, dated(*days), base_index)
 
     reduced = await old.reduce()
 
@@ -283,7 +283,7 @@ async def test_vectors_that_were_in_use_within_the_days_stay(store: PrimaryStore
         dimension=4,
         chunks=[vector()],
     )
-    old = await kept(store, [[said("m1"), embedded("m1")], young])
+    old = await make_rig(store, [[appended("m1"), embedded("m1")], young])
     before = old.left()
 
     await old.reduce()
@@ -291,46 +291,46 @@ async def test_vectors_that_were_in_use_within_the_days_stay(store: PrimaryStore
 
     old.clock.days = 20 + HISTORY_DAYS + 1
     await old.reduce()
-    assert old.left()[0] == [said("m1"), embedded("m1", chunks=[])]
+    assert old.left()[0] == [appended("m1"), embedded("m1", chunks=[])]
 
 
 async def test_what_the_store_has_not_folded_yet_is_left_alone(store: PrimaryStore) -> None:
-    log = HistoryLog([said("m1"), said("m1"), said("m1")])
+    log = HistoryLog([appended("m1"), appended("m1"), appended("m1")])
     await store.apply(log.committed[:2])
 
-    assert (await Kept(store, log).reduce()) == Reduced(2, 1, len(log.committed[2].data))
+    assert (await Rig(store, log).reduce()) == ReductionResult(2, 1, len(log.committed[2].data))
 
 
-async def test_it_works_for_a_small_part_of_the_time(store: PrimaryStore) -> None:
-    old = await kept(store, [said(f"m{n}") for n in range(3 * STEP_ENTRIES)])
+async def test_retention_keeps_to_its_duty_cycle(store: PrimaryStore) -> None:
+    old = await make_rig(store, [appended(f"m{n}") for n in range(3 * STEP_ENTRIES)])
 
     await old.reduce()
 
-    assert old.naps.taken_s == [pytest.approx(1.0 / SHARE - 1.0)] * 6
+    assert old.naps.taken_s == [pytest.approx(1.0 / DUTY_CYCLE - 1.0)] * 6
 
 
 async def test_a_pass_is_made_when_the_horizon_has_moved(store: PrimaryStore, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "engram.workers.retention")
-    old = await kept(store, dated(0, 0, 5, 5))
+    old = await make_rig(store, dated(0, 0, 5, 5))
     passes: list[tuple[int, int]] = []
 
     class StoppedError(Exception):
         pass
 
     async def sleep(seconds: float) -> None:
-        if seconds == PASS_S:
+        if seconds == PASS_INTERVAL_S:
             passes.append((len(caplog.records), old.counted.entries))
             old.clock.days += 2.5
             if len(passes) == 4:
                 raise StoppedError
         await asyncio.sleep(0)
 
-    retention = Retention(
+    retention = RetentionWorker(
         old.log,
         store,
         old.clock,
         history_days=HISTORY_DAYS,
-        rewriting=old.eraser.rewriting,
+        rewrite_lock=old.eraser.rewrite_lock,
         metrics=old.counted,
         sleep=sleep,
     )
@@ -359,15 +359,15 @@ class SlowLog(HistoryLog):
 
 
 async def test_what_is_erased_meanwhile_does_not_come_back(store: PrimaryStore) -> None:
-    log = SlowLog([[said("m1", "secret"), embedded("m1"), said("m2")], embedded("m1", 1, model="b")])
+    log = SlowLog([[appended("m1", "secret"), embedded("m1"), appended("m2")], embedded("m1", 1, model="b")])
     await apply(store, log.committed)
-    old = Kept(store, log)
+    old = Rig(store, log)
 
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(old.reduce())
         await log.has_read.wait()
         await store.apply([log.append(deleted("m1"))])
-        tasks.create_task(old.eraser.clean_log())
+        tasks.create_task(old.eraser.erase_log_batch())
         await store.counts()  # both have come as far as they can
         log.may_rewrite.set()
 

@@ -13,8 +13,8 @@ from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt, Recorder
-from engram.workers.tenant_removal import TenantRemoval
-from tests.projections.histories import Entry, MemoryLog, embedded, ended, open_store, said
+from engram.workers.tenant_removal import TenantRemovalWorker
+from tests.projections.histories import Entry, MemoryLog, appended, embedded, open_store, session_deleted
 
 SET = TenantSet(session_id="", tenant="acme", at_ms=1)
 DELETED = TenantDeleted(session_id="", tenant="acme", at_ms=1)
@@ -54,51 +54,53 @@ async def outcomes(writer: Writer, *entries: Event | Sequence[Event]) -> list[Ou
 async def test_nothing_new_is_written_to_a_tenant_after_its_deletion(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     writer = Writer(store, MemoryLog([]))
-    await outcomes(writer, SET, KEY, acme(said("m1", session_id="s1")))
+    await outcomes(writer, SET, KEY, acme(appended("m1", session_id="s1")))
 
-    told = await outcomes(
+    actual = await outcomes(
         writer,
         DELETED,
         DELETED,
-        acme(said("m2", session_id="s1")),
-        acme(said("m1", session_id="s2")),
+        acme(appended("m2", session_id="s1")),
+        acme(appended("m1", session_id="s2")),
         msgspec.structs.replace(KEY, key_id="k2"),
         SET,
         acme(embedded("m1", 3, session_id="s1")),
-        acme(ended("s1")),
-        acme(said("m1", session_id="s1")),
+        acme(session_deleted("s1")),
+        acme(appended("m1", session_id="s1")),
     )
 
     accepted, forbidden = Outcome.ACCEPTED, Outcome.FORBIDDEN
-    assert told == [
+    assert actual == [
         accepted, Outcome.DUPLICATE, forbidden, forbidden, forbidden, Outcome.CONFLICT, accepted, accepted, forbidden,
     ]  # fmt: skip
     assert [key.revoked_index for key in store.keyring.keys.values()] == [4]
-    assert store.keyring.held == {}
+    assert store.keyring.usage == {}
     await store.close()
 
 
-async def test_the_name_can_be_used_again_once_all_is_gone(tmp_path: Path) -> None:
+async def test_tenant_name_can_be_reused_after_removal(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     writer = Writer(store, MemoryLog([]))
     limits = TenantLimits(messages=0)
-    await outcomes(writer, msgspec.structs.replace(SET, limits=limits), KEY, acme(said("m1")), DELETED, acme(ended()))
+    await outcomes(
+        writer, msgspec.structs.replace(SET, limits=limits), KEY, acme(appended("m1")), DELETED, acme(session_deleted())
+    )
 
-    told = await outcomes(writer, SET, acme(said("m1")), msgspec.structs.replace(acme(said("m2")), by="k1"))
+    actual = await outcomes(writer, SET, acme(appended("m1")), msgspec.structs.replace(acme(appended("m2")), by="k1"))
 
-    assert told == [Outcome.ACCEPTED, Outcome.ACCEPTED, Outcome.FORBIDDEN]
+    assert actual == [Outcome.ACCEPTED, Outcome.ACCEPTED, Outcome.FORBIDDEN]
     assert store.keyring.tenants["acme"].limits == TenantLimits()
     await store.close()
 
 
-async def test_it_is_deleted_and_closed_in_one_batch_as_in_many(tmp_path: Path) -> None:
+async def test_tenant_deletion_folds_the_same_in_one_batch_as_in_many(tmp_path: Path) -> None:
     history: list[list[Event]] = [
         [SET],
         [KEY],
-        [acme(said("m1"))],
+        [acme(appended("m1"))],
         [DELETED],
-        [acme(said("m2"))],
-        [acme(ended())],
+        [acme(appended("m2"))],
+        [acme(session_deleted())],
         [SET],
         [DELETED],
         [SET],
@@ -113,35 +115,35 @@ async def test_it_is_deleted_and_closed_in_one_batch_as_in_many(tmp_path: Path) 
         stores.append(store)
 
     one, many = stores
-    assert (one.keyring.keys, one.keyring.tenants, one.keyring.held) == (
-        many.keyring.keys, many.keyring.tenants, many.keyring.held,
+    assert (one.keyring.keys, one.keyring.tenants, one.keyring.usage) == (
+        many.keyring.keys, many.keyring.tenants, many.keyring.usage,
     )  # fmt: skip
     assert one.keyring.tenants["acme"].made_index == 9
     for store in stores:
         await store.close()
 
 
-async def test_the_next_leader_goes_on_where_the_last_one_broke_off(tmp_path: Path) -> None:
+async def test_next_leader_continues_the_removal(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     log = MemoryLog([])
     writer = Writer(store, log)
-    events: list[Event] = [acme(said(text="secret", message_id="m1", session_id=f"s{n}")) for n in range(70)]
-    await outcomes(writer, SET, *events, said("m1", "kept"), DELETED)
+    events: list[Event] = [acme(appended(text="secret", message_id="m1", session_id=f"s{n}")) for n in range(70)]
+    await outcomes(writer, SET, *events, appended("m1", "kept"), DELETED)
     eraser = Eraser(log, store, None)
 
     async def erase(_: float) -> None:
-        if not await eraser.clean_log():
+        if not await eraser.erase_log_batch():
             raise asyncio.CancelledError
 
     for left in (40, 100):
         writer.left = left
         with suppress(asyncio.CancelledError):
-            await TenantRemoval(store, writer, sleep=erase).run()
+            await TenantRemovalWorker(store, writer, sleep=erase).run()
         await store.close()
         store = writer.store = await open_store(tmp_path)
         eraser = Eraser(log, store, None)
 
-    assert set(store.keyring.held) == {"default"}
+    assert set(store.keyring.usage) == {"default"}
     assert not any(b"secret" in entry.data for entry in log.committed)
     assert any(b"kept" in entry.data for entry in log.committed)
     await store.close()

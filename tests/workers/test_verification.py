@@ -8,11 +8,11 @@ import pytest
 
 from engram.disk import files
 from engram.observability.metrics import Metrics
-from engram.settings.parsers import hour
+from engram.settings.parsers import parse_hour
 from engram.util.clock import SystemClock
 from engram.workers import verification
-from engram.workers.verification import left_s, run_upkeep, verify_daily
-from tests.projections.maintenance.test_runner import scene
+from engram.workers.verification import run_maintenance, seconds_until_hour, verify_daily
+from tests.projections.maintenance.test_runner import running_node
 
 HOUR_MS = 3_600_000
 
@@ -21,8 +21,8 @@ HOUR_MS = 3_600_000
     ("now_ms", "expected_s"),
     [(0, 3 * 3600), (2 * HOUR_MS, 3600), (3 * HOUR_MS, 24 * 3600), (4 * HOUR_MS, 23 * 3600), (27 * HOUR_MS - 500, 0.5)],
 )
-def test_it_is_always_some_time_until_the_hour(now_ms: int, expected_s: float) -> None:
-    assert left_s(now_ms, 3) == pytest.approx(expected_s)
+def test_wait_until_the_hour_is_always_positive(now_ms: int, expected_s: float) -> None:
+    assert seconds_until_hour(now_ms, 3) == pytest.approx(expected_s)
 
 
 async def test_a_changed_byte_in_the_read_models_is_noticed_by_the_node_itself(
@@ -36,21 +36,27 @@ async def test_a_changed_byte_in_the_read_models_is_noticed_by_the_node_itself(
         is_over.set()
         return 3600
 
-    monkeypatch.setattr(verification, "left_s", next_day)
-    async with scene(tmp_path) as node:
+    monkeypatch.setattr(verification, "seconds_until_hour", next_day)
+    async with running_node(tmp_path) as node:
         await node.alter("UPDATE contents SET text = 'jello' WHERE text = 'hello'")
 
-        running = asyncio.get_running_loop().create_task(run_upkeep(node.upkeep, node.path, SystemClock(), metrics, 3))
+        running = asyncio.get_running_loop().create_task(
+            run_maintenance(node.maintenance, node.path, SystemClock(), metrics, 3)
+        )
         await is_over.wait()
         running.cancel()
         await asyncio.wait([running])
 
     assert metrics.registry.get_sample_value("engram_verify_findings") == 1
-    (told,) = {getattr(record, "first", None) for record in caplog.records if record.message == "maintenance job ended"}
-    assert told == "messages: session s, message m1, entry 2: text differs"
+    (finding,) = {
+        getattr(record, "first", None) for record in caplog.records if record.message == "maintenance job ended"
+    }
+    assert finding == "messages: session s, message m1, entry 2: text differs"
 
 
-async def test_a_disk_without_room_for_a_copy_is_left_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_verification_is_skipped_without_disk_space_for_a_copy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(files, "free_bytes", lambda _: 1000)
     days = 0
 
@@ -60,19 +66,19 @@ async def test_a_disk_without_room_for_a_copy_is_left_alone(tmp_path: Path, monk
         if days == 3:
             raise asyncio.CancelledError
 
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         with pytest.raises(asyncio.CancelledError):
-            await verify_daily(node.upkeep, node.path, SystemClock(), 3, next_day)
+            await verify_daily(node.maintenance, node.path, SystemClock(), 3, next_day)
 
-        assert node.upkeep.last_verify is None
+        assert node.maintenance.last_verify is None
 
 
 @pytest.mark.parametrize(("value", "expected"), [("off", None), ("OFF", None), ("0", 0), ("23", 23)])
-def test_the_hour_can_be_set_or_turned_off(value: str, expected: int | None) -> None:
-    assert hour(value) == expected
+def test_verify_hour_can_be_set_or_turned_off(value: str, expected: int | None) -> None:
+    assert parse_hour(value) == expected
 
 
 @pytest.mark.parametrize("value", ["24", "-1", "three", ""])
-def test_what_is_no_hour_is_refused(value: str) -> None:
+def test_invalid_verify_hour_is_refused(value: str) -> None:
     with pytest.raises(ValueError, match="`off` or an hour from 0 to 23"):
-        hour(value)
+        parse_hour(value)

@@ -4,9 +4,9 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import Any
 
 from engram_client import routes
-from engram_client.asynchronous.backup_export import read_copy
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import Call, Route, encode, reader
+from engram_client.asynchronous.backup_export import stream_download
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import ApiCall, Route, encode_json, make_json_reader
 from engram_client.wire import (
     ClusterView,
     JobView,
@@ -18,18 +18,18 @@ from engram_client.wire import (
     Transferred,
 )
 
-_cluster = reader(ClusterView)
-_job = reader(JobView)
-_move = reader(MoveView)
-_snapshot = reader(SnapshotTaken)
-_transferred = reader(Transferred)
+_read_cluster = make_json_reader(ClusterView)
+_read_job = make_json_reader(JobView)
+_read_reembed_status = make_json_reader(MoveView)
+_read_snapshot = make_json_reader(SnapshotTaken)
+_read_transfer = make_json_reader(Transferred)
 
 
 class AsyncAdmin:
     """Operator commands. Commands for a single node go to the node that serves reads; to choose it, give the client only its URL."""
 
-    def __init__(self, exchange: AsyncExchange) -> None:
-        self._exchange = exchange
+    def __init__(self, transport: AsyncTransport) -> None:
+        self._transport = transport
 
     async def start_verify(self) -> JobView:
         """Start to compare every read model of a node with its log.
@@ -37,11 +37,11 @@ class AsyncAdmin:
         Raises:
             ConflictError: A verification or a rebuild is under way.
         """
-        return await self._start(routes.START_VERIFY)
+        return await self._start_job(routes.START_VERIFY)
 
     async def get_verify(self) -> JobView:
         """Return the progress of the running verification, or the result of the last one."""
-        return await self._exchange.ask(Call(route=routes.GET_VERIFY, read=_job))
+        return await self._transport.request(ApiCall(route=routes.GET_VERIFY, read_response=_read_job))
 
     async def start_rebuild(self, what: str) -> JobView:
         """Start to drop `redis`, `lancedb`, `projections` or `all` on a node, and to rebuild it from the log.
@@ -49,11 +49,11 @@ class AsyncAdmin:
         Raises:
             ConflictError: A verification or a rebuild is under way.
         """
-        return await self._start(routes.START_REBUILD, {"what": what})
+        return await self._start_job(routes.START_REBUILD, {"what": what})
 
     async def get_rebuild(self) -> JobView:
         """Return the progress of the running rebuild, or the result of the last one."""
-        return await self._exchange.ask(Call(route=routes.GET_REBUILD, read=_job))
+        return await self._transport.request(ApiCall(route=routes.GET_REBUILD, read_response=_read_job))
 
     async def start_reembed(
         self, embedder: str, *, model: str | None = None, dimension: int | None = None, base_url: str | None = None
@@ -63,21 +63,28 @@ class AsyncAdmin:
         Raises:
             ConflictError: Another re-embedding is running, or this embedder is in use already.
         """
-        wanted = ReembedWanted(embedder=embedder, model=model, dimension=dimension, base_url=base_url)
-        call = Call(route=routes.START_REEMBED, read=_move, body=encode(wanted), is_repeatable=False)
-        return await self._exchange.ask(call)
+        request = ReembedWanted(embedder=embedder, model=model, dimension=dimension, base_url=base_url)
+        call = ApiCall(
+            route=routes.START_REEMBED,
+            read_response=_read_reembed_status,
+            body=encode_json(request),
+            is_repeatable=False,
+        )
+        return await self._transport.request(call)
 
     async def get_reembed(self) -> MoveView:
         """Return the progress of the re-embedding."""
-        return await self._exchange.ask(Call(route=routes.GET_REEMBED, read=_move))
+        return await self._transport.request(ApiCall(route=routes.GET_REEMBED, read_response=_read_reembed_status))
 
     async def init_cluster(self) -> ClusterView:
         """Form the cluster from the members in the nodes' settings."""
-        return await self._change(routes.INIT_CLUSTER)
+        return await self._change_cluster(routes.INIT_CLUSTER)
 
     async def add_learner(self, node_id: int, addr: str, *, http_addr: str | None = None) -> ClusterView:
         """Add a node as a learner, and return once it has the whole log."""
-        return await self._change(routes.ADD_LEARNER, NewLearner(node_id=node_id, addr=addr, http_addr=http_addr))
+        return await self._change_cluster(
+            routes.ADD_LEARNER, NewLearner(node_id=node_id, addr=addr, http_addr=http_addr)
+        )
 
     async def change_membership(
         self, members: Sequence[int], *, retain: bool = False, remove: Sequence[int] = ()
@@ -87,25 +94,33 @@ class AsyncAdmin:
         Raises:
             ConflictError: Another change is under way.
         """
-        wanted = Membership(members=list(members), retain=retain, remove=list(remove))
-        return await self._change(routes.CHANGE_MEMBERSHIP, wanted)
+        request = Membership(members=list(members), retain=retain, remove=list(remove))
+        return await self._change_cluster(routes.CHANGE_MEMBERSHIP, request)
 
     async def transfer_leadership(self, node_id: int | None = None) -> int:
         """Transfer the leadership to `node_id`, or else to the voter with the longest log. Return the id of the new leader."""
-        call = Call(route=routes.TRANSFER_LEADERSHIP, read=_transferred, body=encode({"node_id": node_id}))
-        return (await self._exchange.ask(call)).leader_id
+        call = ApiCall(
+            route=routes.TRANSFER_LEADERSHIP, read_response=_read_transfer, body=encode_json({"node_id": node_id})
+        )
+        return (await self._transport.request(call)).leader_id
 
     async def take_snapshot(self) -> int:
         """Move the base of the leader's log, from which new followers start, up to the applied index; return that index."""
-        return (await self._exchange.ask(Call(route=routes.TAKE_SNAPSHOT, read=_snapshot))).base_index
+        return (
+            await self._transport.request(ApiCall(route=routes.TAKE_SNAPSHOT, read_response=_read_snapshot))
+        ).base_index
 
     def backup(self) -> AsyncGenerator[bytes]:
         """Yield a copy of the whole log, for `engram restore`."""
-        return read_copy(self._exchange, routes.GET_BACKUP, {})
+        return stream_download(self._transport, routes.GET_BACKUP, {})
 
-    async def _start(self, route: Route, body: Any = None) -> JobView:
-        data = None if body is None else encode(body)
-        return await self._exchange.ask(Call(route=route, read=_job, body=data, is_repeatable=False))
+    async def _start_job(self, route: Route, body: Any = None) -> JobView:
+        data = None if body is None else encode_json(body)
+        return await self._transport.request(
+            ApiCall(route=route, read_response=_read_job, body=data, is_repeatable=False)
+        )
 
-    async def _change(self, route: Route, body: Any = None) -> ClusterView:
-        return await self._exchange.ask(Call(route=route, read=_cluster, body=None if body is None else encode(body)))
+    async def _change_cluster(self, route: Route, body: Any = None) -> ClusterView:
+        return await self._transport.request(
+            ApiCall(route=route, read_response=_read_cluster, body=None if body is None else encode_json(body))
+        )

@@ -7,60 +7,66 @@ import httpx2
 from msgspec.structs import replace
 
 from engram_client import routes
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import Call, Route, Value, as_it_is, reader
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import ApiCall, QueryValue, Route, make_json_reader, raw_response
 from engram_client.errors import UnavailableError
-from engram_client.export_splitting import Cutter, Part
-from engram_client.responses import reason_of
+from engram_client.export_splitting import ExportPart, ExportSplitter
+from engram_client.responses import describe_network_error
 from engram_client.wire import Imported
 
-SILENCE_S: Final = 60.0
+READ_TIMEOUT_S: Final = 60.0
 
-_SUMMED: Final = ("entries", "recorded", "there", "forgotten", "left_out", "unwanted", "refused")
+_COUNT_FIELDS: Final = ("entries", "recorded", "there", "forgotten", "left_out", "unwanted", "refused")
 
-_imported = reader(Imported)
+_read_import_result = make_json_reader(Imported)
 
 
-async def read_copy(exchange: AsyncExchange, route: Route, query: Mapping[str, Value]) -> AsyncGenerator[bytes]:
+async def stream_download(
+    transport: AsyncTransport, route: Route, query: Mapping[str, QueryValue]
+) -> AsyncGenerator[bytes]:
     """Yield a backup or an export in chunks, as they arrive.
 
     Raises:
         UnavailableError: The download broke off, and is incomplete.
     """
-    call = Call(route=route, read=as_it_is, query=query, is_stream=True, silence_s=SILENCE_S)
-    response = await exchange.ask(call)
+    call = ApiCall(route=route, read_response=raw_response, query=query, is_stream=True, read_timeout_s=READ_TIMEOUT_S)
+    response = await transport.request(call)
     try:
-        async for data in response.aiter_bytes():
-            yield data
+        async for chunk in response.aiter_bytes():
+            yield chunk
     except httpx2.RequestError as error:
-        raise UnavailableError(f"the download was interrupted, and is incomplete: {reason_of(error)}") from error
+        raise UnavailableError(
+            f"the download was interrupted, and is incomplete: {describe_network_error(error)}"
+        ) from error
     finally:
         await response.aclose()
 
 
-async def take_in(exchange: AsyncExchange, lines: AsyncIterable[bytes], query: Mapping[str, Value]) -> Imported:
+async def upload_export(
+    transport: AsyncTransport, lines: AsyncIterable[bytes], query: Mapping[str, QueryValue]
+) -> Imported:
     """Send an export in parts, each retried until it is acknowledged, and return the sum of their results."""
-    cutter, done = Cutter(), None
-    async for data in lines:
-        for part in cutter.feed(data):
-            done = _sum(done, await _send(exchange, part, query))
-    return _sum(done, await _send(exchange, cutter.finish(), query))
+    splitter, total = ExportSplitter(), None
+    async for chunk in lines:
+        for part in splitter.feed(chunk):
+            total = _add_results(total, await _upload_part(transport, part, query))
+    return _add_results(total, await _upload_part(transport, splitter.finish(), query))
 
 
-async def _send(exchange: AsyncExchange, part: Part, query: Mapping[str, Value]) -> Imported:
-    call = Call(
+async def _upload_part(transport: AsyncTransport, part: ExportPart, query: Mapping[str, QueryValue]) -> Imported:
+    call = ApiCall(
         route=routes.IMPORT_EVENTS,
-        read=_imported,
+        read_response=_read_import_result,
         query={**query, "first_line": part.first_line},
         body=part.data,
         headers={"Content-Type": "application/x-ndjson"},
     )
-    return await exchange.ask(call)
+    return await transport.request(call)
 
 
-def _sum(done: Imported | None, new: Imported) -> Imported:
-    if done is None:
+def _add_results(total: Imported | None, new: Imported) -> Imported:
+    if total is None:
         return new
-    counts = {name: getattr(done, name) + getattr(new, name) for name in _SUMMED}
-    index = done.index if new.index is None else new.index
-    return replace(new, **counts, refusals=[*done.refusals, *new.refusals], index=index)
+    counts = {name: getattr(total, name) + getattr(new, name) for name in _COUNT_FIELDS}
+    index = total.index if new.index is None else new.index
+    return replace(new, **counts, refusals=[*total.refusals, *new.refusals], index=index)

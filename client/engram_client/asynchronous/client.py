@@ -11,19 +11,28 @@ import httpx2
 
 from engram_client import routes
 from engram_client.asynchronous.administration import AsyncAdmin
-from engram_client.asynchronous.backup_export import read_copy, take_in
+from engram_client.asynchronous.backup_export import stream_download, upload_export
 from engram_client.asynchronous.documents import AsyncDocuments
 from engram_client.asynchronous.events import AsyncEvents
 from engram_client.asynchronous.graph import AsyncSharedGraph
 from engram_client.asynchronous.pagination import AsyncPages
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.asynchronous.transport import AsyncExchange
+from engram_client.asynchronous.transport import AsyncTransport
 from engram_client.asynchronous.user import AsyncUser
-from engram_client.call import AsOf, Call, Value, brief, encode, page_reader, reader, when
+from engram_client.call import (
+    ApiCall,
+    AsOf,
+    QueryValue,
+    encode_json,
+    format_time,
+    make_json_reader,
+    make_page_reader,
+    truncate_query,
+)
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owner_queries import context_of, owner_of, search_of
+from engram_client.owner_queries import build_owner, build_owner_context_call, build_owner_search_call
 from engram_client.tls import Verify
 from engram_client.version import __version__
 from engram_client.wire import (
@@ -41,14 +50,14 @@ from engram_client.wire import (
     UserList,
 )
 
-URL: Final = "http://127.0.0.1:3000"
+DEFAULT_URL: Final = "http://127.0.0.1:3000"
 
-_cluster = reader(ClusterView)
-_made = reader(SessionMade)
-_ready = reader(Ready)
+_read_cluster = make_json_reader(ClusterView)
+_read_created_session = make_json_reader(SessionMade)
+_read_ready = make_json_reader(Ready)
 
-_sessions_page = page_reader(SessionList, lambda page: page.sessions)
-_users_page = page_reader(UserList, lambda page: [user.user_id for user in page.users])
+_read_sessions_page = make_page_reader(SessionList, lambda page: page.sessions)
+_read_users_page = make_page_reader(UserList, lambda page: [user.user_id for user in page.users])
 
 
 class AsyncEngram:
@@ -80,17 +89,17 @@ class AsyncEngram:
         Raises:
             InvalidError: A value cannot be used.
         """
-        said = (os.environ.get("ENGRAM_URL") or URL) if url is None else url
+        urls = (os.environ.get("ENGRAM_URL") or DEFAULT_URL) if url is None else url
         key = key or os.environ.get("ENGRAM_KEY")
         headers = {"User-Agent": f"engram-py/{__version__}", "Accept-Encoding": "identity"}
         if key is not None:
-            headers["Authorization"] = f"Bearer {_checked('key', key)}"
+            headers["Authorization"] = f"Bearer {_check_header_value('key', key)}"
         if tenant is not None:
-            headers["Engram-Tenant"] = _checked("tenant", tenant)
+            headers["Engram-Tenant"] = _check_header_value("tenant", tenant)
         if timeout_s <= 0:
             raise InvalidError(f"timeout_s is {timeout_s}; it takes seconds, more than 0")
-        self._exchange = AsyncExchange(
-            said.split(",") if isinstance(said, str) else said,
+        self._transport = AsyncTransport(
+            urls.split(",") if isinstance(urls, str) else urls,
             headers=headers,
             read_headers={} if consistency == "local" else {"Engram-Consistency": consistency},
             timeout_s=timeout_s,
@@ -98,15 +107,15 @@ class AsyncEngram:
             verify=verify,
             http=http,
         )
-        self._options: dict[str, Any] | None = None
+        self._constructor_options: dict[str, Any] | None = None
         """Arguments for an equivalent synchronous or asynchronous client; None if the caller supplied the HTTP client."""
         if http is None:
-            self._options = {
-                "url": said, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
+            self._constructor_options = {
+                "url": urls, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
                 "sees_own_writes": sees_own_writes, "verify": verify,
             }  # fmt: skip
-        self.admin = AsyncAdmin(self._exchange)
-        self.shared = AsyncSharedGraph(self._exchange)
+        self.admin = AsyncAdmin(self._transport)
+        self.shared = AsyncSharedGraph(self._transport)
 
     @classmethod
     def local(cls, folder: str | Path | None = None, **settings: str) -> Self:
@@ -118,8 +127,8 @@ class AsyncEngram:
         Raises:
             UnavailableError: The package of the node, engram-server, is not installed.
         """
-        engram = cls(URL)
-        engram._exchange.local = LocalNode(None if folder is None else Path(folder), settings)
+        engram = cls(DEFAULT_URL)
+        engram._transport.local_node = LocalNode(None if folder is None else Path(folder), settings)
         return engram
 
     async def __aenter__(self) -> Self:
@@ -132,7 +141,7 @@ class AsyncEngram:
 
     async def aclose(self) -> None:
         """Close the connections."""
-        await self._exchange.aclose()
+        await self._transport.aclose()
 
     def session(
         self,
@@ -144,7 +153,7 @@ class AsyncEngram:
     ) -> AsyncSession:
         """Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist."""
         return AsyncSession(
-            self._exchange, session_id, {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
+            self._transport, session_id, {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
         )
 
     async def create_session(
@@ -160,11 +169,15 @@ class AsyncEngram:
         Raises:
             ConflictError: The id is taken by another session.
         """
-        made_id = new_id() if session_id is None else session_id
+        created_id = new_id() if session_id is None else session_id
         owner = {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
-        body = encode({"session_id": made_id, **owner})
-        await self._exchange.ask(Call(route=routes.CREATE_SESSION, read=_made, body=body, written=[made_id]))
-        return AsyncSession(self._exchange, made_id, owner)
+        body = encode_json({"session_id": created_id, **owner})
+        await self._transport.request(
+            ApiCall(
+                route=routes.CREATE_SESSION, read_response=_read_created_session, body=body, written_ids=[created_id]
+            )
+        )
+        return AsyncSession(self._transport, created_id, owner)
 
     async def search(
         self,
@@ -187,12 +200,12 @@ class AsyncEngram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        asked = {
+        params = {
             "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else when(now, "now"), "explain": explain,
+            "now": None if now is None else format_time(now, "now"), "explain": explain,
             **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
-        return await self._exchange.ask(search_of(owner_of(user_id, agent_id), asked, as_of))
+        return await self._transport.request(build_owner_search_call(build_owner(user_id, agent_id), params, as_of))
 
     async def context(
         self,
@@ -216,12 +229,12 @@ class AsyncEngram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        asked: dict[str, Value] = {
-            "query": brief(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
+        params: dict[str, QueryValue] = {
+            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
             "explain": explain or None,
         }  # fmt: skip
-        return await self._exchange.ask(context_of(owner_of(user_id, agent_id), asked))
+        return await self._transport.request(build_owner_context_call(build_owner(user_id, agent_id), params))
 
     def sessions(
         self, *, user_id: str | None = None, agent_id: str | None = None, prefix: str | None = None
@@ -231,22 +244,24 @@ class AsyncEngram:
         `prefix` is what their ids begin with.
         """
         query = {"user_id": user_id, "agent_id": agent_id, "prefix": prefix}
-        return AsyncPages(self._exchange, Call(route=routes.LIST_SESSIONS, read=_sessions_page, query=query))
+        return AsyncPages(
+            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=_read_sessions_page, query=query)
+        )
 
     def documents(self, *namespace: str, user_id: str | None = None, agent_id: str | None = None) -> AsyncDocuments:
         """Return the documents of a namespace without sending a request: `engram.documents("users", "ann")`.
 
         The first write creates the namespace, for this user and agent: it is forgotten with them.
         """
-        return AsyncDocuments(self._exchange, namespace, owner_of(user_id, agent_id))
+        return AsyncDocuments(self._transport, namespace, build_owner(user_id, agent_id))
 
     def user(self, user_id: str) -> AsyncUser:
         """Return a handle for a user without sending a request: facts and knowledge that apply to all sessions of that user."""
-        return AsyncUser(self._exchange, user_id)
+        return AsyncUser(self._transport, user_id)
 
     def users(self) -> AsyncPages[str]:
         """Return the ids of the users who have sessions, facts or documents, in no particular order."""
-        return AsyncPages(self._exchange, Call(route=routes.LIST_USERS, read=_users_page))
+        return AsyncPages(self._transport, ApiCall(route=routes.LIST_USERS, read_response=_read_users_page))
 
     def events(
         self, *, after: int | str = 0, session_id: str | None = None, include: Collection[str] = ()
@@ -256,14 +271,14 @@ class AsyncEngram:
         `include` can have `vectors`, and `refused`: events that changed nothing.
         """
         query = {"session_id": session_id, "include": ",".join(include) or None}
-        return AsyncEvents(self._exchange, query, str(after))
+        return AsyncEvents(self._transport, query, str(after))
 
     def export(
         self, *, after: int = 0, session_id: str | None = None, user_id: str | None = None
     ) -> AsyncGenerator[bytes]:
         """Yield the events after a log index as lines of JSON: a file that other programs can read, and `import_events`."""
-        return read_copy(
-            self._exchange, routes.GET_EXPORT, {"after": after, "session_id": session_id, "user_id": user_id}
+        return stream_download(
+            self._transport, routes.GET_EXPORT, {"after": after, "session_id": session_id, "user_id": user_id}
         )
 
     async def import_events(
@@ -278,7 +293,7 @@ class AsyncEngram:
             ConflictError: Something else exists under the same id; the lines before it are imported.
             InvalidError: It is not an export, or it is damaged; the lines before the damage are imported.
         """
-        return await take_in(self._exchange, lines, {"on_conflict": on_conflict, "deletions": deletions})
+        return await upload_export(self._transport, lines, {"on_conflict": on_conflict, "deletions": deletions})
 
     async def ready(self) -> Ready:
         """Return the state of the node's dependencies.
@@ -286,7 +301,7 @@ class AsyncEngram:
         Raises:
             UnavailableError: The node did not become ready in time.
         """
-        return await self._exchange.ask(Call(route=routes.READY, read=_ready))
+        return await self._transport.request(ApiCall(route=routes.READY, read_response=_read_ready))
 
     async def cluster(self) -> ClusterView:
         """Return the cluster, as one of its nodes knows it.
@@ -294,10 +309,10 @@ class AsyncEngram:
         Raises:
             UnavailableError: The node is not part of a cluster: code `not_clustered`.
         """
-        return await self._exchange.ask(Call(route=routes.GET_CLUSTER, read=_cluster))
+        return await self._transport.request(ApiCall(route=routes.GET_CLUSTER, read_response=_read_cluster))
 
 
-def _checked(name: str, value: str) -> str:
+def _check_header_value(name: str, value: str) -> str:
     """Validate a header value and return it. The error does not quote it, because it may be a secret."""
     if not value or not value.isascii() or not value.isprintable() or " " in value:
         raise InvalidError(f"{name} has {len(value)} characters; it takes printable ASCII without spaces")

@@ -6,11 +6,25 @@ from typing import Any, Final, Literal
 
 from engram_client import routes
 from engram_client.asynchronous.pagination import AsyncPages
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import AsOf, Call, Value, encode, identifier_of, page_reader, reader
-from engram_client.document_batches import Operation, conditional, namespace_of, parts, path_of
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import (
+    ApiCall,
+    AsOf,
+    QueryValue,
+    check_identifier,
+    encode_json,
+    make_json_reader,
+    make_page_reader,
+)
+from engram_client.document_batches import (
+    Operation,
+    check_namespace,
+    format_namespace,
+    precondition_headers,
+    split_into_batches,
+)
 from engram_client.errors import NotFoundError, TooLargeError
-from engram_client.responses import index_of, was_deleted
+from engram_client.responses import read_log_index, was_deleted
 from engram_client.wire import (
     DocumentFilter,
     DocumentResults,
@@ -23,16 +37,16 @@ from engram_client.wire import (
     OpResult,
 )
 
-LARGE_PAGE: Final = 50
+SAFE_PAGE_SIZE: Final = 50
 """Number of documents that always fit into one response, however large they are."""
 
-_difference = reader(DocumentsDifferenceView)
-_document = reader(DocumentView)
-_done = reader(DocumentsDone)
-_results = reader(DocumentResults)
+_read_difference = make_json_reader(DocumentsDifferenceView)
+_read_document = make_json_reader(DocumentView)
+_read_batch_results = make_json_reader(DocumentsDone)
+_read_search_results = make_json_reader(DocumentResults)
 
-_events_page = page_reader(EventHistory, lambda page: page.events)
-_namespaces_page = page_reader(NamespaceList, lambda page: [tuple(labels) for labels in page.namespaces])
+_read_events_page = make_page_reader(EventHistory, lambda page: page.events)
+_read_namespaces_page = make_page_reader(NamespaceList, lambda page: [tuple(labels) for labels in page.namespaces])
 
 
 class AsyncDocuments:
@@ -42,10 +56,10 @@ class AsyncDocuments:
     owners, and every call raises ConflictError when the namespace itself belongs to someone else.
     """
 
-    def __init__(self, exchange: AsyncExchange, namespace: Sequence[str], owner: Mapping[str, str]) -> None:
+    def __init__(self, transport: AsyncTransport, namespace: Sequence[str], owner: Mapping[str, str]) -> None:
         """`owner`: `user_id` and `agent_id` for the namespace, if a write creates it."""
-        self.namespace = namespace_of(namespace)
-        self._exchange = exchange
+        self.namespace = check_namespace(namespace)
+        self._transport = transport
         self._owner = owner
 
     async def put(
@@ -65,28 +79,28 @@ class AsyncDocuments:
         Raises:
             ConflictError: The current version is not `if_index` (`document_changed`), or the namespace belongs to someone else.
         """
-        wanted = {"value": value, "index": index, "expires_in_s": expires_in_s, **self._owner}
-        call = Call(
+        fields = {"value": value, "index": index, "expires_in_s": expires_in_s, **self._owner}
+        call = ApiCall(
             route=routes.PUT_DOCUMENT,
-            read=index_of,
-            inside=self._place(key),
-            body=encode({name: each for name, each in wanted.items() if each is not None}),
-            headers=conditional(if_index),
-            written=[key],
+            read_response=read_log_index,
+            path_params=self._path_params(key),
+            body=encode_json({name: each for name, each in fields.items() if each is not None}),
+            headers=precondition_headers(if_index),
+            written_ids=[key],
         )
-        return await self._exchange.ask(call)
+        return await self._transport.request(call)
 
     async def get(self, key: str, *, as_of: AsOf = None) -> DocumentView | None:
         """Return a document; None if there is none, or if it has expired."""
-        call = Call(
+        call = ApiCall(
             route=routes.GET_DOCUMENT,
-            read=_document,
-            inside=self._place(key),
+            read_response=_read_document,
+            path_params=self._path_params(key),
             query={"as_of": as_of},
             owner=self._owner,
         )
         try:
-            return await self._exchange.ask(call)
+            return await self._transport.request(call)
         except NotFoundError as error:
             if error.code == "document_not_found":
                 return None
@@ -98,16 +112,16 @@ class AsyncDocuments:
         Raises:
             ConflictError: The current version is not `if_index` (`document_changed`).
         """
-        headers = conditional(if_index)
-        call = Call(
+        headers = precondition_headers(if_index)
+        call = ApiCall(
             route=routes.DELETE_DOCUMENT,
-            read=was_deleted,
-            inside=self._place(key),
+            read_response=was_deleted,
+            path_params=self._path_params(key),
             headers=headers,
-            written=[key],
+            written_ids=[key],
             owner=self._owner,
         )
-        return await self._exchange.delete(call)
+        return await self._transport.delete(call)
 
     async def search(
         self,
@@ -122,20 +136,23 @@ class AsyncDocuments:
 
         `filter` restricts the values: `{"eq": {"city": "Porto"}, "gt": {"age": 30}}`.
         """
-        asked = {"prefix": self.namespace, "query": query or None, "filter": filter, "limit": top_k, "offset": offset}
-        call = Call(
-            route=routes.SEARCH_DOCUMENTS, read=_results, query={"as_of": as_of}, body=encode({**asked, **self._owner})
+        params = {"prefix": self.namespace, "query": query or None, "filter": filter, "limit": top_k, "offset": offset}
+        call = ApiCall(
+            route=routes.SEARCH_DOCUMENTS,
+            read_response=_read_search_results,
+            query={"as_of": as_of},
+            body=encode_json({**params, **self._owner}),
         )
         try:
-            return await self._exchange.ask(call)
+            return await self._transport.request(call)
         except TooLargeError as error:
             if error.code != "answer_too_large":
                 raise
         pages: list[DocumentResults] = []
-        for start in range(offset, offset + top_k, LARGE_PAGE):
-            limit = min(LARGE_PAGE, offset + top_k - start)
-            body = encode({**asked, **self._owner, "limit": limit, "offset": start})
-            pages.append(await self._exchange.ask(replace(call, body=body)))
+        for start in range(offset, offset + top_k, SAFE_PAGE_SIZE):
+            limit = min(SAFE_PAGE_SIZE, offset + top_k - start)
+            body = encode_json({**params, **self._owner, "limit": limit, "offset": start})
+            pages.append(await self._transport.request(replace(call, body=body)))
             if len(pages[-1].results) < limit:
                 break
         hits = {(*hit.namespace, hit.key): hit for page in pages for hit in page.results}  # writes can shift the pages
@@ -148,33 +165,34 @@ class AsyncDocuments:
         """
         query = {
             "prefix": ".".join(self.namespace) or None,
-            "suffix": ".".join(namespace_of(suffix)) or None,
+            "suffix": ".".join(check_namespace(suffix)) or None,
             "max_depth": max_depth,
         }
         return AsyncPages(
-            self._exchange, Call(route=routes.LIST_NAMESPACES, read=_namespaces_page, query=query, owner=self._owner)
+            self._transport,
+            ApiCall(route=routes.LIST_NAMESPACES, read_response=_read_namespaces_page, query=query, owner=self._owner),
         )
 
     def history(self, *, order: Literal["asc", "desc"] = "asc") -> AsyncPages[EventView]:
         """Return what happened to the documents of this namespace, without those below it: each version is an event."""
-        call = Call(
+        call = ApiCall(
             route=routes.GET_DOCUMENTS_HISTORY,
-            read=_events_page,
-            inside=[path_of(self.namespace)],
+            read_response=_read_events_page,
+            path_params=[format_namespace(self.namespace)],
             query={"order": order},
             owner=self._owner,
         )
-        return AsyncPages(self._exchange, call)
+        return AsyncPages(self._transport, call)
 
     async def diff(self, since: AsOf, until: AsOf = None) -> DocumentsDifferenceView:
         """Return which documents of this namespace changed between two moments, with both values."""
-        asked: dict[str, Value] = {"from": since, "to": until}
-        return await self._exchange.ask(
-            Call(
+        params: dict[str, QueryValue] = {"from": since, "to": until}
+        return await self._transport.request(
+            ApiCall(
                 route=routes.GET_DOCUMENTS_DIFFERENCE,
-                read=_difference,
-                inside=[path_of(self.namespace)],
-                query=asked,
+                read_response=_read_difference,
+                path_params=[format_namespace(self.namespace)],
+                query=params,
                 owner=self._owner,
             )
         )
@@ -187,11 +205,13 @@ class AsyncDocuments:
         and changes nothing in its namespace. More than 500 operations (or 1.5 MB) are split into several requests.
         """
         results = [OpResult()] * len(operations)
-        for part in parts(operations, self.namespace, self._owner):
-            done = await self._exchange.ask(Call(route=routes.CHANGE_DOCUMENTS, read=_done, body=part.body))
-            for place, result in zip(part.places, done.results, strict=True):
-                results[place] = result
+        for part in split_into_batches(operations, self.namespace, self._owner):
+            response = await self._transport.request(
+                ApiCall(route=routes.CHANGE_DOCUMENTS, read_response=_read_batch_results, body=part.body)
+            )
+            for position, result in zip(part.positions, response.results, strict=True):
+                results[position] = result
         return results
 
-    def _place(self, key: str) -> Sequence[str]:
-        return [path_of(self.namespace), identifier_of("key", key)]
+    def _path_params(self, key: str) -> Sequence[str]:
+        return [format_namespace(self.namespace), check_identifier("key", key)]

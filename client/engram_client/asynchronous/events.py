@@ -8,17 +8,17 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import Call, Value, as_it_is
-from engram_client.concurrency import async_pause
-from engram_client.responses import reason_of, stranger
-from engram_client.retry import WAIT_S
-from engram_client.sse_parser import EventReader
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import ApiCall, QueryValue, raw_response
+from engram_client.concurrency import async_sleep
+from engram_client.responses import describe_network_error, foreign_response_error
+from engram_client.retry import BACKOFF_S
+from engram_client.sse_parser import SseParser
 from engram_client.wire import EventView
 
-STREAM: Final = "text/event-stream"
+SSE_CONTENT_TYPE: Final = "text/event-stream"
 
-SILENCE_S: Final = 45.0
+READ_TIMEOUT_S: Final = 45.0
 """Read timeout: a node sends a heartbeat every 15 seconds."""
 
 _log = logging.getLogger("engram_client")
@@ -30,12 +30,12 @@ class AsyncEvents(AsyncIterator[EventView]):
     One exception: if the stream resumes within a log entry of which something was erased meanwhile, the whole entry may be repeated.
     """
 
-    def __init__(self, exchange: AsyncExchange, query: Mapping[str, Value], last_id: str) -> None:
+    def __init__(self, transport: AsyncTransport, query: Mapping[str, QueryValue], last_id: str) -> None:
         self.last_id = last_id
         """The id of the last event that was returned: another stream with `after=last_id` resumes there."""
-        self._exchange = exchange
+        self._transport = transport
         self._query = query
-        self._events = self._follow()
+        self._events = self._stream_events()
 
     def __aiter__(self) -> Self:
         return self
@@ -47,33 +47,33 @@ class AsyncEvents(AsyncIterator[EventView]):
         """Close the stream; without this it is closed when the last reference to it is gone."""
         await self._events.aclose()
 
-    async def _follow(self) -> AsyncGenerator[EventView]:
+    async def _stream_events(self) -> AsyncGenerator[EventView]:
         while True:
-            response = await self._exchange.ask(self._call())
-            reader = EventReader()
+            response = await self._transport.request(self._build_call())
+            parser = SseParser()
             try:
-                kind = response.headers.get("Content-Type", "")
-                if not kind.startswith(STREAM):
-                    raise stranger(response, kind)
-                async for data in response.aiter_bytes():
-                    for sent in reader.feed(data):
-                        self.last_id = sent.event_id
-                        if sent.event is not None:
-                            yield sent.event
+                content_type = response.headers.get("Content-Type", "")
+                if not content_type.startswith(SSE_CONTENT_TYPE):
+                    raise foreign_response_error(response, content_type)
+                async for chunk in response.aiter_bytes():
+                    for block in parser.feed(chunk):
+                        self.last_id = block.event_id
+                        if block.event is not None:
+                            yield block.event
             except httpx2.RequestError as error:
-                _log.info("the event stream was interrupted: %s", reason_of(error))
+                _log.info("the event stream was interrupted: %s", describe_network_error(error))
             except msgspec.MsgspecError as error:
-                raise stranger(response, str(error)) from error
+                raise foreign_response_error(response, str(error)) from error
             finally:
                 await response.aclose()
-            await async_pause(WAIT_S)
+            await async_sleep(BACKOFF_S)
 
-    def _call(self) -> Call[httpx2.Response]:
-        return Call(
+    def _build_call(self) -> ApiCall[httpx2.Response]:
+        return ApiCall(
             route=routes.LIST_EVENTS,
-            read=as_it_is,
+            read_response=raw_response,
             query=self._query,
-            headers={"Accept": STREAM, "Last-Event-ID": self.last_id},
+            headers={"Accept": SSE_CONTENT_TYPE, "Last-Event-ID": self.last_id},
             is_stream=True,
-            silence_s=SILENCE_S,
+            read_timeout_s=READ_TIMEOUT_S,
         )

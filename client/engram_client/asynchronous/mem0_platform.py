@@ -4,27 +4,27 @@ import warnings
 from types import TracebackType
 from typing import Any, Protocol, Self
 
-from engram_client.asynchronous.mem0 import AsyncMemories
+from engram_client.asynchronous.mem0 import AsyncMem0Store
 from engram_client.document_batches import OFFSET_MAX
 from engram_client.errors import DeniedError, NotFoundError
 from engram_client.mem0_documents import (
-    APP,
-    OWNERS,
-    Item,
+    APP_ID_FIELD,
+    OWNER_FIELDS,
+    Mem0Item,
     Payload,
-    metadata_of,
-    owner_id,
-    platform_item,
-    time_of,
-    user_of,
+    check_owner_id,
+    clean_metadata,
+    decode_user_label,
+    normalize_timestamp,
+    to_platform_item,
 )
-from engram_client.mem0_filters import last_moment
+from engram_client.mem0_filters import parse_end_time
 
 PAGE_SIZE = 100
 
-DELETE_ARGUMENTS = (*OWNERS, APP, "filters", "metadata")
+DELETE_ARGUMENTS = (*OWNER_FIELDS, APP_ID_FIELD, "filters", "metadata")
 
-INSTEAD = {
+UNSUPPORTED_ALTERNATIVES = {
     "chat": "a model of your own, with what `search` returns",
     "create_memory_export": "`engram export`",
     "get_memory_export": "`engram export`",
@@ -47,17 +47,17 @@ INSTEAD = {
 """Methods that only the platform has, and the alternative in engram."""
 
 
-class Options(Protocol):
+class Mem0Options(Protocol):
     """Arguments in one of mem0's models."""
 
     def model_dump(self, *, exclude_unset: bool) -> dict[str, Any]:
         """Return them by name."""
 
 
-class AsyncPlatform:
+class AsyncMem0Platform:
     """Wraps `AsyncMem0Store` for programs that were written for the platform."""
 
-    def __init__(self, memories: AsyncMemories) -> None:
+    def __init__(self, memories: AsyncMem0Store) -> None:
         self.memories = memories
 
     async def __aenter__(self) -> Self:
@@ -69,80 +69,89 @@ class AsyncPlatform:
         await self.memories.aclose()
 
     def __getattr__(self, name: str) -> Any:
-        if name in INSTEAD:
-            raise NotImplementedError(f"{name} exists only on mem0's platform; use {INSTEAD[name]}")
+        if name in UNSUPPORTED_ALTERNATIVES:
+            raise NotImplementedError(f"{name} exists only on mem0's platform; use {UNSUPPORTED_ALTERNATIVES[name]}")
         raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
 
-    async def add(self, messages: Any, options: Options | None = None, **given: Any) -> Item:
+    async def add(self, messages: Any, options: Mem0Options | None = None, **kwargs: Any) -> Mem0Item:
         """Store messages word for word, each as a memory; those of the system are left out."""
-        asked = _asked(options, given)
-        named = {**(asked.get("filters") or {}), **asked}
-        owners: dict[str, Any] = {name: named.get(name) for name in OWNERS}
-        rest = {name: asked[name] for name in ("timestamp", "expiration_date", "infer") if asked.get(name) is not None}
-        about = {**metadata_of(asked.get("metadata")), **({APP: named[APP]} if named.get(APP) else {})}
-        return await self.memories.add(messages, metadata=about, **owners, **rest)
+        arguments = _merge_arguments(options, kwargs)
+        fields = {**(arguments.get("filters") or {}), **arguments}
+        owners: dict[str, Any] = {name: fields.get(name) for name in OWNER_FIELDS}
+        rest = {
+            name: arguments[name]
+            for name in ("timestamp", "expiration_date", "infer")
+            if arguments.get(name) is not None
+        }
+        metadata = {
+            **clean_metadata(arguments.get("metadata")),
+            **({APP_ID_FIELD: fields[APP_ID_FIELD]} if fields.get(APP_ID_FIELD) else {}),
+        }
+        return await self.memories.add(messages, metadata=metadata, **owners, **rest)
 
-    async def search(self, query: str, options: Options | None = None, **given: Any) -> Item:
+    async def search(self, query: str, options: Mem0Options | None = None, **kwargs: Any) -> Mem0Item:
         """Return the memories that fit a question best, best first."""
-        response = await self.memories.search(query, **_narrowed(_asked(options, given)))
-        return {"results": [platform_item(item) for item in response["results"]]}
+        response = await self.memories.search(query, **_move_arguments_into_filters(_merge_arguments(options, kwargs)))
+        return {"results": [to_platform_item(item) for item in response["results"]]}
 
-    async def get_all(self, options: Options | None = None, **given: Any) -> Item:
+    async def get_all(self, options: Mem0Options | None = None, **kwargs: Any) -> Mem0Item:
         """Return a page of the memories, those that changed last first, and how many there are."""
-        asked = _narrowed(_asked(options, given))
-        page, size = asked.pop("page", None) or 1, asked.pop("page_size", None) or PAGE_SIZE
-        found = (await self.memories.get_all(**{**asked, "top_k": OFFSET_MAX}))["results"]
+        arguments = _move_arguments_into_filters(_merge_arguments(options, kwargs))
+        page, size = arguments.pop("page", None) or 1, arguments.pop("page_size", None) or PAGE_SIZE
+        memories = (await self.memories.get_all(**{**arguments, "top_k": OFFSET_MAX}))["results"]
         end = page * size
         return {
-            "count": len(found),
-            "next": str(page + 1) if end < len(found) else None,
+            "count": len(memories),
+            "next": str(page + 1) if end < len(memories) else None,
             "previous": str(page - 1) if page > 1 else None,
-            "results": [platform_item(item) for item in found[end - size : end]],
+            "results": [to_platform_item(item) for item in memories[end - size : end]],
         }
 
-    async def get(self, memory_id: str) -> Item | None:
+    async def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
         item = await self.memories.get(memory_id)
-        return None if item is None else platform_item(item)
+        return None if item is None else to_platform_item(item)
 
     async def update(
-        self, memory_id: str, options: Options | str | None = None, metadata: Payload | None = None, **given: Any
-    ) -> Item:
+        self, memory_id: str, options: Mem0Options | str | None = None, metadata: Payload | None = None, **kwargs: Any
+    ) -> Mem0Item:
         """Replace the text of a memory, its last day, or some of its metadata. mem0 1.x gives the text where 2.x gives options."""
-        asked = {"text": options, **given} if isinstance(options, str) else _asked(options, given)
-        rest = {name: asked[name] for name in ("text", "expiration_date", "data") if name in asked}
-        metadata = asked.get("metadata", metadata)
-        if asked.get("timestamp") is not None:
-            metadata = {**metadata_of(metadata), "created_at": time_of(asked["timestamp"])}
+        arguments = {"text": options, **kwargs} if isinstance(options, str) else _merge_arguments(options, kwargs)
+        rest = {name: arguments[name] for name in ("text", "expiration_date", "data") if name in arguments}
+        metadata = arguments.get("metadata", metadata)
+        if arguments.get("timestamp") is not None:
+            metadata = {**clean_metadata(metadata), "created_at": normalize_timestamp(arguments["timestamp"])}
         return await self.memories.update(memory_id, metadata=metadata, **rest)
 
-    async def delete(self, memory_id: str, delete_linked: bool = False) -> Item:  # noqa: ARG002, FBT001, FBT002 - mem0's programs give it
+    async def delete(self, memory_id: str, delete_linked: bool = False) -> Mem0Item:  # noqa: ARG002, FBT001, FBT002 - mem0's programs give it
         """Erase a memory with its history; no others are linked to it."""
         return await self.memories.delete(memory_id)
 
-    async def delete_all(self, options: Options | None = None, **given: Any) -> Item:
+    async def delete_all(self, options: Mem0Options | None = None, **kwargs: Any) -> Mem0Item:
         """Erase all memories that have these owners, and fit `filters` and `metadata`.
 
         Raises:
             ValueError: There is no owner, or another argument: ignoring it would delete more than was meant.
         """
-        arguments = {name: value for name, value in _asked(options, given).items() if value is not None}
+        arguments = {name: value for name, value in _merge_arguments(options, kwargs).items() if value is not None}
         if unknown := sorted(arguments.keys() - DELETE_ARGUMENTS):
             raise ValueError(f"delete_all does not know {', '.join(unknown)}; it takes {', '.join(DELETE_ARGUMENTS)}")
-        parts: list[Payload] = [{name: {"eq": arguments[name]}} for name in (*OWNERS, APP) if name in arguments]
+        parts: list[Payload] = [
+            {name: {"eq": arguments[name]}} for name in (*OWNER_FIELDS, APP_ID_FIELD) if name in arguments
+        ]
         if arguments.get("filters", {}) != {}:
             parts.append(arguments["filters"])
         if arguments.get("metadata", {}) != {}:
             parts.append({"metadata": arguments["metadata"]})
         return await self.memories.delete_where({"AND": parts} if parts else {})
 
-    async def history(self, memory_id: str) -> list[Item]:
+    async def history(self, memory_id: str) -> list[Mem0Item]:
         """Return the versions of a memory, oldest first."""
         return await self.memories.history(memory_id)
 
-    async def users(self) -> Item:
+    async def users(self) -> Mem0Item:
         """Return the users who have memories."""
-        names = [user_of(label) for *_, label in await self.memories.namespaces()]
+        names = [decode_user_label(label) for *_, label in await self.memories.namespaces()]
         results = [{"name": name, "type": "user"} for name in names if name is not None]
         return {"count": len(results), "results": results}
 
@@ -152,20 +161,20 @@ class AsyncPlatform:
         agent_id: str | None = None,
         app_id: str | None = None,
         run_id: str | None = None,
-    ) -> Item:
+    ) -> Mem0Item:
         """Erase all memories of a user, agent, app or run. A user of whom the node then has nothing is deleted, too."""
         response = await self.delete_all(user_id=user_id, agent_id=agent_id, app_id=app_id, run_id=run_id)
         if user_id is not None:
-            await self._forget_if_empty(owner_id("user_id", user_id))
+            await self._forget_if_empty(check_owner_id("user_id", user_id))
         return response
 
-    async def batch_update(self, memories: list[Payload]) -> Item:
+    async def batch_update(self, memories: list[Payload]) -> Mem0Item:
         """Update several memories, each given as `memory_id`, and `text` or `metadata`."""
         for each in memories:
             await self.memories.update(each["memory_id"], each.get("text"), each.get("metadata"))
         return {"message": f"Successfully updated {len(memories)} memories"}
 
-    async def batch_delete(self, memories: list[Payload]) -> Item:
+    async def batch_delete(self, memories: list[Payload]) -> Mem0Item:
         """Erase several memories, each given as `memory_id`.
 
         Raises:
@@ -178,7 +187,7 @@ class AsyncPlatform:
             await self.memories.delete(each["memory_id"])
         return {"message": f"Successfully deleted {len(memories)} memories"}
 
-    async def reset(self) -> Item:
+    async def reset(self) -> Mem0Item:
         """Erase all memories."""
         users = (await self.users())["results"]
         await self.memories.reset()
@@ -199,16 +208,21 @@ class AsyncPlatform:
             warnings.warn(f"the memories are erased, but the user's id could not be deleted: {error}", stacklevel=3)
 
 
-def _asked(options: Options | None, given: Payload) -> dict[str, Any]:
-    return {**(options.model_dump(exclude_unset=True) if options else {}), **given}
+def _merge_arguments(options: Mem0Options | None, kwargs: Payload) -> dict[str, Any]:
+    return {**(options.model_dump(exclude_unset=True) if options else {}), **kwargs}
 
 
-def _narrowed(asked: Payload) -> dict[str, Any]:
+def _move_arguments_into_filters(arguments: Payload) -> dict[str, Any]:
     """Move into `filters` the arguments that the platform also accepts at the top level."""
-    parts: list[Payload] = [{name: asked[name]} for name in (APP, "metadata", "categories") if asked.get(name)]
-    if asked.get("start_date"):
-        parts.append({"created_at": {"gte": asked["start_date"]}})
-    if asked.get("end_date"):
-        parts.append({"created_at": {"lte": last_moment(asked["end_date"])}})
-    rest = {name: asked[name] for name in asked.keys() - {APP, "metadata", "categories", "start_date", "end_date"}}
-    return {**rest, "filters": {"AND": [asked.get("filters") or {}, *parts]}} if parts else rest
+    parts: list[Payload] = [
+        {name: arguments[name]} for name in (APP_ID_FIELD, "metadata", "categories") if arguments.get(name)
+    ]
+    if arguments.get("start_date"):
+        parts.append({"created_at": {"gte": arguments["start_date"]}})
+    if arguments.get("end_date"):
+        parts.append({"created_at": {"lte": parse_end_time(arguments["end_date"])}})
+    rest = {
+        name: arguments[name]
+        for name in arguments.keys() - {APP_ID_FIELD, "metadata", "categories", "start_date", "end_date"}
+    }
+    return {**rest, "filters": {"AND": [arguments.get("filters") or {}, *parts]}} if parts else rest

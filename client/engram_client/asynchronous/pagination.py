@@ -4,24 +4,24 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from typing import Final, Generic, TypeVar
 
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import Call, Page
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import ApiCall, Page
 from engram_client.errors import NotFoundError
 
 T = TypeVar("T")
 
-ITEMS: Final = 200
+PAGE_SIZE_MAX: Final = 200
 """Items per page during an iteration: the most that a node returns."""
 
 
 class AsyncPages(Generic[T]):
     """A list of any length: `async for item in pages` fetches as it goes, and leaves nothing out."""
 
-    def __init__(self, exchange: AsyncExchange, call: Call[Page[T]], *, of_session: bool = False) -> None:
-        """`of_session`: if the session does not exist yet, the list is empty."""
-        self._exchange = exchange
+    def __init__(self, transport: AsyncTransport, call: ApiCall[Page[T]], *, empty_if_no_session: bool = False) -> None:
+        """`empty_if_no_session`: if the session does not exist yet, the list is empty."""
+        self._transport = transport
         self._call = call
-        self._of_session = of_session
+        self._empty_if_no_session = empty_if_no_session
 
     async def page(self, cursor: str | None = None, *, limit: int = 50) -> Page[T]:
         """Return the first page, or the one at `cursor`, which is `next_cursor` of the page before.
@@ -30,9 +30,9 @@ class AsyncPages(Generic[T]):
         """
         call = replace(self._call, query={**self._call.query, "limit": limit, "cursor": cursor})
         try:
-            return await self._exchange.ask(call)
+            return await self._transport.request(call)
         except NotFoundError as error:
-            if self._of_session and error.code == "session_not_found":
+            if self._empty_if_no_session and error.code == "session_not_found":
                 return Page([], None)
             raise
 
@@ -41,10 +41,10 @@ class AsyncPages(Generic[T]):
         return [item async for item in self]
 
     async def __aiter__(self) -> AsyncIterator[T]:
-        page = await self.page(limit=ITEMS)
+        page = await self.page(limit=PAGE_SIZE_MAX)
         while True:
             for item in page.items:
                 yield item
             if page.next_cursor is None:
                 return
-            page = await self.page(page.next_cursor, limit=ITEMS)
+            page = await self.page(page.next_cursor, limit=PAGE_SIZE_MAX)

@@ -3,27 +3,27 @@
 from collections.abc import AsyncGenerator
 
 from engram_client import routes
-from engram_client.asynchronous.backup_export import read_copy
-from engram_client.asynchronous.facts import unpin
-from engram_client.asynchronous.knowledge import OF_USER, AsyncKnowledge
-from engram_client.asynchronous.transport import AsyncExchange
-from engram_client.call import AsOf, Call, encode, identifier_of, reader
+from engram_client.asynchronous.backup_export import stream_download
+from engram_client.asynchronous.facts import unpin_fact
+from engram_client.asynchronous.knowledge import USER_KNOWLEDGE_ROUTES, AsyncKnowledge
+from engram_client.asynchronous.transport import AsyncTransport
+from engram_client.call import ApiCall, AsOf, check_identifier, encode_json, make_json_reader
 from engram_client.identifiers import new_id
-from engram_client.responses import fact_id_of, was_deleted
+from engram_client.responses import read_fact_id, was_deleted
 from engram_client.wire import FactList, FactView, UserGone, UserView
 
-_facts = reader(FactList)
-_gone = reader(UserGone)
-_user = reader(UserView)
+_read_facts = make_json_reader(FactList)
+_read_deleted_user = make_json_reader(UserGone)
+_read_user = make_json_reader(UserView)
 
 
 class AsyncUser:
     """A user, who need not exist yet: the first session, fact or document creates the user."""
 
-    def __init__(self, exchange: AsyncExchange, user_id: str) -> None:
-        self.user_id = identifier_of("user_id", user_id)
-        self._exchange = exchange
-        self.knowledge = AsyncKnowledge(exchange, OF_USER, self.user_id)
+    def __init__(self, transport: AsyncTransport, user_id: str) -> None:
+        self.user_id = check_identifier("user_id", user_id)
+        self._transport = transport
+        self.knowledge = AsyncKnowledge(transport, USER_KNOWLEDGE_ROUTES, self.user_id)
         """What is known of the user, in all sessions."""
 
     async def view(self) -> UserView:
@@ -32,7 +32,9 @@ class AsyncUser:
         Raises:
             NotFoundError: Nothing is stored.
         """
-        return await self._exchange.ask(Call(route=routes.GET_USER, read=_user, inside=[self.user_id]))
+        return await self._transport.request(
+            ApiCall(route=routes.GET_USER, read_response=_read_user, path_params=[self.user_id])
+        )
 
     async def pin(self, fact: str, *, id: str | None = None, replaces: str | None = None) -> str:  # noqa: A002 - as the API calls it
         """Put a fact into every context of the user's sessions, and return its id. The same text again is the same fact.
@@ -44,28 +46,30 @@ class AsyncUser:
             NotFoundError: There is no fact `replaces`.
         """
         fact_id = new_id() if id is None else id
-        call = Call(
+        call = ApiCall(
             route=routes.PIN_USER_FACT,
-            read=fact_id_of,
-            inside=[self.user_id],
-            body=encode({"fact": fact, "id": fact_id, "replaces": replaces}),
-            written=[fact_id],
+            read_response=read_fact_id,
+            path_params=[self.user_id],
+            body=encode_json({"fact": fact, "id": fact_id, "replaces": replaces}),
+            written_ids=[fact_id],
         )
-        return await self._exchange.ask(call)
+        return await self._transport.request(call)
 
     async def unpin(self, fact_id: str | FactView) -> bool:
         """Erase a fact of the user, given by its id, its text or as `facts` has it; return whether there was one."""
-        call = Call(route=routes.UNPIN_USER_FACT, read=was_deleted, inside=[self.user_id])
-        return await unpin(self._exchange, call, fact_id, self)
+        call = ApiCall(route=routes.UNPIN_USER_FACT, read_response=was_deleted, path_params=[self.user_id])
+        return await unpin_fact(self._transport, call, fact_id, self)
 
     async def facts(self, *, as_of: AsOf = None) -> list[FactView]:
         """Return the facts of the user in the order of pinning, without those of single sessions."""
-        call = Call(route=routes.LIST_USER_FACTS, read=_facts, inside=[self.user_id], query={"as_of": as_of})
-        return (await self._exchange.ask(call)).facts
+        call = ApiCall(
+            route=routes.LIST_USER_FACTS, read_response=_read_facts, path_params=[self.user_id], query={"as_of": as_of}
+        )
+        return (await self._transport.request(call)).facts
 
     def export(self, *, after: int = 0) -> AsyncGenerator[bytes]:
         """Yield all data of the user as JSON lines, oldest first."""
-        return read_copy(self._exchange, routes.GET_EXPORT, {"after": after, "user_id": self.user_id})
+        return stream_download(self._transport, routes.GET_EXPORT, {"after": after, "user_id": self.user_id})
 
     async def forget(self) -> UserGone:
         """Erase all sessions, facts and documents of the user from every file; return what was erased.
@@ -73,4 +77,6 @@ class AsyncUser:
         If an agent continues to write to an erased session, it is created anew. It belongs to the user again only if the agent passes
         the user's id.
         """
-        return await self._exchange.ask(Call(route=routes.DELETE_USER, read=_gone, inside=[self.user_id]))
+        return await self._transport.request(
+            ApiCall(route=routes.DELETE_USER, read_response=_read_deleted_user, path_params=[self.user_id])
+        )

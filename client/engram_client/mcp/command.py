@@ -11,14 +11,14 @@ from typing import Final
 
 from engram_client.errors import EngramError
 from engram_client.local import LocalNode
-from engram_client.mcp.storage import Home
-from engram_client.mcp.tools import Memory
+from engram_client.mcp.storage import MemoryStorage
+from engram_client.mcp.tools import MemoryTools
 from engram_client.version import __version__
 
 try:
     from mcp.server.transport_security import TransportSecuritySettings
 
-    from engram_client.mcp.server import build
+    from engram_client.mcp.server import build_server
 except ModuleNotFoundError as error:
     raise SystemExit(
         f"engram-mcp needs the package {(error.name or 'mcp').partition('.')[0]}. Install the client with its extra `mcp`, "
@@ -40,17 +40,17 @@ environment:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Serve until the host closes standard input, or until Ctrl-C."""
-    wanted = _parser().parse_args(arguments)
+    options = _build_parser().parse_args(arguments)
     with suppress(KeyboardInterrupt):
         try:
-            asyncio.run(_serve(wanted))
+            asyncio.run(_serve(options))
         except EngramError as error:
             sys.stderr.write(f"engram-mcp: {error}\n")
             return 1
     return 0
 
 
-def _parser() -> argparse.ArgumentParser:
+def _build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="engram-mcp",
         description="Give a model memory over the Model Context Protocol: on standard input and output, or over HTTP.",
@@ -66,7 +66,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument(
         "--http",
-        type=_address,
+        type=_parse_address,
         nargs="?",
         const=("127.0.0.1", 3001),
         metavar="HOST:PORT",
@@ -83,7 +83,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _address(value: str) -> tuple[str, int]:
+def _parse_address(value: str) -> tuple[str, int]:
     host, _, port = value.rpartition(":")
     if not host or not (port.isascii() and port.isdecimal()) or not 0 < int(port) <= PORT_MAX:
         raise argparse.ArgumentTypeError(
@@ -92,33 +92,33 @@ def _address(value: str) -> tuple[str, int]:
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
-async def _serve(wanted: argparse.Namespace) -> None:
-    if wanted.local is not None:
+async def _serve(options: argparse.Namespace) -> None:
+    if options.local is not None:
         LocalNode(
-            wanted.local, {}
+            options.local, {}
         )  # starts nothing, but fails now if engram-server is missing: hosts show that to the user
-    home = Home(
+    storage = MemoryStorage(
         os.environ.get("ENGRAM_SESSION") or "mcp",
         os.environ.get("ENGRAM_USER") or "me",
-        folder=wanted.local,
+        folder=options.local,
     )
-    async with home:
-        server = build(Memory(home), prefix=wanted.prefix)
-        if wanted.http is None:
+    async with storage:
+        server = build_server(MemoryTools(storage), prefix=options.prefix)
+        if options.http is None:
             await server.run_stdio_async()
             return
-        host, port = wanted.http
+        host, port = options.http
         sys.stderr.write(f"engram-mcp serves http://{host}:{port}/mcp\n")
         await server.run_streamable_http_async(
             host=host,
             port=port,
             stateless_http=True,
             json_response=True,
-            transport_security=_names_allowed(wanted.allow_host),
+            transport_security=_build_host_allowlist(options.allow_host),
         )
 
 
-def _names_allowed(names: Sequence[str]) -> TransportSecuritySettings:
+def _build_host_allowlist(names: Sequence[str]) -> TransportSecuritySettings:
     """Accept only these host names, with any port, against DNS rebinding: else any website could send requests through the browser."""
     hosts = [each for name in (*LOOPBACK, *names) for each in (name, f"{name}:*")]
     return TransportSecuritySettings(

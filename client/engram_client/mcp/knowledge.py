@@ -5,97 +5,109 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from engram_client.mcp.formatting import day_of, similar
+from engram_client.mcp.formatting import format_local_date, shares_word
 from engram_client.wire import EdgeView, StatementDone
 
 TRUE_NOW: Final = "true now"
 
-OF_USER: Final = "~"
+USER_SCOPE: Final = "~"
 """In place of a session in the ids of statements: they are about the user, in every conversation."""
 
 USER: Final = "user"
 
-OWN: Final = frozenset({"user", "the user", "user's", "the user's", "i", "me", "my", "myself", "you", "self"})
+USER_ALIASES: Final = frozenset({"user", "the user", "user's", "the user's", "i", "me", "my", "myself", "you", "self"})
 """Words that models use for the user as a subject, although it can be omitted."""
 
 RELATED_MAX: Final = 3
 
-_ARGUMENTS: Final = {
+_ARGUMENTS_BY_FIELD: Final = {
     "subject": "about",
     "relation": "what",
     "object": "value",
     "valid_from": "since",
     "valid_to": "until",
 }
-_field = re.compile(rf"^statements\[0\]\.({'|'.join(_ARGUMENTS)})|(?<=before )(valid_from)")
+_FIELD_PATTERN = re.compile(rf"^statements\[0\]\.({'|'.join(_ARGUMENTS_BY_FIELD)})|(?<=before )(valid_from)")
 
 
-def subject_in(about: str | None) -> str:
+def normalize_subject(about: str | None) -> str:
     """Return the subject of a statement, with all aliases of the user mapped to `USER`."""
-    return USER if about is None or about.lower() in OWN else about
+    return USER if about is None or about.lower() in USER_ALIASES else about
 
 
-def in_words_of_tool(detail: str) -> str:
+def rename_fields_in_error(detail: str) -> str:
     """Return a node's error about a statement with the names of the tool's arguments."""
-    return _field.sub(lambda found: _ARGUMENTS[found[1] or found[2]], detail)
+    return _FIELD_PATTERN.sub(lambda match: _ARGUMENTS_BY_FIELD[match[1] or match[2]], detail)
 
 
-def said_of(edge: EdgeView) -> str:
+def format_edge(edge: EdgeView) -> str:
     """Format a statement as in contexts, without its date."""
-    return _said(edge.from_, edge.relationship_type, edge.to)
+    return _format_statement(edge.from_, edge.relationship_type, edge.to)
 
 
-def when_true(edge: EdgeView, now: datetime) -> str:
+def format_validity(edge: EdgeView, now: datetime) -> str:
     """Return `true now`, `true until 2026-05-01` or `true from 2027-01-01 on`."""
     if edge.current:
         return TRUE_NOW
     if edge.valid_to is None or datetime.fromisoformat(edge.valid_from) > now:
-        return f"true from {day_of(edge.valid_from)} on"
-    return f"true until {day_of(edge.valid_to)}"
+        return f"true from {format_local_date(edge.valid_from)} on"
+    return f"true until {format_local_date(edge.valid_to)}"
 
 
-def stated_as(statement_id: str, edges: Sequence[EdgeView]) -> EdgeView | None:
+def find_edge_by_statement(statement_id: str, edges: Sequence[EdgeView]) -> EdgeView | None:
     """Return the edge that has a statement as a source; None if the statement is unknown, or its validity period is empty."""
     return next((edge for edge in edges if any(each.statement_id == statement_id for each in edge.sources)), None)
 
 
-def outcome(
-    told: str, what: str, done: StatementDone, known: Sequence[EdgeView], now: datetime, *, replaces: bool | None
+def format_statement_result(
+    confirmation: str,
+    relation: str,
+    result: StatementDone,
+    history: Sequence[EdgeView],
+    now: datetime,
+    *,
+    replaces: bool | None,
 ) -> str:
     """Format the result of `know`: when the statement is valid, what it ended, and what the model may have meant to end.
 
     `history` has all edges of its subject; `confirmation` is the first sentence.
     """
-    lines, own = [told], stated_as(done.id, known)
-    is_current = own is not None and own.current
-    if done.ended:
-        lines.append(f"No longer true: {', '.join(done.ended)}.")
-    elif own is None:
+    lines, own_edge = [confirmation], find_edge_by_statement(result.id, history)
+    is_current = own_edge is not None and own_edge.current
+    if result.ended:
+        lines.append(f"No longer true: {', '.join(result.ended)}.")
+    elif own_edge is None:
         lines.append("That is not true now.")
     elif not is_current:
-        when = when_true(own, now)
-        lines.append(f"That {'was' if 'until' in when else 'is'} {when}.")
-    if done.beside and not is_current:
-        lines.append(f"True now: {', '.join(done.beside)}.")
-    elif done.beside and not replaces:
+        validity = format_validity(own_edge, now)
+        lines.append(f"That {'was' if 'until' in validity else 'is'} {validity}.")
+    if result.beside and not is_current:
+        lines.append(f"True now: {', '.join(result.beside)}.")
+    elif result.beside and not replaces:
         lines.append(
-            f"Still true, too: {', '.join(done.beside)}. If the new value took the place of that, call this again with replaces=true."
+            f"Still true, too: {', '.join(result.beside)}. If the new value took the place of that, call this again with replaces=true."
         )
-    names = {_plain(edge.relationship_type): edge for edge in known if edge.current}
-    alike = [name for name in names if name != _plain(what) and similar(name, _plain(what))][:RELATED_MAX]
-    if alike:
-        lines.append(f"Also known: {'; '.join(said_of(names[name]) for name in alike)}. To change one, use its name.")
+    edges_by_relation = {_normalize_relation(edge.relationship_type): edge for edge in history if edge.current}
+    similar_names = [
+        name
+        for name in edges_by_relation
+        if name != _normalize_relation(relation) and shares_word(name, _normalize_relation(relation))
+    ][:RELATED_MAX]
+    if similar_names:
+        lines.append(
+            f"Also known: {'; '.join(format_edge(edges_by_relation[name]) for name in similar_names)}. To change one, use its name."
+        )
     return " ".join(lines)
 
 
-def known_as(label: str, subject: str, what: str, value: str) -> str:
+def format_statement_confirmation(label: str, subject: str, relation: str, value: str) -> str:
     """Return the sentence that tells a model the id of its statement."""
-    return f"Known as [{label}]: {_said(subject, what, value)}."
+    return f"Known as [{label}]: {_format_statement(subject, relation, value)}."
 
 
-def _said(subject: str, relation: str, thing: str) -> str:
-    return f"{'' if subject == USER else f'{subject} '}{_plain(relation)}: {thing}"
+def _format_statement(subject: str, relation: str, value: str) -> str:
+    return f"{'' if subject == USER else f'{subject} '}{_normalize_relation(relation)}: {value}"
 
 
-def _plain(relation: str) -> str:
+def _normalize_relation(relation: str) -> str:
     return " ".join(relation.replace("_", " ").lower().split())

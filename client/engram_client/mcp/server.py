@@ -16,8 +16,18 @@ from pydantic import BeforeValidator, Field, ValidationError
 from pydantic.json_schema import SkipJsonSchema
 
 from engram_client.errors import EngramError, InvalidError, NotFoundError
-from engram_client.mcp.arguments import SHOWN_CHARACTERS, at_most, flag, given, is_day, misfit, moment, period, span
-from engram_client.mcp.tools import Memory
+from engram_client.mcp.arguments import (
+    QUOTED_CHARACTERS_MAX,
+    clean_optional,
+    describe_argument_errors,
+    is_date,
+    make_clamping_validator,
+    parse_date_range,
+    parse_flag,
+    parse_time,
+    parse_validity_period,
+)
+from engram_client.mcp.tools import MemoryTools
 from engram_client.version import __version__
 
 P = ParamSpec("P")
@@ -28,93 +38,105 @@ INSTRUCTIONS: Final = (
     "Call remember as soon as you learn something that will matter later, and know when something is true now or has changed."
 )
 
-LOAD: Final = (
+LOAD_CONTEXT_DESCRIPTION: Final = (
     "Call this once when a conversation begins, and when it turns to something else: "
     "returns pinned facts, a summary and the memories that matter now."
 )
-RECALL: Final = (
+RECALL_DESCRIPTION: Final = (
     "Call this before you answer from memory or say that you don't know: finds what was said, kept or pinned in any conversation. "
     "Ask in plain words. Without a query: pinned facts and what was kept, newest first, for when the user wants to see it."
 )
-REMEMBER: Final = (
+REMEMBER_DESCRIPTION: Final = (
     "Call this as soon as something will matter later: a wish, a decision and why, what solved a problem. "
     "One sentence that is clear by itself, with names instead of 'he' or 'it'. To correct a memory, say what it replaces."
 )
-PIN: Final = (
+PIN_DESCRIPTION: Final = (
     "Only for what every conversation needs: a name, an allergy, a standing wish. For all else use remember. "
     "When it changes, say what it replaces."
 )
-KNOW: Final = (
+KNOW_DESCRIPTION: Final = (
     "Call this when something is true now or has changed, for the user or for what matters to them: an address, a job, a price, a deadline, "
     "who does what. Every context then has the new value, and not the old one. For what happened, and why, use remember."
 )
-FORGET: Final = "Erases a memory, a pinned fact or what is known for good: when the user asks for it, or it was wrong."
+FORGET_DESCRIPTION: Final = (
+    "Erases a memory, a pinned fact or what is known for good: when the user asks for it, or it was wrong."
+)
 
 HOUR_MS: Final = 3_600_000
-LISTS: Final = CacheHint(ttl_ms=HOUR_MS, scope="public")
+LIST_CACHE_HINT: Final = CacheHint(ttl_ms=HOUR_MS, scope="public")
 """The lists change only with the version, and are the same for all users."""
 
 
-def _text(description: str) -> Any:
+def _optional_text_field(description: str) -> Any:
     """Describe an optional text argument.
 
     Its schema has no `anyOf`, `null` or default, which Gemini rejects in some places; a null is accepted all the same.
     """
-    return Field(description=description, json_schema_extra=_without_default)
+    return Field(description=description, json_schema_extra=_drop_default)
 
 
-def _without_default(schema: dict[str, Any]) -> None:
+def _drop_default(schema: dict[str, Any]) -> None:
     schema.pop("default")
 
 
-def _number(smallest: int, largest: int, default: int) -> Any:
-    return Field(ge=smallest, json_schema_extra={"maximum": largest}), BeforeValidator(at_most(largest, default))
+def _bounded_number_field(smallest: int, largest: int, default: int) -> Any:
+    return Field(ge=smallest, json_schema_extra={"maximum": largest}), BeforeValidator(
+        make_clamping_validator(largest, default)
+    )
 
 
 Text = Annotated[str, Field(coerce_numbers_to_str=True)]
-Some = Text | SkipJsonSchema[None]
+OptionalText = Text | SkipJsonSchema[None]
 
 
-class _Tools:
+class _ToolHandlers:
     """The arguments of the tools, as models see them."""
 
-    def __init__(self, memory: Memory) -> None:
+    def __init__(self, memory: MemoryTools) -> None:
         self._memory = memory
 
     async def load_context(
         self,
-        about: Annotated[Some, _text("What the conversation is about")] = None,
-        max_tokens: Annotated[int, *_number(100, 20_000, 2000)] = 2000,
+        about: Annotated[OptionalText, _optional_text_field("What the conversation is about")] = None,
+        max_tokens: Annotated[int, *_bounded_number_field(100, 20_000, 2000)] = 2000,
     ) -> str:
-        return await self._memory.load(given(about), max_tokens)
+        return await self._memory.load_context(clean_optional(about), max_tokens)
 
     async def recall(
         self,
-        query: Annotated[Some, _text("A question")] = None,
-        since: Annotated[Some, _text("First day, as 2026-05-01")] = None,
-        until: Annotated[Some, _text("Last day")] = None,
-        limit: Annotated[int, *_number(1, 50, 8)] = 8,
-        before: Annotated[Some, _text("Without a query: id after which to continue")] = None,
-        id: Annotated[Some, _text("Of one memory, to read it whole")] = None,  # noqa: A002 - what models call it
+        query: Annotated[OptionalText, _optional_text_field("A question")] = None,
+        since: Annotated[OptionalText, _optional_text_field("First day, as 2026-05-01")] = None,
+        until: Annotated[OptionalText, _optional_text_field("Last day")] = None,
+        limit: Annotated[int, *_bounded_number_field(1, 50, 8)] = 8,
+        before: Annotated[OptionalText, _optional_text_field("Without a query: id after which to continue")] = None,
+        id: Annotated[OptionalText, _optional_text_field("Of one memory, to read it whole")] = None,  # noqa: A002 - what models call it
     ) -> str:
-        if told := given(id):
-            return await self._memory.read(told)
-        last_seen, day = given(before), None
-        if last_seen and is_day(last_seen):
+        if reference := clean_optional(id):
+            return await self._memory.read_by_id(reference)
+        last_seen, day = clean_optional(before), None
+        if last_seen and is_date(last_seen):
             last_seen, day = None, last_seen
-        return await self._memory.recall(given(query), span(given(since), given(until), day), limit, last_seen)
+        return await self._memory.recall(
+            clean_optional(query), parse_date_range(clean_optional(since), clean_optional(until), day), limit, last_seen
+        )
 
     async def remember(
         self,
         text: Text,
-        replaces: Annotated[Some, _text("Id of the memory that is wrong now")] = None,
-        about_time: Annotated[Some, _text("Day when it happened, if not today")] = None,
+        replaces: Annotated[OptionalText, _optional_text_field("Id of the memory that is wrong now")] = None,
+        about_time: Annotated[OptionalText, _optional_text_field("Day when it happened, if not today")] = None,
     ) -> str:
-        day = given(about_time)
-        return await self._memory.remember(text, given(replaces), None if day is None else moment("about_time", day))
+        day = clean_optional(about_time)
+        return await self._memory.remember(
+            text, clean_optional(replaces), None if day is None else parse_time("about_time", day)
+        )
 
-    async def pin(self, fact: Text, replaces: Annotated[Some, _text("Id of the fact that is wrong now")] = None) -> str:
-        return await self._memory.pin(fact, given(replaces))
+    async def pin(
+        self,
+        fact: Text,
+        replaces: Annotated[OptionalText, _optional_text_field("Id of the fact that is wrong now")] = None,
+    ) -> str:
+        return await self._memory.pin(fact, clean_optional(replaces))
 
     async def know(
         self,
@@ -123,14 +145,14 @@ class _Tools:
         replaces: Annotated[
             bool | SkipJsonSchema[None],
             Field(description="true: it takes the old value's place. false: one of several, as an allergy or a friend"),
-            BeforeValidator(flag),
+            BeforeValidator(parse_flag),
         ],
-        about: Annotated[Some, _text("Who or what, if not the user")] = None,
-        since: Annotated[Some, _text("Day, if not today")] = None,
-        until: Annotated[Some, _text("Day when it ended, if it is true no more")] = None,
+        about: Annotated[OptionalText, _optional_text_field("Who or what, if not the user")] = None,
+        since: Annotated[OptionalText, _optional_text_field("Day, if not today")] = None,
+        until: Annotated[OptionalText, _optional_text_field("Day when it ended, if it is true no more")] = None,
     ) -> str:
-        days = period(given(since), given(until))
-        return await self._memory.know(what, value, given(about), *days, replaces=replaces)
+        days = parse_validity_period(clean_optional(since), clean_optional(until))
+        return await self._memory.know(what, value, clean_optional(about), *days, replaces=replaces)
 
     async def forget(self, id: Text) -> str:  # noqa: A002 - what models call it
         return await self._memory.forget(id)
@@ -144,17 +166,17 @@ class _Server(MCPServer):
     ) -> CallToolResult | InputRequiredResult:
         schemas = {tool.name: tool.input_schema for tool in await self.list_tools()}
         if name not in schemas:
-            raise ToolError(f"there is no tool {name[:SHOWN_CHARACTERS]!r}; there are {', '.join(schemas)}")
+            raise ToolError(f"there is no tool {name[:QUOTED_CHARACTERS_MAX]!r}; there are {', '.join(schemas)}")
         try:
             return await super().call_tool(name, arguments, context)
         except ToolError as error:
             if not isinstance(error.__cause__, ValidationError):
                 raise
-            wrong = misfit(arguments, schemas[name], error.__cause__.errors())
-            raise ToolError(f"Error executing tool {name}: {wrong}") from error.__cause__
+            problems = describe_argument_errors(arguments, schemas[name], error.__cause__.errors())
+            raise ToolError(f"Error executing tool {name}: {problems}") from error.__cause__
 
 
-def build(memory: Memory, *, prefix: str = "") -> MCPServer:
+def build_server(memory: MemoryTools, *, prefix: str = "") -> MCPServer:
     """Return a server for a memory. `prefix` goes before the names of its tools."""
     server = _Server(
         "engram",
@@ -165,34 +187,34 @@ def build(memory: Memory, *, prefix: str = "") -> MCPServer:
         .replace("know when", f"{prefix}know when"),
         version=__version__,
         cache_hints={
-            "tools/list": LISTS,
-            "prompts/list": LISTS,
-            "resources/list": LISTS,
-            "resources/templates/list": LISTS,
+            "tools/list": LIST_CACHE_HINT,
+            "prompts/list": LIST_CACHE_HINT,
+            "resources/list": LIST_CACHE_HINT,
+            "resources/templates/list": LIST_CACHE_HINT,
         },
         subscriptions=False,
         log_level="WARNING",
     )
-    _add_tools(server, _Tools(memory), prefix)
+    _add_tools(server, _ToolHandlers(memory), prefix)
     _add_resources(server, memory)
     _add_prompts(server, prefix)
     return server
 
 
-def _add_tools(server: MCPServer, tools: _Tools, prefix: str) -> None:
+def _add_tools(server: MCPServer, tools: _ToolHandlers, prefix: str) -> None:
     reads = ToolAnnotations(read_only_hint=True, open_world_hint=False)
     replaces = ToolAnnotations(destructive_hint=True, open_world_hint=False)
     erases = ToolAnnotations(destructive_hint=True, idempotent_hint=True, open_world_hint=False)
     for tool, description, hints in (
-        (tools.load_context, LOAD, reads),
-        (tools.recall, RECALL, reads),
-        (tools.remember, REMEMBER, replaces),
-        (tools.pin, PIN, replaces),
-        (tools.know, KNOW, ToolAnnotations(destructive_hint=False, open_world_hint=False)),
-        (tools.forget, FORGET, erases),
+        (tools.load_context, LOAD_CONTEXT_DESCRIPTION, reads),
+        (tools.recall, RECALL_DESCRIPTION, reads),
+        (tools.remember, REMEMBER_DESCRIPTION, replaces),
+        (tools.pin, PIN_DESCRIPTION, replaces),
+        (tools.know, KNOW_DESCRIPTION, ToolAnnotations(destructive_hint=False, open_world_hint=False)),
+        (tools.forget, FORGET_DESCRIPTION, erases),
     ):
         server.add_tool(
-            _told(tool, lambda error: ToolError(str(error))),
+            _with_error_conversion(tool, lambda error: ToolError(str(error))),
             name=prefix + tool.__name__,
             description=description,
             annotations=hints,
@@ -200,26 +222,28 @@ def _add_tools(server: MCPServer, tools: _Tools, prefix: str) -> None:
         )
 
 
-def _add_resources(server: MCPServer, memory: Memory) -> None:
+def _add_resources(server: MCPServer, memory: MemoryTools) -> None:
     async def context() -> str:
-        return await memory.load(None, 2000)
+        return await memory.load_context(None, 2000)
 
     for uri, name, description, read in (
         ("engram://context", "context", "What matters now: facts, summary, memories", context),
-        ("engram://facts", "facts", "Pinned facts, with their ids", memory.facts),
+        ("engram://facts", "facts", "Pinned facts, with their ids", memory.list_pinned_facts),
         (
             "engram://sessions/{session_id}/messages/{message_id}",
             "message",
             "One memory, whole however long it is",
-            memory.message,
+            memory.get_message_text,
         ),
     ):
-        server.resource(uri, name=name, description=description, mime_type="text/plain")(_told(read, _unread))
+        server.resource(uri, name=name, description=description, mime_type="text/plain")(
+            _with_error_conversion(read, _to_resource_error)
+        )
 
 
 def _add_prompts(server: MCPServer, prefix: str) -> None:
     def start(topic: str = "") -> str:
-        subject = given(topic)
+        subject = clean_optional(topic)
         return (
             f"Call {prefix}load_context{' about this' if subject else ''}, and tell me in a few sentences what you know "
             f"and where we stopped{f': {subject}' if subject else '.'}"
@@ -236,21 +260,21 @@ def _add_prompts(server: MCPServer, prefix: str) -> None:
     server.prompt(name="wrap_up", description="Keep what this conversation taught")(wrap_up)
 
 
-def _unread(error: EngramError) -> ResourceError:
-    is_there = not isinstance(error, InvalidError | NotFoundError)
-    return ResourceError(str(error)) if is_there else ResourceNotFoundError(str(error))
+def _to_resource_error(error: EngramError) -> ResourceError:
+    exists = not isinstance(error, InvalidError | NotFoundError)
+    return ResourceError(str(error)) if exists else ResourceNotFoundError(str(error))
 
 
-def _told(
-    call: Callable[P, Awaitable[str]], refusal: Callable[[EngramError], Exception]
+def _with_error_conversion(
+    handler: Callable[P, Awaitable[str]], convert_error: Callable[[EngramError], Exception]
 ) -> Callable[P, Awaitable[str]]:
     """Wrap `handler` to convert its errors with `convert_error`: the server hides the text of all other errors from the model."""
 
-    @wraps(call)
-    async def told(*args: P.args, **kwargs: P.kwargs) -> str:
+    @wraps(handler)
+    async def wrapper(*args: P.args, **kwargs: P.kwargs) -> str:
         try:
-            return await call(*args, **kwargs)
+            return await handler(*args, **kwargs)
         except EngramError as error:
-            raise refusal(error) from error
+            raise convert_error(error) from error
 
-    return told
+    return wrapper

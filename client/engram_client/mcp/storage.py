@@ -8,11 +8,11 @@ from typing import Final, Self
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.errors import ConflictError
 
-PATIENCE_S: Final = 10.0
+REQUEST_TIMEOUT_S: Final = 10.0
 """Timeout of a request: for a model and its user, an error is better than a longer wait."""
 
 
-class Home:
+class MemoryStorage:
     """Connects to the node when it is first needed, so that a host can start its servers in any order."""
 
     def __init__(self, session_id: str, user_id: str, *, url: str | None = None, folder: Path | None = None) -> None:
@@ -22,7 +22,7 @@ class Home:
         self._url = url
         self._folder = folder
         self._client: AsyncEngram | None = None
-        self._turn = asyncio.Lock()
+        self._connect_lock = asyncio.Lock()
 
     async def __aenter__(self) -> Self:
         return self
@@ -33,17 +33,17 @@ class Home:
         if self._client is not None:
             await self._client.aclose()
 
-    async def client(self) -> AsyncEngram:
+    async def get_client(self) -> AsyncEngram:
         """Return a client of the node, after creating the session there: reads of a user's memory need an existing one.
 
         Raises:
             ConflictError: The session is someone else's.
             UnavailableError: There is no node.
         """
-        async with self._turn:
+        async with self._connect_lock:
             if self._client is None:
                 client = (
-                    AsyncEngram(self._url, timeout_s=PATIENCE_S)
+                    AsyncEngram(self._url, timeout_s=REQUEST_TIMEOUT_S)
                     if self._folder is None
                     else AsyncEngram.local(self._folder.expanduser())
                 )

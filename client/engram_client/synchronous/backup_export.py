@@ -8,60 +8,62 @@ import httpx2
 from msgspec.structs import replace
 
 from engram_client import routes
-from engram_client.call import Call, Route, Value, as_it_is, reader
+from engram_client.call import ApiCall, QueryValue, Route, make_json_reader, raw_response
 from engram_client.errors import UnavailableError
-from engram_client.export_splitting import Cutter, Part
-from engram_client.responses import reason_of
-from engram_client.synchronous.transport import Exchange
+from engram_client.export_splitting import ExportPart, ExportSplitter
+from engram_client.responses import describe_network_error
+from engram_client.synchronous.transport import Transport
 from engram_client.wire import Imported
 
-SILENCE_S: Final = 60.0
+READ_TIMEOUT_S: Final = 60.0
 
-_SUMMED: Final = ("entries", "recorded", "there", "forgotten", "left_out", "unwanted", "refused")
+_COUNT_FIELDS: Final = ("entries", "recorded", "there", "forgotten", "left_out", "unwanted", "refused")
 
-_imported = reader(Imported)
+_read_import_result = make_json_reader(Imported)
 
 
-def read_copy(exchange: Exchange, route: Route, query: Mapping[str, Value]) -> Generator[bytes]:
+def stream_download(transport: Transport, route: Route, query: Mapping[str, QueryValue]) -> Generator[bytes]:
     """Yield a backup or an export in chunks, as they arrive.
 
     Raises:
         UnavailableError: The download broke off, and is incomplete.
     """
-    call = Call(route=route, read=as_it_is, query=query, is_stream=True, silence_s=SILENCE_S)
-    response = exchange.ask(call)
+    call = ApiCall(route=route, read_response=raw_response, query=query, is_stream=True, read_timeout_s=READ_TIMEOUT_S)
+    response = transport.request(call)
     try:
-        for data in response.iter_bytes():
-            yield data
+        for chunk in response.iter_bytes():
+            yield chunk
     except httpx2.RequestError as error:
-        raise UnavailableError(f"the download was interrupted, and is incomplete: {reason_of(error)}") from error
+        raise UnavailableError(
+            f"the download was interrupted, and is incomplete: {describe_network_error(error)}"
+        ) from error
     finally:
         response.close()
 
 
-def take_in(exchange: Exchange, lines: Iterable[bytes], query: Mapping[str, Value]) -> Imported:
+def upload_export(transport: Transport, lines: Iterable[bytes], query: Mapping[str, QueryValue]) -> Imported:
     """Send an export in parts, each retried until it is acknowledged, and return the sum of their results."""
-    cutter, done = Cutter(), None
-    for data in lines:
-        for part in cutter.feed(data):
-            done = _sum(done, _send(exchange, part, query))
-    return _sum(done, _send(exchange, cutter.finish(), query))
+    splitter, total = ExportSplitter(), None
+    for chunk in lines:
+        for part in splitter.feed(chunk):
+            total = _add_results(total, _upload_part(transport, part, query))
+    return _add_results(total, _upload_part(transport, splitter.finish(), query))
 
 
-def _send(exchange: Exchange, part: Part, query: Mapping[str, Value]) -> Imported:
-    call = Call(
+def _upload_part(transport: Transport, part: ExportPart, query: Mapping[str, QueryValue]) -> Imported:
+    call = ApiCall(
         route=routes.IMPORT_EVENTS,
-        read=_imported,
+        read_response=_read_import_result,
         query={**query, "first_line": part.first_line},
         body=part.data,
         headers={"Content-Type": "application/x-ndjson"},
     )
-    return exchange.ask(call)
+    return transport.request(call)
 
 
-def _sum(done: Imported | None, new: Imported) -> Imported:
-    if done is None:
+def _add_results(total: Imported | None, new: Imported) -> Imported:
+    if total is None:
         return new
-    counts = {name: getattr(done, name) + getattr(new, name) for name in _SUMMED}
-    index = done.index if new.index is None else new.index
-    return replace(new, **counts, refusals=[*done.refusals, *new.refusals], index=index)
+    counts = {name: getattr(total, name) + getattr(new, name) for name in _COUNT_FIELDS}
+    index = total.index if new.index is None else new.index
+    return replace(new, **counts, refusals=[*total.refusals, *new.refusals], index=index)

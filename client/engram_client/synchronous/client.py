@@ -11,19 +11,28 @@ from typing import Any, Final, Self
 import httpx2
 
 from engram_client import routes
-from engram_client.call import AsOf, Call, Value, brief, encode, page_reader, reader, when
+from engram_client.call import (
+    ApiCall,
+    AsOf,
+    QueryValue,
+    encode_json,
+    format_time,
+    make_json_reader,
+    make_page_reader,
+    truncate_query,
+)
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.local import LocalNode
-from engram_client.owner_queries import context_of, owner_of, search_of
+from engram_client.owner_queries import build_owner, build_owner_context_call, build_owner_search_call
 from engram_client.synchronous.administration import Admin
-from engram_client.synchronous.backup_export import read_copy, take_in
+from engram_client.synchronous.backup_export import stream_download, upload_export
 from engram_client.synchronous.documents import Documents
 from engram_client.synchronous.events import Events
 from engram_client.synchronous.graph import SharedGraph
 from engram_client.synchronous.pagination import Pages
 from engram_client.synchronous.session import Session
-from engram_client.synchronous.transport import Exchange
+from engram_client.synchronous.transport import Transport
 from engram_client.synchronous.user import User
 from engram_client.tls import Verify
 from engram_client.version import __version__
@@ -42,14 +51,14 @@ from engram_client.wire import (
     UserList,
 )
 
-URL: Final = "http://127.0.0.1:3000"
+DEFAULT_URL: Final = "http://127.0.0.1:3000"
 
-_cluster = reader(ClusterView)
-_made = reader(SessionMade)
-_ready = reader(Ready)
+_read_cluster = make_json_reader(ClusterView)
+_read_created_session = make_json_reader(SessionMade)
+_read_ready = make_json_reader(Ready)
 
-_sessions_page = page_reader(SessionList, lambda page: page.sessions)
-_users_page = page_reader(UserList, lambda page: [user.user_id for user in page.users])
+_read_sessions_page = make_page_reader(SessionList, lambda page: page.sessions)
+_read_users_page = make_page_reader(UserList, lambda page: [user.user_id for user in page.users])
 
 
 class Engram:
@@ -81,17 +90,17 @@ class Engram:
         Raises:
             InvalidError: A value cannot be used.
         """
-        said = (os.environ.get("ENGRAM_URL") or URL) if url is None else url
+        urls = (os.environ.get("ENGRAM_URL") or DEFAULT_URL) if url is None else url
         key = key or os.environ.get("ENGRAM_KEY")
         headers = {"User-Agent": f"engram-py/{__version__}", "Accept-Encoding": "identity"}
         if key is not None:
-            headers["Authorization"] = f"Bearer {_checked('key', key)}"
+            headers["Authorization"] = f"Bearer {_check_header_value('key', key)}"
         if tenant is not None:
-            headers["Engram-Tenant"] = _checked("tenant", tenant)
+            headers["Engram-Tenant"] = _check_header_value("tenant", tenant)
         if timeout_s <= 0:
             raise InvalidError(f"timeout_s is {timeout_s}; it takes seconds, more than 0")
-        self._exchange = Exchange(
-            said.split(",") if isinstance(said, str) else said,
+        self._transport = Transport(
+            urls.split(",") if isinstance(urls, str) else urls,
             headers=headers,
             read_headers={} if consistency == "local" else {"Engram-Consistency": consistency},
             timeout_s=timeout_s,
@@ -99,15 +108,15 @@ class Engram:
             verify=verify,
             http=http,
         )
-        self._options: dict[str, Any] | None = None
+        self._constructor_options: dict[str, Any] | None = None
         """Arguments for an equivalent synchronous or synchronous client; None if the caller supplied the HTTP client."""
         if http is None:
-            self._options = {
-                "url": said, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
+            self._constructor_options = {
+                "url": urls, "key": key, "tenant": tenant, "timeout_s": timeout_s, "consistency": consistency,
                 "sees_own_writes": sees_own_writes, "verify": verify,
             }  # fmt: skip
-        self.admin = Admin(self._exchange)
-        self.shared = SharedGraph(self._exchange)
+        self.admin = Admin(self._transport)
+        self.shared = SharedGraph(self._transport)
 
     @classmethod
     def local(cls, folder: str | Path | None = None, **settings: str) -> Self:
@@ -119,8 +128,8 @@ class Engram:
         Raises:
             UnavailableError: The package of the node, engram-server, is not installed.
         """
-        engram = cls(URL)
-        engram._exchange.local = LocalNode(None if folder is None else Path(folder), settings)
+        engram = cls(DEFAULT_URL)
+        engram._transport.local_node = LocalNode(None if folder is None else Path(folder), settings)
         return engram
 
     def __enter__(self) -> Self:
@@ -131,7 +140,7 @@ class Engram:
 
     def close(self) -> None:
         """Close the connections."""
-        self._exchange.close()
+        self._transport.close()
 
     def session(
         self,
@@ -142,7 +151,7 @@ class Engram:
         metadata: Mapping[str, Any] | None = None,
     ) -> Session:
         """Return a session without sending a request. The first write creates it, for this user and agent, if it does not exist."""
-        return Session(self._exchange, session_id, {"user_id": user_id, "agent_id": agent_id, "metadata": metadata})
+        return Session(self._transport, session_id, {"user_id": user_id, "agent_id": agent_id, "metadata": metadata})
 
     def create_session(
         self,
@@ -157,11 +166,15 @@ class Engram:
         Raises:
             ConflictError: The id is taken by another session.
         """
-        made_id = new_id() if session_id is None else session_id
+        created_id = new_id() if session_id is None else session_id
         owner = {"user_id": user_id, "agent_id": agent_id, "metadata": metadata}
-        body = encode({"session_id": made_id, **owner})
-        self._exchange.ask(Call(route=routes.CREATE_SESSION, read=_made, body=body, written=[made_id]))
-        return Session(self._exchange, made_id, owner)
+        body = encode_json({"session_id": created_id, **owner})
+        self._transport.request(
+            ApiCall(
+                route=routes.CREATE_SESSION, read_response=_read_created_session, body=body, written_ids=[created_id]
+            )
+        )
+        return Session(self._transport, created_id, owner)
 
     def search(
         self,
@@ -184,12 +197,12 @@ class Engram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        asked = {
+        params = {
             "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else when(now, "now"), "explain": explain,
+            "now": None if now is None else format_time(now, "now"), "explain": explain,
             **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
-        return self._exchange.ask(search_of(owner_of(user_id, agent_id), asked, as_of))
+        return self._transport.request(build_owner_search_call(build_owner(user_id, agent_id), params, as_of))
 
     def context(
         self,
@@ -213,12 +226,12 @@ class Engram:
         Raises:
             InvalidError: Neither `user_id` nor `agent_id` is given.
         """
-        asked: dict[str, Value] = {
-            "query": brief(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
+        params: dict[str, QueryValue] = {
+            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
             "explain": explain or None,
         }  # fmt: skip
-        return self._exchange.ask(context_of(owner_of(user_id, agent_id), asked))
+        return self._transport.request(build_owner_context_call(build_owner(user_id, agent_id), params))
 
     def sessions(
         self, *, user_id: str | None = None, agent_id: str | None = None, prefix: str | None = None
@@ -228,22 +241,24 @@ class Engram:
         `prefix` is what their ids begin with.
         """
         query = {"user_id": user_id, "agent_id": agent_id, "prefix": prefix}
-        return Pages(self._exchange, Call(route=routes.LIST_SESSIONS, read=_sessions_page, query=query))
+        return Pages(
+            self._transport, ApiCall(route=routes.LIST_SESSIONS, read_response=_read_sessions_page, query=query)
+        )
 
     def documents(self, *namespace: str, user_id: str | None = None, agent_id: str | None = None) -> Documents:
         """Return the documents of a namespace without sending a request: `engram.documents("users", "ann")`.
 
         The first write creates the namespace, for this user and agent: it is forgotten with them.
         """
-        return Documents(self._exchange, namespace, owner_of(user_id, agent_id))
+        return Documents(self._transport, namespace, build_owner(user_id, agent_id))
 
     def user(self, user_id: str) -> User:
         """Return a handle for a user without sending a request: facts and knowledge that apply to all sessions of that user."""
-        return User(self._exchange, user_id)
+        return User(self._transport, user_id)
 
     def users(self) -> Pages[str]:
         """Return the ids of the users who have sessions, facts or documents, in no particular order."""
-        return Pages(self._exchange, Call(route=routes.LIST_USERS, read=_users_page))
+        return Pages(self._transport, ApiCall(route=routes.LIST_USERS, read_response=_read_users_page))
 
     def events(self, *, after: int | str = 0, session_id: str | None = None, include: Collection[str] = ()) -> Events:
         """Return the events after a log index, or after the `last_id` of an earlier stream, and then new ones as they happen.
@@ -251,12 +266,12 @@ class Engram:
         `include` can have `vectors`, and `refused`: events that changed nothing.
         """
         query = {"session_id": session_id, "include": ",".join(include) or None}
-        return Events(self._exchange, query, str(after))
+        return Events(self._transport, query, str(after))
 
     def export(self, *, after: int = 0, session_id: str | None = None, user_id: str | None = None) -> Generator[bytes]:
         """Yield the events after a log index as lines of JSON: a file that other programs can read, and `import_events`."""
-        return read_copy(
-            self._exchange, routes.GET_EXPORT, {"after": after, "session_id": session_id, "user_id": user_id}
+        return stream_download(
+            self._transport, routes.GET_EXPORT, {"after": after, "session_id": session_id, "user_id": user_id}
         )
 
     def import_events(self, lines: Iterable[bytes], *, on_conflict: str = "stop", deletions: str = "apply") -> Imported:
@@ -269,7 +284,7 @@ class Engram:
             ConflictError: Something else exists under the same id; the lines before it are imported.
             InvalidError: It is not an export, or it is damaged; the lines before the damage are imported.
         """
-        return take_in(self._exchange, lines, {"on_conflict": on_conflict, "deletions": deletions})
+        return upload_export(self._transport, lines, {"on_conflict": on_conflict, "deletions": deletions})
 
     def ready(self) -> Ready:
         """Return the state of the node's dependencies.
@@ -277,7 +292,7 @@ class Engram:
         Raises:
             UnavailableError: The node did not become ready in time.
         """
-        return self._exchange.ask(Call(route=routes.READY, read=_ready))
+        return self._transport.request(ApiCall(route=routes.READY, read_response=_read_ready))
 
     def cluster(self) -> ClusterView:
         """Return the cluster, as one of its nodes knows it.
@@ -285,10 +300,10 @@ class Engram:
         Raises:
             UnavailableError: The node is not part of a cluster: code `not_clustered`.
         """
-        return self._exchange.ask(Call(route=routes.GET_CLUSTER, read=_cluster))
+        return self._transport.request(ApiCall(route=routes.GET_CLUSTER, read_response=_read_cluster))
 
 
-def _checked(name: str, value: str) -> str:
+def _check_header_value(name: str, value: str) -> str:
     """Validate a header value and return it. The error does not quote it, because it may be a secret."""
     if not value or not value.isascii() or not value.isprintable() or " " in value:
         raise InvalidError(f"{name} has {len(value)} characters; it takes printable ASCII without spaces")

@@ -10,13 +10,13 @@ import httpx2
 import msgspec
 
 from engram_client import routes
-from engram_client.call import AsOf, Call, Page, Route, encode, page_reader, reader, when
+from engram_client.call import ApiCall, AsOf, Page, Route, encode_json, format_time, make_json_reader, make_page_reader
 from engram_client.errors import InvalidError
 from engram_client.identifiers import new_id
 from engram_client.owner_queries import Owner
 from engram_client.responses import was_deleted
 from engram_client.synchronous.pagination import Pages
-from engram_client.synchronous.transport import Exchange
+from engram_client.synchronous.transport import Transport
 from engram_client.wire import (
     EdgeView,
     KnowledgeView,
@@ -26,33 +26,33 @@ from engram_client.wire import (
     UserKnowledgeView,
 )
 
-PART_STATEMENTS: Final = 100
+BATCH_STATEMENTS_MAX: Final = 100
 """Statements that a node accepts in one request."""
 
-PAGE_EDGES: Final = 10_000
+EDGES_PAGE_SIZE: Final = 10_000
 """The largest page that a node returns. Large pages are cheaper, because the node computes all edges for each page."""
 
-_done = reader(StatementsDone)
+_read_statement_results = make_json_reader(StatementsDone)
 
 
-class Place(NamedTuple):
+class KnowledgeRoutes(NamedTuple):
     """The routes of the knowledge of a session, or of a user."""
 
     state: Route
     read: Route
     forget: Route
-    page: Callable[[httpx2.Response], Page[EdgeView]]
+    read_page: Callable[[httpx2.Response], Page[EdgeView]]
 
 
-OF_SESSION: Final = Place(
+SESSION_KNOWLEDGE_ROUTES: Final = KnowledgeRoutes(
     routes.STATE_KNOWLEDGE,
     routes.GET_KNOWLEDGE,
     routes.FORGET_STATEMENT,
-    page_reader(KnowledgeView, lambda page: page.edges),
+    make_page_reader(KnowledgeView, lambda page: page.edges),
 )
-OF_USER: Final = Place(
+USER_KNOWLEDGE_ROUTES: Final = KnowledgeRoutes(
     routes.STATE_USER_KNOWLEDGE, routes.GET_USER_KNOWLEDGE, routes.FORGET_USER_STATEMENT,
-    page_reader(UserKnowledgeView, lambda page: page.edges),
+    make_page_reader(UserKnowledgeView, lambda page: page.edges),
 )  # fmt: skip
 
 
@@ -61,17 +61,17 @@ class Knowledge:
 
     def __init__(
         self,
-        exchange: Exchange,
-        place: Place,
-        inside: str,
-        claim: Mapping[str, object] | None = None,
+        transport: Transport,
+        knowledge_routes: KnowledgeRoutes,
+        scope_id: str,
+        owner_fields: Mapping[str, object] | None = None,
         owner: Owner | None = None,
     ) -> None:
         """`owner_fields`: the request fields that set the owner of a session, which a write may create; `owner`: the owner's ids."""
-        self._exchange = exchange
-        self._place = place
-        self._inside = inside
-        self._claim = claim or {}
+        self._transport = transport
+        self._routes = knowledge_routes
+        self._scope_id = scope_id
+        self._owner_fields = owner_fields or {}
         self._owner = owner or {}
 
     def state(
@@ -102,32 +102,32 @@ class Knowledge:
             object=object,
             subject=subject,
             replaces=replaces,
-            valid_from=None if since is None else when(since, "since"),
-            valid_to=None if until is None else when(until, "until"),
+            valid_from=None if since is None else format_time(since, "since"),
+            valid_to=None if until is None else format_time(until, "until"),
             message_id=message_id,
             session_id=session_id,
             id=id,
         )
-        return _warn(self._state([statement]))[0]
+        return _emit_warnings(self._send_statements([statement]))[0]
 
     def state_all(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
         """Record several statements, in batches of 100; each batch is atomic."""
-        return _warn(self._state(statements))
+        return _emit_warnings(self._send_statements(statements))
 
-    def _state(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
-        wanted = [_with_id(place, each) for place, each in enumerate(statements)]
-        done: list[StatementDone] = []
-        for start in range(0, len(wanted), PART_STATEMENTS):
-            part = wanted[start : start + PART_STATEMENTS]
-            call = Call(
-                route=self._place.state,
-                read=_done,
-                inside=[self._inside],
-                body=encode({"statements": part, **self._claim}),
-                written=[str(each.id) for each in part],
+    def _send_statements(self, statements: Iterable[NewStatement]) -> list[StatementDone]:
+        with_ids = [_ensure_id(position, each) for position, each in enumerate(statements)]
+        results: list[StatementDone] = []
+        for start in range(0, len(with_ids), BATCH_STATEMENTS_MAX):
+            batch = with_ids[start : start + BATCH_STATEMENTS_MAX]
+            call = ApiCall(
+                route=self._routes.state,
+                read_response=_read_statement_results,
+                path_params=[self._scope_id],
+                body=encode_json({"statements": batch, **self._owner_fields}),
+                written_ids=[str(each.id) for each in batch],
             )
-            done += (self._exchange.ask(call)).statements
-        return done
+            results += (self._transport.request(call)).statements
+        return results
 
     def ask(
         self,
@@ -138,11 +138,11 @@ class Knowledge:
         as_of: AsOf = None,
     ) -> list[EdgeView]:
         """Return what is true now, or was `at` a time; with `relation` and `subject` only about these. The user is `user`."""
-        return self._read(relation, subject, at, as_of, history=False)
+        return self._fetch_edges(relation, subject, at, as_of, history=False)
 
     def history(self, relation: str | None = None, *, subject: str | None = None, as_of: AsOf = None) -> list[EdgeView]:
         """Return current and ended statements, with their validity periods and sources."""
-        return self._read(relation, subject, None, as_of, history=True)
+        return self._fetch_edges(relation, subject, None, as_of, history=True)
 
     def forget(self, statement_id: str | StatementDone | EdgeView) -> bool:
         """Erase a statement that was never true, and return whether it existed; what it replaced becomes true again.
@@ -155,37 +155,46 @@ class Knowledge:
         else:
             ids = [statement.id if isinstance(statement, StatementDone) else statement]
         calls = [
-            Call(route=self._place.forget, read=was_deleted, inside=[self._inside, each], owner=self._owner)
+            ApiCall(
+                route=self._routes.forget,
+                read_response=was_deleted,
+                path_params=[self._scope_id, each],
+                owner=self._owner,
+            )
             for each in ids
         ]
-        results = [self._exchange.delete(call) for call in calls]
+        results = [self._transport.delete(call) for call in calls]
         return any(results)
 
-    def _read(
+    def _fetch_edges(
         self, relation: str | None, subject: str | None, at: datetime | None, as_of: AsOf, *, history: bool
     ) -> list[EdgeView]:
         query = {"relation": relation, "subject": subject, "valid_at": at, "as_of": as_of, "history": history or None}
-        call = Call(
-            route=self._place.read, read=self._place.page, inside=[self._inside], query=query, owner=self._owner
+        call = ApiCall(
+            route=self._routes.read,
+            read_response=self._routes.read_page,
+            path_params=[self._scope_id],
+            query=query,
+            owner=self._owner,
         )
-        pages = Pages(self._exchange, call)
-        page = pages.page(limit=PAGE_EDGES)
+        pages = Pages(self._transport, call)
+        page = pages.page(limit=EDGES_PAGE_SIZE)
         edges = [*page.items]
         while page.next_cursor is not None:
-            page = pages.page(page.next_cursor, limit=PAGE_EDGES)
+            page = pages.page(page.next_cursor, limit=EDGES_PAGE_SIZE)
             edges += page.items
         return edges
 
 
-def _warn(results: list[StatementDone]) -> list[StatementDone]:
+def _emit_warnings(results: list[StatementDone]) -> list[StatementDone]:
     """Issue the node's warnings, attributed to the line that called `state`, and return the results."""
     for warning in dict.fromkeys(result.warning for result in results if result.warning):
         warnings.warn(warning, stacklevel=3)
     return results
 
 
-def _with_id(place: int, statement: object) -> NewStatement:
+def _ensure_id(position: int, statement: object) -> NewStatement:
     """Return a statement that has an id, so that a retry counts once."""
     if not isinstance(statement, NewStatement):
-        raise InvalidError(f"statements[{place}] is a {type(statement).__name__}; it takes a NewStatement")
+        raise InvalidError(f"statements[{position}] is a {type(statement).__name__}; it takes a NewStatement")
     return statement if statement.id is not None else msgspec.structs.replace(statement, id=new_id())

@@ -6,42 +6,42 @@ from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
-from engram_client.document_batches import OFFSET_MAX, PAGE, PART_OPS_MAX, checked, field_path
+from engram_client.document_batches import BATCH_OPS_MAX, OFFSET_MAX, SEARCH_LIMIT_MAX, check_results, field_path
 from engram_client.errors import ConflictError, DeniedError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import fit_query
 from engram_client.mem0_documents import (
-    APP,
-    OWNERS,
+    APP_ID_FIELD,
+    OWNER_FIELDS,
     UNSET,
-    Item,
+    Mem0Item,
+    MemoryLocation,
     Payload,
-    Place,
-    change_of,
+    build_history_entry,
+    build_payloads,
     check_limits,
-    day_of,
-    derived_key,
-    id_of,
-    identity_of,
-    item_of,
-    label_of,
-    limit_of,
-    merged,
-    metadata_of,
-    owners_of,
-    payloads_of,
-    place_of,
-    time_of,
-    wanted_of,
-    written,
+    check_owners,
+    clean_metadata,
+    deduplication_key,
+    derive_document_key,
+    encode_user_label,
+    format_memory_id,
+    merge_owner_filters,
+    merge_payloads,
+    normalize_expiration_date,
+    normalize_timestamp,
+    parse_memory_id,
+    resolve_limit,
+    stamp_payload,
+    to_mem0_item,
 )
-from engram_client.mem0_filters import NODE_VALUES_MAX, NOT_SET_HERE, MemoryFilter
-from engram_client.question_ranking import EXTRA_HITS, has_enough, statements_first
+from engram_client.mem0_filters import NODE_VALUES_MAX, PLATFORM_ONLY_FIELDS, MemoryFilter
+from engram_client.question_ranking import EXTRA_HITS, has_enough_statements, rank_statements_first
 from engram_client.synchronous.client import Engram
 from engram_client.synchronous.documents import Documents
 from engram_client.wire import DocumentHitView, DocumentView
 
-INDEXED = ["data"]
+INDEXED_FIELDS = ["data"]
 
 LOOKUPS_MAX = 8
 """Up to this many texts are looked up in the search index one by one. For more, it is cheaper to scan the user's memories once."""
@@ -49,7 +49,7 @@ LOOKUP_HITS = 5
 """Small enough that the results of all lookups fit into one response, however large the memories are."""
 
 
-class Memories:
+class Mem0Store:
     """Memories of users, agents and runs, each a document in the namespace of its user."""
 
     def __init__(
@@ -58,7 +58,7 @@ class Memories:
         collection: str,
         *,
         owns_client: bool = True,
-        of_platform: bool = False,
+        is_platform: bool = False,
         has_graph: bool = False,
     ) -> None:
         """`collection`: the parent namespace of all memories. `owns_client`: closing this object closes the client.
@@ -68,7 +68,7 @@ class Memories:
         self.client = client
         self._collection = collection
         self._owns_client = owns_client
-        self._of_platform = of_platform
+        self._is_platform = is_platform
         self._has_graph = has_graph
 
     def __enter__(self) -> Self:
@@ -95,29 +95,31 @@ class Memories:
         infer: bool = True,
         memory_type: str | None = None,
         prompt: str | None = None,  # noqa: ARG002 - mem0's programs give it
-    ) -> Item:
+    ) -> Mem0Item:
         """Store messages word for word, each as a memory; those of the system are left out.
 
         No facts are extracted, and `prompt` has no effect. With `infer` a text that these owners have already stays one memory.
         `timestamp` is when it was said, in seconds since 1970.
         """
-        is_of_app = self._of_platform and metadata_of(metadata).get(APP) and user_id is agent_id is run_id is None
-        owners = {} if is_of_app else owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
-        about: dict[str, Any] = {**metadata_of(metadata), **owners}
+        is_app_only = (
+            self._is_platform and clean_metadata(metadata).get(APP_ID_FIELD) and user_id is agent_id is run_id is None
+        )
+        owners = {} if is_app_only else check_owners(user_id=user_id, agent_id=agent_id, run_id=run_id)
+        common_fields: dict[str, Any] = {**clean_metadata(metadata), **owners}
         if timestamp is not None:
-            about["created_at"] = time_of(timestamp)
-        if (last_day := day_of(expiration_date)) is not None:
-            about["expiration_date"] = last_day
+            common_fields["created_at"] = normalize_timestamp(timestamp)
+        if (last_day := normalize_expiration_date(expiration_date)) is not None:
+            common_fields["expiration_date"] = last_day
         if memory_type is not None:
-            about["memory_type"] = memory_type
-        payloads = payloads_of(messages, about)
-        label, user = label_of(owners.get("user_id")), owners.get("user_id")
+            common_fields["memory_type"] = memory_type
+        payloads = build_payloads(messages, common_fields)
+        label, user = encode_user_label(owners.get("user_id")), owners.get("user_id")
         documents = self.client.documents(self._collection, label, user_id=user)
-        stored = (_add_once if infer else _add_all)(documents, payloads)
-        return self._results(
+        stored = (_add_deduplicated if infer else _add_all)(documents, payloads)
+        return self._wrap_results(
             [
                 {
-                    "id": id_of(Place(label, key)),
+                    "id": format_memory_id(MemoryLocation(label, key)),
                     "memory": payload["data"],
                     "event": event,
                     "actor_id": payload.get("actor_id"),
@@ -136,8 +138,8 @@ class Memories:
         threshold: float | None = None,
         show_expired: bool = False,
         limit: int | None = None,
-        **given: object,
-    ) -> Item:
+        **kwargs: object,
+    ) -> Mem0Item:
         """Return the memories that fit a question best, best first; stored questions come after statements.
 
         The owners are in `filters`, or given as `user_id`, `agent_id` and `run_id`. `limit` is the older name of `top_k`.
@@ -148,16 +150,18 @@ class Memories:
         question = fit_query(str(query or "").strip())
         if not question:
             raise ValueError(f"query is {query!r:.200}; it takes a question")
-        top_k = limit_of(top_k, limit, given)
+        top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k, threshold)
-        where = self._filter(wanted_of(filters, given), show_expired=show_expired)
+        where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
         hits: list[DocumentHitView] = []
-        for page in self._pages(where, top_k + EXTRA_HITS, question):
-            fitting = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
-            hits += fitting
-            if len(fitting) < len(page) or has_enough(question, hits, "data", top_k):
+        for page in self._search_pages(where, top_k + EXTRA_HITS, question):
+            above_threshold = [hit for hit in page if (hit.score or 0) >= (threshold or 0)]
+            hits += above_threshold
+            if len(above_threshold) < len(page) or has_enough_statements(question, hits, "data", top_k):
                 break
-        return self._results([item_of(hit, hit.score) for hit in statements_first(question, hits, "data")[:top_k]])
+        return self._wrap_results(
+            [to_mem0_item(hit, hit.score) for hit in rank_statements_first(question, hits, "data")[:top_k]]
+        )
 
     def get_all(
         self,
@@ -166,18 +170,18 @@ class Memories:
         top_k: int | None = None,
         show_expired: bool = False,
         limit: int | None = None,
-        **given: object,
-    ) -> Item:
+        **kwargs: object,
+    ) -> Mem0Item:
         """Return the memories that changed last. The owners are given as for `search`."""
-        top_k = limit_of(top_k, limit, given)
+        top_k = resolve_limit(top_k, limit, kwargs)
         check_limits(top_k)
-        where = self._filter(wanted_of(filters, given), show_expired=show_expired)
-        return self._results([item_of(hit) for hit in self._latest(where, top_k)])
+        where = self._build_filter(merge_owner_filters(filters, kwargs), show_expired=show_expired)
+        return self._wrap_results([to_mem0_item(hit) for hit in self._fetch_latest(where, top_k)])
 
-    def get(self, memory_id: str) -> Item | None:
+    def get(self, memory_id: str) -> Mem0Item | None:
         """Return a memory; None if there is none."""
-        document = self._document(place_of(memory_id))
-        return None if document is None else item_of(document, None)
+        document = self._get_document(parse_memory_id(memory_id))
+        return None if document is None else to_mem0_item(document, None)
 
     def update(
         self,
@@ -186,7 +190,7 @@ class Memories:
         metadata: Payload | None = None,
         expiration_date: Any = UNSET,
         data: str | None = None,
-    ) -> Item:
+    ) -> Mem0Item:
         """Replace the text of a memory, its last day, or some of its metadata. `data` is the older name of `text`.
 
         Raises:
@@ -195,63 +199,63 @@ class Memories:
         text = data if text is None else text
         if text is None and metadata is None and expiration_date is UNSET:
             raise ValueError("At least one of text, metadata, or expiration_date must be provided.")
-        changes: dict[str, Any] = dict(metadata_of(metadata))
+        changes: dict[str, Any] = dict(clean_metadata(metadata))
         if text is not None:
             if not isinstance(text, str) or not text.strip():  # type: ignore[redundant-expr]
                 raise ValueError(f"text is {text!r:.200}; it takes a text that is not blank")
             changes["data"] = text
         if expiration_date is not UNSET:
-            changes["expiration_date"] = day_of(expiration_date)
-        place = place_of(memory_id)
-        while not self._change(place, memory_id, changes):
+            changes["expiration_date"] = normalize_expiration_date(expiration_date)
+        location = parse_memory_id(memory_id)
+        while not self._try_update(location, memory_id, changes):
             pass
         return {"message": "Memory updated successfully!"}
 
-    def delete(self, memory_id: str) -> Item:
+    def delete(self, memory_id: str) -> Mem0Item:
         """Erase a memory with its history.
 
         Raises:
             ValueError: There is no such memory.
         """
-        place = place_of(memory_id)
-        if place is None or self._document(place) is None:
-            raise _unknown(memory_id)
-        self._at(place).delete(place.key)
+        location = parse_memory_id(memory_id)
+        if location is None or self._get_document(location) is None:
+            raise _not_found_error(memory_id)
+        self._documents_at(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
 
-    def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Item:
+    def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Mem0Item:
         """Erase all memories that have these owners.
 
         Raises:
             ValueError: None is given; `reset` erases everything.
         """
-        owners = owners_of(user_id=user_id, agent_id=agent_id, run_id=run_id)
+        owners = check_owners(user_id=user_id, agent_id=agent_id, run_id=run_id)
         return self.delete_where({name: {"eq": owner} for name, owner in owners.items()})
 
-    def delete_where(self, filters: Payload) -> Item:
+    def delete_where(self, filters: Payload) -> Mem0Item:
         """Erase all memories that fit a filter.
 
         Raises:
             ValueError: It names no owner, or has a part that is empty or cannot be checked.
         """
-        where = self._filter(filters, show_expired=True, deletes=True)
-        while hits := self._latest(where, PART_OPS_MAX):
-            self._erase(hits)
+        where = self._build_filter(filters, show_expired=True, deletes=True)
+        while hits := self._fetch_latest(where, BATCH_OPS_MAX):
+            self._erase_hits(hits)
         return {"message": "Memories deleted successfully!"}
 
     def reset(self) -> None:
         """Erase all memories."""
-        while hits := (self.client.documents(self._collection).search(top_k=PART_OPS_MAX)).results:
-            self._erase(hits)
+        while hits := (self.client.documents(self._collection).search(top_k=BATCH_OPS_MAX)).results:
+            self._erase_hits(hits)
 
-    def history(self, memory_id: str) -> list[Item]:
+    def history(self, memory_id: str) -> list[Mem0Item]:
         """Return the versions of a memory, oldest first, as far back as the node keeps them; none once it is deleted."""
-        place = place_of(memory_id)
-        version = self._document(place)
-        changes: list[Item] = []
-        while version is not None and place is not None:
-            before = self._at(place).get(place.key, as_of=version.index - 1)
-            changes.append(change_of(memory_id, before, version))
+        location = parse_memory_id(memory_id)
+        version = self._get_document(location)
+        changes: list[Mem0Item] = []
+        while version is not None and location is not None:
+            before = self._documents_at(location).get(location.key, as_of=version.index - 1)
+            changes.append(build_history_entry(memory_id, before, version))
             version = before
         return changes[::-1]
 
@@ -259,85 +263,91 @@ class Memories:
         """Return the namespaces that have memories: one for each user."""
         return self.client.documents(self._collection).namespaces().all()
 
-    def _at(self, place: Place) -> Documents:
-        return self.client.documents(self._collection, place.label)
+    def _documents_at(self, location: MemoryLocation) -> Documents:
+        return self.client.documents(self._collection, location.label)
 
-    def _document(self, place: Place | None) -> DocumentView | None:
-        return None if place is None else self._at(place).get(place.key)
+    def _get_document(self, location: MemoryLocation | None) -> DocumentView | None:
+        return None if location is None else self._documents_at(location).get(location.key)
 
-    def _change(self, place: Place | None, memory_id: str, changes: Payload) -> bool:
+    def _try_update(self, location: MemoryLocation | None, memory_id: str, changes: Payload) -> bool:
         """Update a memory; return False if someone else changed it concurrently."""
-        document = self._document(place)
-        if document is None or place is None:
-            raise _unknown(memory_id)
-        payload = written({**document.value, **changes})
+        document = self._get_document(location)
+        if document is None or location is None:
+            raise _not_found_error(memory_id)
+        payload = stamp_payload({**document.value, **changes})
         try:
-            self._at(place).put(place.key, payload, index=INDEXED, if_index=document.index)
+            self._documents_at(location).put(location.key, payload, index=INDEXED_FIELDS, if_index=document.index)
         except ConflictError as error:
             if error.code != "document_changed":
                 raise
             return False
         return True
 
-    def _results(self, items: list[Item]) -> Item:
+    def _wrap_results(self, items: list[Mem0Item]) -> Mem0Item:
         return {"results": items, **({"relations": []} if self._has_graph else {})}
 
-    def _filter(self, filters: Payload, *, show_expired: bool, deletes: bool = False) -> MemoryFilter:
+    def _build_filter(self, filters: Payload, *, show_expired: bool, deletes: bool = False) -> MemoryFilter:
         """Return a filter, unless it needs a field that mem0's platform would have set and that no memory has here."""
-        where = MemoryFilter(filters, show_expired=show_expired, of_platform=self._of_platform, deletes=deletes)
+        where = MemoryFilter(filters, show_expired=show_expired, is_platform=self._is_platform, is_deletion=deletes)
         documents = self.client.documents(self._collection)
         for name in sorted(where.metadata_fields):
             is_used = (documents.search(filter={"ne": {field_path(name): None}}, top_k=1)).results
             if not is_used and (documents.search(top_k=1)).results:
-                raise ValueError(f"the filter has {name}, which no memory has in its metadata: {NOT_SET_HERE[name]}")
+                raise ValueError(
+                    f"the filter has {name}, which no memory has in its metadata: {PLATFORM_ONLY_FIELDS[name]}"
+                )
         return where
 
-    def _latest(self, where: MemoryFilter, limit: int) -> list[DocumentHitView]:
+    def _fetch_latest(self, where: MemoryFilter, limit: int) -> list[DocumentHitView]:
         hits: list[DocumentHitView] = []
-        for page in self._pages(where, max(limit, 1)):
+        for page in self._search_pages(where, max(limit, 1)):
             hits += page
             if len(hits) >= limit:
                 break
         return hits[:limit]
 
-    def _pages(self, where: MemoryFilter, first_size: int, query: str | None = None) -> Iterator[list[DocumentHitView]]:
+    def _search_pages(
+        self, where: MemoryFilter, first_size: int, query: str | None = None
+    ) -> Iterator[list[DocumentHitView]]:
         """Yield the matching memories, page by page."""
         documents = self.client.documents(self._collection, *([] if where.label is None else [where.label]))
         seen: set[tuple[str, ...]] = set()  # a write between two pages moves the others down
-        offset, size = 0, min(first_size, PAGE)
+        offset, size = 0, min(first_size, SEARCH_LIMIT_MAX)
         while offset <= OFFSET_MAX:
             hits = (documents.search(query, filter=where.prefilter, top_k=size, offset=offset)).results
             yield [hit for hit in hits if (*hit.namespace, hit.key) not in seen and where.matches(hit)]
             if len(hits) < size:
                 return
             seen.update((*hit.namespace, hit.key) for hit in hits)
-            offset, size = offset + size, min(4 * size, PAGE)
+            offset, size = offset + size, min(4 * size, SEARCH_LIMIT_MAX)
         raise ValueError(f"the filter has to be checked on more than {OFFSET_MAX} memories; name a user_id, or a time")
 
-    def _erase(self, hits: Sequence[DocumentHitView]) -> None:
+    def _erase_hits(self, hits: Sequence[DocumentHitView]) -> None:
         deletions = [{"delete": {"namespace": hit.namespace, "key": hit.key}} for hit in hits]
-        checked(self.client.documents().batch(deletions))
+        check_results(self.client.documents().batch(deletions))
 
 
 def _add_all(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[str, str]]:
     """Store each payload as a new memory; return their keys and mem0's events."""
     keys = [new_id() for _ in payloads]
-    checked(documents.batch([_put(key, payload) for key, payload in zip(keys, payloads, strict=True)]))
+    check_results(documents.batch([_build_put(key, payload) for key, payload in zip(keys, payloads, strict=True)]))
     return [(key, "ADD") for key in keys]
 
 
-def _add_once(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[str, str]]:
+def _add_deduplicated(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[str, str]]:
     """Store the payloads that are new, and merge the others into the memories that they repeat."""
     for attempt in count():
         try:
             existing = (
-                _look_up(documents, payloads, attempt) if len(payloads) <= LOOKUPS_MAX else _scan(documents, payloads)
+                _find_duplicates_by_search(documents, payloads, attempt)
+                if len(payloads) <= LOOKUPS_MAX
+                else _find_duplicates_by_hash(documents, payloads)
             )
         except DeniedError:  # a key that only writes
             break
-        stored, writes = _plan(payloads, existing, attempt)
+        stored, writes = _plan_writes(payloads, existing, attempt)
         try:
-            checked(documents.batch(writes))
+            check_results(documents.batch(writes))
         except ConflictError as error:  # another writer was faster, or the memory with this key has a new text
             if error.code != "document_changed":
                 raise
@@ -346,51 +356,54 @@ def _add_once(documents: Documents, payloads: Sequence[Payload]) -> list[tuple[s
     return _add_all(documents, payloads)
 
 
-def _plan(
+def _plan_writes(
     payloads: Sequence[Payload], existing: Mapping[str, DocumentView | DocumentHitView], attempt: int
 ) -> tuple[list[tuple[str, str]], list[Payload]]:
     """Return the key and the event of each payload, and the writes."""
     stored: list[tuple[str, str]] = []
     writes: dict[str, Payload] = {}
     for payload in payloads:
-        document = existing.get(identity_of(payload))
-        key = derived_key(payload, attempt) if document is None else document.key
+        document = existing.get(deduplication_key(payload))
+        key = derive_document_key(payload, attempt) if document is None else document.key
         if document is None and key not in writes:
-            writes[key] = _put(key, payload, if_index=0)
+            writes[key] = _build_put(key, payload, if_index=0)
             stored.append((key, "ADD"))
-        elif document is not None and (value := merged(document.value, payload)) != document.value:
-            writes[key] = _put(key, written(value), if_index=document.index)
+        elif document is not None and (value := merge_payloads(document.value, payload)) != document.value:
+            writes[key] = _build_put(key, stamp_payload(value), if_index=document.index)
             stored.append((key, "UPDATE"))
         else:
             stored.append((key, "NONE"))
     return stored, list(writes.values())
 
 
-def _look_up(
+def _find_duplicates_by_search(
     documents: Documents, payloads: Sequence[Payload], attempt: int
 ) -> Mapping[str, DocumentView | DocumentHitView]:
     """Return memories that the payloads may repeat, by their identity. The search finds those that have another key."""
-    gets = [{"get": {"key": derived_key(payload, attempt)}} for payload in payloads]
+    gets = [{"get": {"key": derive_document_key(payload, attempt)}} for payload in payloads]
     searches = [{"search": {"query": payload["data"], "limit": LOOKUP_HITS}} for payload in payloads]
-    results = checked(documents.batch([*searches, *gets]))
+    results = check_results(documents.batch([*searches, *gets]))
     candidates = [each for result in results for each in (*(result.results or ()), result.document) if each is not None]
-    return {identity_of(each.value): each for each in candidates}
+    return {deduplication_key(each.value): each for each in candidates}
 
 
-def _scan(documents: Documents, payloads: Sequence[Payload]) -> Mapping[str, DocumentHitView]:
+def _find_duplicates_by_hash(documents: Documents, payloads: Sequence[Payload]) -> Mapping[str, DocumentHitView]:
     """Return the memories that the payloads, which have the same owners, may repeat; by their identity."""
     hashes = sorted({payload["hash"] for payload in payloads})
     existing: dict[str, DocumentHitView] = {}
     for start in range(0, len(hashes), NODE_VALUES_MAX):
-        owners = {name: payloads[0].get(name) for name in (*OWNERS, APP)}
+        owners = {name: payloads[0].get(name) for name in (*OWNER_FIELDS, APP_ID_FIELD)}
         where = {"in": {"hash": hashes[start : start + NODE_VALUES_MAX]}, "eq": owners}
-        existing |= {identity_of(hit.value): hit for hit in (documents.search(filter=where, top_k=PAGE)).results}
+        existing |= {
+            deduplication_key(hit.value): hit
+            for hit in (documents.search(filter=where, top_k=SEARCH_LIMIT_MAX)).results
+        }
     return existing
 
 
-def _put(key: str, payload: Payload, if_index: int | None = None) -> Payload:
-    return {"put": {"key": key, "value": payload, "index": INDEXED, "if_index": if_index}}
+def _build_put(key: str, payload: Payload, if_index: int | None = None) -> Payload:
+    return {"put": {"key": key, "value": payload, "index": INDEXED_FIELDS, "if_index": if_index}}
 
 
-def _unknown(memory_id: object) -> ValueError:
+def _not_found_error(memory_id: object) -> ValueError:
     return ValueError(f"Memory with id {memory_id} not found")

@@ -10,29 +10,29 @@ import httpx2
 
 from engram_client import routes
 from engram_client.call import (
+    ApiCall,
     AsOf,
-    Call,
+    QueryValue,
     Route,
     T,
-    Value,
-    brief,
-    encode,
-    identifier_of,
-    nothing,
-    page_reader,
-    reader,
-    when,
+    check_identifier,
+    encode_json,
+    format_time,
+    ignore_response,
+    make_json_reader,
+    make_page_reader,
+    truncate_query,
 )
 from engram_client.errors import EngramError, NotFoundError
 from engram_client.identifiers import new_id
-from engram_client.message_batches import Draft, Drafted, batches
-from engram_client.owner_queries import Owner, context_of, search_of
-from engram_client.responses import fact_id_of, was_deleted
-from engram_client.synchronous.facts import unpin
-from engram_client.synchronous.graph import IN_SESSION, Graph
-from engram_client.synchronous.knowledge import OF_SESSION, Knowledge
+from engram_client.message_batches import MessageInput, PreparedMessage, batch_messages
+from engram_client.owner_queries import Owner, build_owner_context_call, build_owner_search_call
+from engram_client.responses import read_fact_id, was_deleted
+from engram_client.synchronous.facts import unpin_fact
+from engram_client.synchronous.graph import SESSION_GRAPH_ROUTES, Graph
+from engram_client.synchronous.knowledge import SESSION_KNOWLEDGE_ROUTES, Knowledge
 from engram_client.synchronous.pagination import Pages
-from engram_client.synchronous.transport import Exchange
+from engram_client.synchronous.transport import Transport
 from engram_client.wire import (
     Consolidation,
     Context,
@@ -59,20 +59,20 @@ from engram_client.wire import (
     Written,
 )
 
-_PAGE: Final = 200
+_PAGE_SIZE_MAX: Final = 200
 
-_context = reader(Context)
-_difference = reader(DifferenceView)
-_facts = reader(FactList)
-_message = reader(MessageView)
-_messages_done = reader(MessagesDone)
-_results = reader(SearchResults)
-_session = reader(SessionView)
-_summarized = reader(Consolidation)
+_read_context = make_json_reader(Context)
+_read_difference = make_json_reader(DifferenceView)
+_read_facts = make_json_reader(FactList)
+_read_message = make_json_reader(MessageView)
+_read_written_messages = make_json_reader(MessagesDone)
+_read_search_results = make_json_reader(SearchResults)
+_read_session = make_json_reader(SessionView)
+_read_consolidation = make_json_reader(Consolidation)
 
-_events_page = page_reader(EventHistory, lambda page: page.events)
-_messages_page = page_reader(MessageList, lambda page: page.messages)
-_summaries_page = page_reader(SummaryList, lambda page: page.summaries)
+_read_events_page = make_page_reader(EventHistory, lambda page: page.events)
+_read_messages_page = make_page_reader(MessageList, lambda page: page.messages)
+_read_summaries_page = make_page_reader(SummaryList, lambda page: page.summaries)
 
 
 class Session:
@@ -82,14 +82,16 @@ class Session:
     case. If it was given a user or an agent, every call raises ConflictError when the session belongs to someone else.
     """
 
-    def __init__(self, exchange: Exchange, session_id: str, owner: Mapping[str, object]) -> None:
+    def __init__(self, transport: Transport, session_id: str, owner: Mapping[str, object]) -> None:
         """`owner`: `user_id`, `agent_id` and `metadata` for the session, if a write creates it."""
-        self.session_id = identifier_of("session_id", session_id)
-        self._exchange = exchange
+        self.session_id = check_identifier("session_id", session_id)
+        self._transport = transport
         self._owner = {name: value for name, value in owner.items() if value is not None}
-        self._owner_ids = {**self._owner_in("user"), **self._owner_in("agent")}
-        self.knowledge = Knowledge(exchange, OF_SESSION, self.session_id, self._claim(), self._owner_ids)
-        self.graph = Graph(exchange, IN_SESSION, self.session_id, owner=self._owner_ids)
+        self._owner_ids = {**self._owner_for_scope("user"), **self._owner_for_scope("agent")}
+        self.knowledge = Knowledge(
+            transport, SESSION_KNOWLEDGE_ROUTES, self.session_id, self._owner_fields(), self._owner_ids
+        )
+        self.graph = Graph(transport, SESSION_GRAPH_ROUTES, self.session_id, owner=self._owner_ids)
         """What is known in this session alone; what is known of its user is `engram.user(user_id).knowledge`."""
 
     def add(
@@ -116,13 +118,13 @@ class Session:
             content=content,
             id=id,
             name=name,
-            timestamp=None if at is None else when(at),
+            timestamp=None if at is None else format_time(at),
             metadata=None if metadata is None else dict(metadata),
             data=data,
         )
         return (self.add_all([message]))[0]
 
-    def add_all(self, messages: Iterable[Drafted]) -> list[Written]:
+    def add_all(self, messages: Iterable[MessageInput]) -> list[Written]:
         """Add messages, in order: each a `NewMessage`, a role and a text, or a message of a chat API as it is.
 
         Up to 500 of them (and 3 MiB) are added together, all or none; more are cut into such parts. Give them ids if you may
@@ -132,50 +134,50 @@ class Session:
             ConflictError: An id is taken by another message, or the session belongs to someone else.
         """
         written: list[Written] = []
-        for batch in batches(messages):
+        for batch in batch_messages(messages):
             try:
-                written += self._add(batch)
+                written += self._add_batch(batch)
             except EngramError as error:
                 if written:
                     error.add_note(f"the first {len(written)} messages are written")
                 raise
         return written
 
-    def _add(self, batch: list[Draft]) -> list[Written]:
-        call = Call(
+    def _add_batch(self, batch: list[PreparedMessage]) -> list[Written]:
+        call = ApiCall(
             route=routes.ADD_MESSAGES,
-            read=_messages_done,
-            inside=[self.session_id],
-            body=encode({"messages": [each.data for each in batch], **self._claim()}),
-            written=[each.message_id for each in batch],
+            read_response=_read_written_messages,
+            path_params=[self.session_id],
+            body=encode_json({"messages": [each.encoded for each in batch], **self._owner_fields()}),
+            written_ids=[each.message_id for each in batch],
         )
-        before = self._exchange.seen_index
-        done = (self._exchange.ask(call)).messages
-        if done[-1].status == "created":
-            self._exchange.see_new(done[-1].index, before)
+        previous_index = self._transport.seen_index
+        results = (self._transport.request(call)).messages
+        if results[-1].status == "created":
+            self._transport.detect_log_reset(results[-1].index, previous_index)
         # A message with a generated id can only be a duplicate of itself, after a retry: so this call created it.
         return [
-            Written(id=each.id, index=each.index, status="created") if draft.is_named_here else each
-            for draft, each in zip(batch, done, strict=True)
+            Written(id=each.id, index=each.index, status="created") if prepared.has_generated_id else each
+            for prepared, each in zip(batch, results, strict=True)
         ]
 
     def messages(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[MessageView]:
         """Return the messages, in the order in which they were written, or with `desc` the other way round."""
         query = {"order": order, "as_of": as_of}
-        call = self._call(routes.LIST_MESSAGES, _messages_page, query=query)
-        return Pages(self._exchange, call, of_session=True)
+        call = self._build_call(routes.LIST_MESSAGES, _read_messages_page, query=query)
+        return Pages(self._transport, call, empty_if_no_session=True)
 
     def latest(self, count: int) -> list[MessageView]:
         """Return the last `count` messages, oldest first."""
-        found: list[MessageView] = []
+        messages: list[MessageView] = []
         pages, cursor = self.messages(order="desc"), None
-        while len(found) < count:
-            page = pages.page(cursor, limit=min(_PAGE, count - len(found)))
-            found += page.items
+        while len(messages) < count:
+            page = pages.page(cursor, limit=min(_PAGE_SIZE_MAX, count - len(messages)))
+            messages += page.items
             cursor = page.next_cursor
             if cursor is None:
                 break
-        return found[::-1]
+        return messages[::-1]
 
     def message(self, message_id: str, *, as_of: AsOf = None) -> MessageView:
         """Return a message.
@@ -183,7 +185,9 @@ class Session:
         Raises:
             NotFoundError: There is none, or it is forgotten.
         """
-        return self._exchange.ask(self._call(routes.GET_MESSAGE, _message, message_id, query={"as_of": as_of}))
+        return self._transport.request(
+            self._build_call(routes.GET_MESSAGE, _read_message, message_id, query={"as_of": as_of})
+        )
 
     def forget(self, message_id: str | MessageView | Written | HitView) -> bool:
         """Erase a message from every file, and return whether it was there. Its id cannot be used again.
@@ -192,26 +196,28 @@ class Session:
         """
         message = message_id
         identifier = message.id if isinstance(message, MessageView | Written | HitView) else message
-        call = self._call(routes.DELETE_MESSAGE, was_deleted, identifier)
+        call = self._build_call(routes.DELETE_MESSAGE, was_deleted, identifier)
         if isinstance(message, HitView) and message.session_id != self.session_id:
-            owner = self._owner_in("user") or self._owner_in("agent")
-            call = replace(call, inside=[message.session_id, identifier], owner=owner)
-        return self._exchange.delete(call)
+            owner = self._owner_for_scope("user") or self._owner_for_scope("agent")
+            call = replace(call, path_params=[message.session_id, identifier], owner=owner)
+        return self._transport.delete(call)
 
     def pop(self) -> MessageView | None:
         """Erase the newest message and return it; None when there is none. Concurrent calls get different messages."""
         while latest := self.latest(1):
-            call = self._call(routes.DELETE_MESSAGE, _taken, latest[0].id, headers={"Prefer": "return=representation"})
-            taken = self._exchange.settle(call)
-            if taken.result is not None:
-                return taken.result
-            if taken.may_be_older:  # that attempt erased it, but its answer was lost
+            call = self._build_call(
+                routes.DELETE_MESSAGE, _read_erased_message, latest[0].id, headers={"Prefer": "return=representation"}
+            )
+            outcome = self._transport.request_with_outcome(call)
+            if outcome.result is not None:
+                return outcome.result
+            if outcome.may_have_applied_earlier:  # that attempt erased it, but its answer was lost
                 return latest[0]
         return None
 
     def clear(self) -> bool:
         """Erase all messages, and return whether there were any. Pinned facts and the session's owner are retained."""
-        return self._exchange.delete(self._call(routes.DELETE_MESSAGES, was_deleted))
+        return self._transport.delete(self._build_call(routes.DELETE_MESSAGES, was_deleted))
 
     def pin(self, fact: str, *, id: str | None = None, replaces: str | None = None) -> str:  # noqa: A002 - as the API calls it
         """Put a fact into every context of the session, and return its id. The same text again is the same fact.
@@ -223,26 +229,26 @@ class Session:
             NotFoundError: There is no fact `replaces`.
         """
         fact_id = new_id() if id is None else id
-        call = Call(
+        call = ApiCall(
             route=routes.PIN_FACT,
-            read=fact_id_of,
-            inside=[self.session_id],
-            body=encode({"fact": fact, "id": fact_id, "replaces": replaces, **self._claim()}),
-            written=[fact_id],
+            read_response=read_fact_id,
+            path_params=[self.session_id],
+            body=encode_json({"fact": fact, "id": fact_id, "replaces": replaces, **self._owner_fields()}),
+            written_ids=[fact_id],
         )
-        return self._exchange.ask(call)
+        return self._transport.request(call)
 
     def unpin(self, fact_id: str | FactView) -> bool:
         """Erase a pinned fact, given by its id, its text or as `facts` has it; return whether there was one."""
-        return unpin(self._exchange, self._call(routes.UNPIN_FACT, was_deleted), fact_id, self)
+        return unpin_fact(self._transport, self._build_call(routes.UNPIN_FACT, was_deleted), fact_id, self)
 
     def facts(self, *, as_of: AsOf = None) -> list[FactView]:
         """Return the pinned facts, in the order of pinning."""
-        call = self._call(routes.LIST_FACTS, _facts, query={"as_of": as_of})
+        call = self._build_call(routes.LIST_FACTS, _read_facts, query={"as_of": as_of})
         try:
-            return (self._exchange.ask(call)).facts
+            return (self._transport.request(call)).facts
         except NotFoundError as error:
-            _check_unwritten(error)
+            _reraise_unless_session_missing(error)
             return []
 
     def search(
@@ -264,18 +270,18 @@ class Session:
         relative to, in the time zone of its offset. `relevant_only` leaves out hits that have nothing to do with the question,
         so there may be none. docs/api.md describes `filter` and `explain`.
         """
-        asked = {
+        params = {
             "query": query, "top_k": top_k, "filter": filter, "min_score": min_score,
-            "now": None if now is None else when(now, "now"), "explain": explain,
+            "now": None if now is None else format_time(now, "now"), "explain": explain,
             **({"relevant_only": True} if relevant_only else {}),  # older nodes do not know it
         }  # fmt: skip
-        body = encode({**asked, "scope": scope})
-        call = self._call(routes.SEARCH, _results, query={"as_of": as_of}, body=body)
-        found = self._exchange.ask(call)
-        owner = self._owner_in(scope)
-        if found.results or not owner:
-            return found
-        return self._exchange.ask(search_of(owner, asked, as_of))  # the session may not exist yet
+        body = encode_json({**params, "scope": scope})
+        call = self._build_call(routes.SEARCH, _read_search_results, query={"as_of": as_of}, body=body)
+        response = self._transport.request(call)
+        owner = self._owner_for_scope(scope)
+        if response.results or not owner:
+            return response
+        return self._transport.request(build_owner_search_call(owner, params, as_of))  # the session may not exist yet
 
     def context(
         self,
@@ -297,19 +303,19 @@ class Session:
         `messages` that go into the next request as they are. `today` says whether the context begins with the weekday and date;
         by default it does if `now` is given without `as_of`.
         """
-        asked: dict[str, Value] = {
-            "query": brief(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
+        params: dict[str, QueryValue] = {
+            "query": truncate_query(query), "max_tokens": max_tokens, "format": format, "long_term_top_k": long_term_top_k,
             "similarity_threshold": similarity_threshold, "now": now, "today": today, "as_of": as_of,
             "explain": explain or None,
         }  # fmt: skip
-        call = self._call(routes.GET_CONTEXT, _context, query={**asked, "scope": scope})
+        call = self._build_call(routes.GET_CONTEXT, _read_context, query={**params, "scope": scope})
         try:
-            return self._exchange.ask(call)
+            return self._transport.request(call)
         except NotFoundError as error:
-            _check_unwritten(error)
-        owner = self._owner_in(scope)
+            _reraise_unless_session_missing(error)
+        owner = self._owner_for_scope(scope)
         if owner:
-            return self._exchange.ask(context_of(owner, asked))
+            return self._transport.request(build_owner_context_call(owner, params))
         return Context(
             context="",
             tokens=0,
@@ -322,8 +328,8 @@ class Session:
     def summaries(self, *, order: Order = "asc", as_of: AsOf = None) -> Pages[SummaryView]:
         """Return the summaries of the older part of a long conversation."""
         query = {"order": order, "as_of": as_of}
-        call = self._call(routes.LIST_SUMMARIES, _summaries_page, query=query)
-        return Pages(self._exchange, call, of_session=True)
+        call = self._build_call(routes.LIST_SUMMARIES, _read_summaries_page, query=query)
+        return Pages(self._transport, call, empty_if_no_session=True)
 
     def summarize(self) -> int:
         """Start to summarize the conversation, except its newest messages; return how many messages are summarized.
@@ -332,14 +338,14 @@ class Session:
             ConflictError: It is too short, or nothing is summarized here.
             NotFoundError: There is no such session.
         """
-        call = self._call(routes.CONSOLIDATE, _summarized)
-        return (self._exchange.ask(call)).messages
+        call = self._build_call(routes.CONSOLIDATE, _read_consolidation)
+        return (self._transport.request(call)).messages
 
     def history(self, *, include: Collection[str] = ()) -> Pages[EventView]:
         """Return the events of the session. `include` can have `vectors`, and `refused`: events that changed nothing."""
         query = {"include": ",".join(include) or None}
-        call = self._call(routes.GET_HISTORY, _events_page, query=query)
-        return Pages(self._exchange, call, of_session=True)
+        call = self._build_call(routes.GET_HISTORY, _read_events_page, query=query)
+        return Pages(self._transport, call, empty_if_no_session=True)
 
     def diff(self, since: AsOf, until: AsOf = None, *, query: str | None = None) -> DifferenceView:
         """Return what changed between two moments; with `query` also how the context for it changed.
@@ -347,8 +353,8 @@ class Session:
         Raises:
             NotFoundError: There is no such session.
         """
-        asked: dict[str, Value] = {"from": since, "to": until, "query": brief(query)}
-        return self._exchange.ask(self._call(routes.GET_DIFFERENCE, _difference, query=asked))
+        params: dict[str, QueryValue] = {"from": since, "to": until, "query": truncate_query(query)}
+        return self._transport.request(self._build_call(routes.GET_DIFFERENCE, _read_difference, query=params))
 
     def view(self, *, as_of: AsOf = None) -> SessionView:
         """Return the session's owner, the counts of what it holds, and its pending work.
@@ -356,37 +362,39 @@ class Session:
         Raises:
             NotFoundError: Nothing was written to it yet, or it is deleted.
         """
-        return self._exchange.ask(self._call(routes.GET_SESSION, _session, query={"as_of": as_of}))
+        return self._transport.request(self._build_call(routes.GET_SESSION, _read_session, query={"as_of": as_of}))
 
     def set_visibility(self, visibility: Visibility) -> None:
         """Open the session to its tenant's shared knowledge, or close it."""
-        body = encode({"visibility": visibility})
-        self._exchange.ask(self._call(routes.PUT_VISIBILITY, nothing, body=body))
+        body = encode_json({"visibility": visibility})
+        self._transport.request(self._build_call(routes.PUT_VISIBILITY, ignore_response, body=body))
 
     def delete(self) -> bool:
         """Erase the session and all its data from every file; return whether it existed."""
-        return self._exchange.delete(self._call(routes.DELETE_SESSION, was_deleted))
+        return self._transport.delete(self._build_call(routes.DELETE_SESSION, was_deleted))
 
-    def _call(self, route: Route, read: Callable[[httpx2.Response], T], *ids: str, **options: Any) -> Call[T]:
+    def _build_call(self, route: Route, read: Callable[[httpx2.Response], T], *ids: str, **options: Any) -> ApiCall[T]:
         """Return a call about this session that the node refuses if the session has another owner."""
-        return Call(route=route, read=read, inside=[self.session_id, *ids], owner=self._owner_ids, **options)
+        return ApiCall(
+            route=route, read_response=read, path_params=[self.session_id, *ids], owner=self._owner_ids, **options
+        )
 
-    def _owner_in(self, scope: Scope) -> Owner:
+    def _owner_for_scope(self, scope: Scope) -> Owner:
         """Return the owner whose sessions are in a scope; empty if the caller did not give this id."""
         name = f"{scope}_id"
         return {name: str(self._owner[name])} if name in self._owner else {}
 
-    def _claim(self) -> Mapping[str, object]:
+    def _owner_fields(self) -> Mapping[str, object]:
         """Return the part of a request body that gives the owner, for a write that may create the session."""
         return {"session": self._owner} if self._owner else {}
 
 
-def _check_unwritten(error: NotFoundError) -> None:
+def _reraise_unless_session_missing(error: NotFoundError) -> None:
     """Re-raise the error, unless it is `session_not_found`."""
     if error.code != "session_not_found":
         raise error
 
 
-def _taken(response: httpx2.Response) -> MessageView | None:
+def _read_erased_message(response: httpx2.Response) -> MessageView | None:
     """Return the erased message; None if another request erased it first."""
-    return _message(response) if response.content else None
+    return _read_message(response) if response.content else None

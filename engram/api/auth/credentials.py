@@ -13,40 +13,40 @@ from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
-DIGITS: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+BASE62_DIGITS: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 ID_CHARACTERS: Final = 12
 SEED_BYTES: Final = 32
 SECRET_CHARACTERS: Final = 43
 """62 ** 43 is more than 2 ** 256."""
 
-SUM_CHARACTERS: Final = 6
-OPERATOR: Final = "operator"
+CHECKSUM_CHARACTERS: Final = 6
+OPERATOR_KEY_ID: Final = "operator"
 """Key id of the operator key in the settings. Generated ids are longer."""
 
-KEY_BEGINNING: Final = "egk_"
+KEY_PREFIX: Final = "egk_"
 
-_key = re.compile(
-    f"{KEY_BEGINNING}([0-9A-Za-z]{{{ID_CHARACTERS}}})_([0-9A-Za-z]{{{SECRET_CHARACTERS + SUM_CHARACTERS}}})"
+_KEY_PATTERN = re.compile(
+    f"{KEY_PREFIX}([0-9A-Za-z]{{{ID_CHARACTERS}}})_([0-9A-Za-z]{{{SECRET_CHARACTERS + CHECKSUM_CHARACTERS}}})"
 )
 
 
-class Credential(NamedTuple):
+class PublicCredential(NamedTuple):
     """The part of a key that may be stored."""
 
     key_id: str
     public_key: bytes
 
 
-def make_key() -> tuple[str, Credential]:
+def generate_key() -> tuple[str, PublicCredential]:
     """Return the text of a new key, which is stored nowhere, and the part of it that may be stored."""
-    key_id = "".join(choice(DIGITS) for _ in range(ID_CHARACTERS))
+    key_id = "".join(choice(BASE62_DIGITS) for _ in range(ID_CHARACTERS))
     seed = token_bytes(SEED_BYTES)
-    text = f"{KEY_BEGINNING}{key_id}_{_written(int.from_bytes(seed, 'big'), SECRET_CHARACTERS)}"
-    signer = Signer(key_id, Ed25519PrivateKey.from_private_bytes(seed))
-    return text + _sum(text), Credential(key_id, signer.public_key)
+    text = f"{KEY_PREFIX}{key_id}_{_encode_base62(int.from_bytes(seed, 'big'), SECRET_CHARACTERS)}"
+    signer = TokenSigner(key_id, Ed25519PrivateKey.from_private_bytes(seed))
+    return text + _checksum(text), PublicCredential(key_id, signer.public_key)
 
 
-class Signer(NamedTuple):
+class TokenSigner(NamedTuple):
     """The private key that signs tokens, with its key id."""
 
     key_id: str
@@ -58,46 +58,46 @@ class Signer(NamedTuple):
         return self.private_key.public_key().public_bytes_raw()
 
 
-def signer_of(text: str) -> Signer | None:
+def parse_key(text: str) -> TokenSigner | None:
     """Return the signer of a key, given as text; None when the text is no key, or its checksum is wrong."""
-    match = _key.fullmatch(text)
-    if match is None or _sum(text[:-SUM_CHARACTERS]) != text[-SUM_CHARACTERS:]:
+    match = _KEY_PATTERN.fullmatch(text)
+    if match is None or _checksum(text[:-CHECKSUM_CHARACTERS]) != text[-CHECKSUM_CHARACTERS:]:
         return None
-    number = _number(match[2][:SECRET_CHARACTERS])
+    number = _decode_base62(match[2][:SECRET_CHARACTERS])
     if number.bit_length() > 8 * SEED_BYTES:
         return None
-    return Signer(match[1], Ed25519PrivateKey.from_private_bytes(number.to_bytes(SEED_BYTES, "big")))
+    return TokenSigner(match[1], Ed25519PrivateKey.from_private_bytes(number.to_bytes(SEED_BYTES, "big")))
 
 
 @cache
-def operators_signer(digest: bytes) -> Signer:
+def derive_operator_signer(digest: bytes) -> TokenSigner:
     """Return the signer of the operator key in the settings, given the SHA-256 of that key: a node keeps nothing else of it.
 
     That key can be any text, so it is no seed itself. The seed is derived from its hash, and so is the same on every node.
     """
     seed = hmac.digest(digest, b"engram: tokens of the operator's key", "sha256")
-    return Signer(OPERATOR, Ed25519PrivateKey.from_private_bytes(seed))
+    return TokenSigner(OPERATOR_KEY_ID, Ed25519PrivateKey.from_private_bytes(seed))
 
 
-def verifier(public_key: bytes) -> Ed25519PublicKey:
+def load_public_key(public_key: bytes) -> Ed25519PublicKey:
     """Return the verifier for signatures of a key, given its public key as raw bytes."""
     return Ed25519PublicKey.from_public_bytes(public_key)
 
 
-def _sum(text: str) -> str:
-    return _written(zlib.crc32(text.encode()), SUM_CHARACTERS)
+def _checksum(text: str) -> str:
+    return _encode_base62(zlib.crc32(text.encode()), CHECKSUM_CHARACTERS)
 
 
-def _written(number: int, characters: int) -> str:
-    written = ""
+def _encode_base62(number: int, characters: int) -> str:
+    encoded = ""
     for _ in range(characters):
-        number, digit = divmod(number, len(DIGITS))
-        written = DIGITS[digit] + written
-    return written
+        number, digit = divmod(number, len(BASE62_DIGITS))
+        encoded = BASE62_DIGITS[digit] + encoded
+    return encoded
 
 
-def _number(written: str) -> int:
+def _decode_base62(encoded: str) -> int:
     number = 0
-    for digit in written:
-        number = number * len(DIGITS) + DIGITS.index(digit)
+    for digit in encoded:
+        number = number * len(BASE62_DIGITS) + BASE62_DIGITS.index(digit)
     return number

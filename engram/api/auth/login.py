@@ -9,60 +9,68 @@ from typing import Final
 
 from aiohttp import hdrs, web
 
-from engram.api.auth.origin_guard import FETCH_SITE, is_foreign
-from engram.api.http.errors import ForeignPageError, TooManyTriesError
-from engram.api.http.responses import JSON
+from engram.api.auth.origin_guard import FETCH_SITE_HEADER, is_cross_origin
+from engram.api.http.errors import CrossOriginError, TooManyLoginsError
+from engram.api.http.responses import JSON_TYPE
 from engram.util.clock import Clock
 from engram.util.lru import LRU
 
-LIFE_S: Final = 43_200
+LOGIN_TTL_S: Final = 43_200
 """Half a day: a user who comes back the next morning logs in again."""
 
-COOKIE: Final = "engram-"
+COOKIE_PREFIX: Final = "engram-"
 """Beginning of the cookie's name. The rest identifies the cluster: a browser sends the cookies of a host to all of its ports."""
 
-SECURE: Final = "__Host-"
+SECURE_COOKIE_PREFIX: Final = "__Host-"
 """Prefix of the name over TLS: browsers accept such a cookie only from the host itself, not from another one of its domain."""
 
-CLIENT: Final = "Engram-Client"
+CLIENT_ADDRESS_HEADER: Final = "Engram-Client"
 """Header in which another process of the node says from which address a request came."""
 
-TRIES_MAX: Final = 10
-WINDOW_S: Final = 60.0
+FAILED_LOGINS_MAX: Final = 10
+THROTTLE_WINDOW_S: Final = 60.0
 ADDRESSES_MAX: Final = 10_000
 
-_READS: Final = frozenset({hdrs.METH_GET, hdrs.METH_HEAD})
+_READ_METHODS: Final = frozenset({hdrs.METH_GET, hdrs.METH_HEAD})
 
 
-def tokens_in(headers: Mapping[str, str], method: str) -> Sequence[str]:
+def extract_cookie_tokens(headers: Mapping[str, str], method: str) -> Sequence[str]:
     """Return the tokens in a request's cookies, also those for other clusters; none if a foreign page may have sent the request."""
-    said = headers.get(hdrs.COOKIE)
-    if said is None or is_foreign(headers):
+    cookie_header = headers.get(hdrs.COOKIE)
+    if cookie_header is None or is_cross_origin(headers):
         return ()
-    is_json = headers.get(hdrs.CONTENT_TYPE, "").partition(";")[0].strip().lower() == JSON
-    if not is_json and (method not in _READS or headers.get(FETCH_SITE) != "same-origin"):
+    is_json = headers.get(hdrs.CONTENT_TYPE, "").partition(";")[0].strip().lower() == JSON_TYPE
+    if not is_json and (method not in _READ_METHODS or headers.get(FETCH_SITE_HEADER) != "same-origin"):
         return ()
-    pairs = (part.strip().partition("=") for part in said.split(";"))
-    return [value for name, _, value in pairs if value and name.removeprefix(SECURE).startswith(COOKIE)]
+    pairs = (part.strip().partition("=") for part in cookie_header.split(";"))
+    return [
+        value for name, _, value in pairs if value and name.removeprefix(SECURE_COOKIE_PREFIX).startswith(COOKIE_PREFIX)
+    ]
 
 
-def cookie(request: web.BaseRequest, token: str, home: str) -> Mapping[str, str]:
-    """Return the `Set-Cookie` header that stores a token for the cluster `home`; an empty token deletes the cookie.
+def build_cookie_header(request: web.BaseRequest, token: str, cluster_tag: str) -> Mapping[str, str]:
+    """Return the `Set-Cookie` header that stores a token for the cluster `cluster_tag`; an empty token deletes the cookie.
 
     Raises:
         ForeignPageError: A page of another origin asks for it.
     """
-    if is_foreign(request.headers):
-        raise ForeignPageError("the request came from a page of another site; only the node's own console can log in")
+    if is_cross_origin(request.headers):
+        raise CrossOriginError("the request came from a page of another site; only the node's own console can log in")
     is_secure = request.secure or request.headers.get(hdrs.ORIGIN, "").startswith("https://")  # a proxy may speak TLS
-    name, rest = (SECURE + COOKIE + home, "; Secure") if is_secure else (COOKIE + home, "")
-    life_s = LIFE_S if token else 0
-    return {hdrs.SET_COOKIE: f"{name}={token}; Path=/; Max-Age={life_s}; HttpOnly; SameSite=Strict{rest}"}
+    name, secure_attribute = (
+        (SECURE_COOKIE_PREFIX + COOKIE_PREFIX + cluster_tag, "; Secure")
+        if is_secure
+        else (COOKIE_PREFIX + cluster_tag, "")
+    )
+    max_age_s = LOGIN_TTL_S if token else 0
+    return {
+        hdrs.SET_COOKIE: f"{name}={token}; Path=/; Max-Age={max_age_s}; HttpOnly; SameSite=Strict{secure_attribute}"
+    }
 
 
-def address_of(request: web.BaseRequest) -> str:
+def client_address(request: web.BaseRequest) -> str:
     """Return the address that a request came from."""
-    return request.remote or str(request.headers.get(CLIENT, ""))
+    return request.remote or str(request.headers.get(CLIENT_ADDRESS_HEADER, ""))
 
 
 class LoginThrottle:
@@ -70,7 +78,7 @@ class LoginThrottle:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._wrong: LRU[str, tuple[float, int]] = LRU(ADDRESSES_MAX)
+        self._failures: LRU[str, tuple[float, int]] = LRU(ADDRESSES_MAX)
         """By address: the time of the first wrong key of the current window, and their count."""
 
     def check(self, address: str) -> None:
@@ -79,17 +87,17 @@ class LoginThrottle:
         Raises:
             TooManyTriesError: It tried too many wrong ones.
         """
-        if self._latest(address)[1] >= TRIES_MAX:
-            raise TooManyTriesError(
-                f"{TRIES_MAX} wrong keys came from this address within {WINDOW_S:g} s: wait as long before the next attempt"
+        if self._current_window(address)[1] >= FAILED_LOGINS_MAX:
+            raise TooManyLoginsError(
+                f"{FAILED_LOGINS_MAX} wrong keys came from this address within {THROTTLE_WINDOW_S:g} s: wait as long before the next attempt"
             )
 
-    def note(self, address: str) -> None:
+    def record_failure(self, address: str) -> None:
         """Count a wrong key."""
-        first_s, count = self._latest(address)
-        self._wrong.put(address, (first_s, count + 1))
+        first_s, count = self._current_window(address)
+        self._failures.put(address, (first_s, count + 1))
 
-    def _latest(self, address: str) -> tuple[float, int]:
+    def _current_window(self, address: str) -> tuple[float, int]:
         now_s = self._clock.monotonic_s()
-        first_s, count = self._wrong.get(address) or (now_s, 0)
-        return (first_s, count) if now_s - first_s < WINDOW_S else (now_s, 0)
+        first_s, count = self._failures.get(address) or (now_s, 0)
+        return (first_s, count) if now_s - first_s < THROTTLE_WINDOW_S else (now_s, 0)

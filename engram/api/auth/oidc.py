@@ -18,24 +18,24 @@ import aiohttp
 import jwt
 import msgspec
 
-from engram.api.auth.claims import Granted, IssuerPolicy, read
+from engram.api.auth.claims import IssuerPolicy, TokenGrant, parse_claims
 from engram.api.auth.rights import Access
-from engram.api.auth.tokens import ED25519, KNOWN_MAX, check_times, signatures
+from engram.api.auth.tokens import ED25519, TOKEN_CACHE_SIZE, build_jws, check_validity_period
 from engram.errors import ConfigError, UnauthenticatedError
 from engram.util.clock import Clock
 from engram.util.lru import LRU
 
 ALGORITHMS: Final = ("RS256", "ES256", "EdDSA")
 
-AGAIN_S: Final = 60.0
+REFRESH_INTERVAL_S_MIN: Final = 60.0
 """The key set is not read more often than this: any client can cause a read, by naming an unknown key."""
 
-FRESH_S: Final = 3600.0
-OLD_S: Final = 86_400.0
-ANSWER_S: Final = 10.0
-BYTES_MAX: Final = 1024 * 1024
+REFRESH_AFTER_S: Final = 3600.0
+KEYS_EXPIRE_S: Final = 86_400.0
+FETCH_TIMEOUT_S: Final = 10.0
+JWKS_BYTES_MAX: Final = 1024 * 1024
 
-_PRIVATE: Final = frozenset({"d", "p", "q", "dp", "dq", "qi", "oth"})
+_PRIVATE_JWK_PARAMETERS: Final = frozenset({"d", "p", "q", "dp", "dq", "qi", "oth"})
 """Private parameters of a JWK, which a published key should not have: they are ignored."""
 
 _log = logging.getLogger(__name__)
@@ -45,7 +45,7 @@ class PublishedKey(NamedTuple):
     """A key of the issuer."""
 
     public_key: Any
-    names: Sequence[str]
+    algorithms: Sequence[str]
     """Accepted values of a token's `alg` header."""
 
 
@@ -55,28 +55,28 @@ class KeySet(msgspec.Struct, frozen=True):
     keys: list[dict[str, Any]]
 
 
-_jws = signatures({"enforce_minimum_key_length": True})
-_key_set = msgspec.json.Decoder(KeySet)
+_jws = build_jws({"enforce_minimum_key_length": True})
+_key_set_decoder = msgspec.json.Decoder(KeySet)
 
 
-class Issuer:
+class OidcIssuer:
     """The OpenID Connect issuer whose tokens this node accepts."""
 
-    def __init__(self, terms: IssuerPolicy, source: Path | str, clock: Clock) -> None:
+    def __init__(self, policy: IssuerPolicy, source: Path | str, clock: Clock) -> None:
         """`source` is the file of the keys, or their https address."""
-        self._terms = terms
+        self._policy = policy
         self._source = source
         self._clock = clock
         self._keys: Mapping[str, PublishedKey] = {}
-        self._written = b""
+        self._raw_jwks = b""
         self._read_at_s: float | None = None
         self._tried_at_s: float | None = None
-        self._reading = asyncio.Lock()
-        self.trouble = ""
+        self._refresh_lock = asyncio.Lock()
+        self.last_error = ""
         """Error of the last attempt to read the keys; empty: there was none."""
-        self._known: LRU[bytes, Granted] = LRU(KNOWN_MAX)
+        self._grant_cache: LRU[bytes, TokenGrant] = LRU(TOKEN_CACHE_SIZE)
 
-    def read_file(self) -> None:
+    def load_key_file(self) -> None:
         """Read the keys if their source is a file. Blocks on the disk.
 
         Raises:
@@ -84,144 +84,146 @@ class Issuer:
         """
         if isinstance(self._source, Path):
             try:
-                self._take(self._source.read_bytes())
+                self._load_jwks(self._source.read_bytes())
             except (OSError, ValueError) as error:
                 raise ConfigError(f"ENGRAM_JWT_KEYS is {self._source}: {error}") from None
 
-    def knows(self, key_id: str) -> bool:
+    def has_key(self, key_id: str) -> bool:
         """Return whether the cached key set has this key."""
         return key_id in self._keys
 
-    def read(self, text: str, key_id: str) -> Access:
+    def verify_token(self, text: str, key_id: str) -> Access:
         """Return the access that a token grants.
 
         Raises:
             UnauthenticatedError: It is invalid, expired or not valid yet, or the cached keys are too old.
         """
         if key_id not in self._keys:
-            raise UnauthenticatedError(self._strange())
-        if self._read_at_s is None or self._clock.monotonic_s() - self._read_at_s > OLD_S:
+            raise UnauthenticatedError(self._describe_unknown_key())
+        if self._read_at_s is None or self._clock.monotonic_s() - self._read_at_s > KEYS_EXPIRE_S:
             raise UnauthenticatedError("the keys of the token's issuer are older than a day, and cannot be read again")
         digest = sha256(text.encode("utf-8", "surrogateescape")).digest()
-        said = self._known.get(digest)
-        if said is None:
-            said = read(_signed(text, self._keys[key_id]), self._terms)
-        check_times(said.not_before_s, said.expires_s, self._clock.now_ms())
-        self._known.put(digest, said)
-        return said.access
+        grant = self._grant_cache.get(digest)
+        if grant is None:
+            grant = parse_claims(_verify_signature(text, self._keys[key_id]), self._policy)
+        check_validity_period(grant.not_before_s, grant.expires_s, self._clock.now_ms())
+        self._grant_cache.put(digest, grant)
+        return grant.access
 
-    async def renew(self) -> None:
+    async def refresh_keys(self) -> None:
         """Read the keys again, unless that was tried within the last minute. Errors are logged."""
-        async with self._reading:
+        async with self._refresh_lock:
             now_s = self._clock.monotonic_s()
-            if self._tried_at_s is not None and now_s - self._tried_at_s < AGAIN_S:
+            if self._tried_at_s is not None and now_s - self._tried_at_s < REFRESH_INTERVAL_S_MIN:
                 return
             self._tried_at_s = now_s
-            trouble = ""
+            error_text = ""
             try:
-                self._take(await self._published())
+                self._load_jwks(await self._read_jwks())
             except (OSError, aiohttp.ClientError, ValueError) as error:  # TimeoutError is an OSError
-                trouble = _told(error)
-            if trouble and trouble != self.trouble:
+                error_text = _describe_fetch_error(error)
+            if error_text and error_text != self.last_error:
                 _log.warning(
                     "the keys of ENGRAM_JWT_KEYS cannot be read; the cached ones stay valid for a day",
-                    extra={"reason": trouble},
+                    extra={"reason": error_text},
                 )
-            self.trouble = trouble
+            self.last_error = error_text
 
     async def run(self) -> None:
         """Keep the keys fresh, until cancelled."""
         while True:
-            if self._read_at_s is None or self._clock.monotonic_s() - self._read_at_s >= FRESH_S:
-                await self.renew()
-            await asyncio.sleep(AGAIN_S)
+            if self._read_at_s is None or self._clock.monotonic_s() - self._read_at_s >= REFRESH_AFTER_S:
+                await self.refresh_keys()
+            await asyncio.sleep(REFRESH_INTERVAL_S_MIN)
 
-    async def _published(self) -> bytes:
+    async def _read_jwks(self) -> bytes:
         if isinstance(self._source, Path):
             return await asyncio.to_thread(self._source.read_bytes)
         context = await asyncio.to_thread(ssl.create_default_context)
-        proxy = await asyncio.to_thread(proxy_for, self._source)
+        proxy = await asyncio.to_thread(find_https_proxy, self._source)
         try:
-            return await _fetched(self._source, context, proxy)
+            return await _fetch_jwks(self._source, context, proxy)
         except (OSError, aiohttp.ClientError, ValueError) as error:
             if proxy is None:
                 raise
-            reason = _told(error)
+            reason = _describe_fetch_error(error)
         try:  # the proxy may not serve this address, which may be reachable directly
-            return await _fetched(self._source, context, None)
+            return await _fetch_jwks(self._source, context, None)
         except (OSError, aiohttp.ClientError, ValueError) as error:
-            raise ValueError(f"{reason}, by the proxy of HTTPS_PROXY; {_told(error)}, without it") from None
+            raise ValueError(
+                f"{reason}, by the proxy of HTTPS_PROXY; {_describe_fetch_error(error)}, without it"
+            ) from None
 
-    def _take(self, written: bytes) -> None:
+    def _load_jwks(self, raw_jwks: bytes) -> None:
         """Replace the cached keys by those of a key set; raises ValueError when none of them is usable."""
-        if written != self._written:
+        if raw_jwks != self._raw_jwks:
             try:
-                published = _key_set.decode(written).keys
+                jwks = _key_set_decoder.decode(raw_jwks).keys
             except (msgspec.MsgspecError, RecursionError) as error:
                 raise ValueError(f"it is not a key set (JWKS): {error}") from None
-            keys = {str(each.get("kid", "")): key for each in published if (key := _usable(each))}
+            keys = {str(jwk.get("kid", "")): key for jwk in jwks if (key := _parse_jwk(jwk))}
             if not keys:
                 raise ValueError(f"there is no key in it for {', '.join(ALGORITHMS)}")
-            self._keys, self._written = keys, written
-            self._known.clear()
+            self._keys, self._raw_jwks = keys, raw_jwks
+            self._grant_cache.clear()
         self._read_at_s = self._clock.monotonic_s()
 
-    def _strange(self) -> str:
+    def _describe_unknown_key(self) -> str:
         """Return the error message for a token with an unknown key."""
-        if self.trouble:
+        if self.last_error:
             return "the token is signed with a key that this node does not know, and cannot read from its issuer: /ready says why"
-        told = "the token is signed with a key that neither this node nor its issuer knows"
+        message = "the token is signed with a key that neither this node nor its issuer knows"
         if self._tried_at_s is None or isinstance(self._source, Path):
-            return told
+            return message
         since_s = self._clock.monotonic_s() - self._tried_at_s
-        return f"{told}; its issuer was asked {since_s:.0f} s ago, and will be asked again after {AGAIN_S:g} s"
+        return f"{message}; its issuer was asked {since_s:.0f} s ago, and will be asked again after {REFRESH_INTERVAL_S_MIN:g} s"
 
 
-def _told(error: Exception) -> str:
+def _describe_fetch_error(error: Exception) -> str:
     """Return why keys cannot be read, without URLs: they can contain a password."""
     if isinstance(error, aiohttp.ClientResponseError):
         return f"it answers with status {error.status}"
     return str(error) or type(error).__name__
 
 
-def proxy_for(url: str) -> str | None:
+def find_https_proxy(url: str) -> str | None:
     """Return the proxy that the environment names for an https address (`HTTPS_PROXY`, `NO_PROXY`); None: there is none."""
     proxy = getproxies().get("https")
     return proxy if proxy and not proxy_bypass(urlsplit(url).netloc) else None
 
 
-async def _fetched(url: str, context: ssl.SSLContext, proxy: str | None) -> bytes:
+async def _fetch_jwks(url: str, context: ssl.SSLContext, proxy: str | None) -> bytes:
     async with (
-        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=ANSWER_S)) as client,
-        client.get(url, ssl=context, proxy=proxy, allow_redirects=False) as answer,
+        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=FETCH_TIMEOUT_S)) as client,
+        client.get(url, ssl=context, proxy=proxy, allow_redirects=False) as response,
     ):
-        if not answer.ok or answer.status in range(300, 400):
-            raise ValueError(f"it answers with status {answer.status}")
+        if not response.ok or response.status in range(300, 400):
+            raise ValueError(f"it answers with status {response.status}")
         try:
-            await answer.content.readexactly(BYTES_MAX)
+            await response.content.readexactly(JWKS_BYTES_MAX)
         except asyncio.IncompleteReadError as error:
             return error.partial
-        raise ValueError(f"it sends {BYTES_MAX} bytes or more")
+        raise ValueError(f"it sends {JWKS_BYTES_MAX} bytes or more")
 
 
-def _signed(text: str, key: PublishedKey) -> bytes:
+def _verify_signature(text: str, key: PublishedKey) -> bytes:
     """Verify the signature of a token, and return its claims as JSON; raises UnauthenticatedError when it is wrong."""
     try:
-        claims: bytes = _jws.decode(text, key.public_key, algorithms=key.names)
+        claims: bytes = _jws.decode(text, key.public_key, algorithms=key.algorithms)
     except (jwt.PyJWTError, RecursionError):
         raise UnauthenticatedError("the token is not signed with the key that it names") from None
     return claims
 
 
-def _usable(published: Mapping[str, Any]) -> PublishedKey | None:
+def _parse_jwk(jwk: Mapping[str, Any]) -> PublishedKey | None:
     """Return a published key; None: it is invalid, or not for signatures with one of ALGORITHMS."""
-    if published.get("use", "sig") != "sig":
+    if jwk.get("use", "sig") != "sig":
         return None
-    said = {name: value for name, value in published.items() if name not in _PRIVATE}
-    if said.get("alg") == ED25519:
-        said["alg"] = "EdDSA"  # the older name, and the one that the library has
+    public_jwk = {name: value for name, value in jwk.items() if name not in _PRIVATE_JWK_PARAMETERS}
+    if public_jwk.get("alg") == ED25519:
+        public_jwk["alg"] = "EdDSA"  # the older name, and the one that the library has
     try:
-        key = jwt.PyJWK(said)
+        key = jwt.PyJWK(public_jwk)
     except (jwt.PyJWTError, LookupError, TypeError, ValueError):  # an invalid key does not affect the others
         return None
     if key.algorithm_name not in ALGORITHMS:

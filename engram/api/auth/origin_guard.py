@@ -1,7 +1,7 @@
 """Checks of the host name and the origin of requests without a valid key.
 
 A foreign web page can reach a node that only its user can reach, in two ways: it resolves its own name to the node's address (DNS
-rebinding; `Hosts` refuses that), or it sends a request to the address (CSRF): a browser lets any page do so, but says by which one it
+rebinding; `HostAllowlist` refuses that), or it sends a request to the address (CSRF): a browser lets any page do so, but says by which one it
 was sent, in `Origin` and `Sec-Fetch-Site`. Programs send neither, and no page can leave them out or choose them. Besides, a request
 can name an embedding server, which would get all texts: `OriginGuard.check_embedder` allows only known ones.
 """
@@ -14,24 +14,24 @@ from urllib.parse import urlsplit
 
 from aiohttp import hdrs, web
 
-from engram.api.auth.hosts import Hosts, split_authority
-from engram.api.http.errors import ForeignPageError, UnknownHostError
-from engram.api.http.responses import NOTHING
-from engram.api.http.router import authority_of
-from engram.api.http.validation_errors import shown
+from engram.api.auth.hosts import HostAllowlist, split_authority
+from engram.api.http.errors import CrossOriginError, UnknownHostError
+from engram.api.http.responses import NO_HEADERS
+from engram.api.http.router import target_authority
+from engram.api.http.validation_errors import quote_text
 from engram.errors import InvalidError
 
-FETCH_SITE: Final = "Sec-Fetch-Site"
-FORWARDED_HOST: Final = "X-Forwarded-Host"
+FETCH_SITE_HEADER: Final = "Sec-Fetch-Site"
+FORWARDED_HOST_HEADER: Final = "X-Forwarded-Host"
 """The original `Host`, where a proxy has replaced it. A foreign page cannot send it without a CORS preflight."""
 
-OWN_SITES: Final = frozenset({"same-origin", "none"})
+OWN_FETCH_SITES: Final = frozenset({"same-origin", "none"})
 """Values of `Sec-Fetch-Site` for requests from pages of this node, and for addresses that the user typed."""
 
-PRIVATE_NETWORK: Final = "Access-Control-Request-Private-Network"
+PRIVATE_NETWORK_HEADER: Final = "Access-Control-Request-Private-Network"
 """Sent by some browsers when a public page sends a request to a private address."""
 
-PREFLIGHT_S: Final = 600
+PREFLIGHT_MAX_AGE_S: Final = 600
 """How long a browser may cache the response to a preflight."""
 
 ALLOWED_METHODS: Final = "GET, HEAD, POST, PUT, DELETE"
@@ -40,15 +40,15 @@ EXPOSED_HEADERS: Final = "Engram-Index, Engram-Message-Id, Engram-Fact-Id, Engra
 WARNINGS_MAX: Final = 20
 """Unknown host names that are logged, once each: clients can invent any number."""
 
-HERE: Final = ("localhost", "127.0.0.1", "::1")
+LOOPBACK_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
 """Host names of this machine in the address of a server on it."""
 
-STRICT: Final = {"Strict-Transport-Security": "max-age=31536000"}
+HSTS_HEADERS: Final = {"Strict-Transport-Security": "max-age=31536000"}
 """HSTS: a browser uses only TLS for this host name from then on, on every port."""
 
-_WEB_PORTS: Final = {"http": 80, "https": 443}
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
-_url = re.compile(r"[!-\[\]-~]+")
+_UNAMBIGUOUS_URL_PATTERN = re.compile(r"[!-\[\]-~]+")
 """No space, no backslash: libraries differ on where the host of such an address ends."""
 
 _log = logging.getLogger(__name__)
@@ -62,17 +62,17 @@ class OriginGuard:
         hosts: Iterable[str] = (),
         cors_origins: Iterable[str] = (),
         members: Callable[[], Iterable[str]] = lambda: (),
-        embedder_hosts: Iterable[str] = HERE,
+        embedder_hosts: Iterable[str] = LOOPBACK_HOSTS,
         *,
         is_tls_only: bool = False,
     ) -> None:
-        """`hosts` and `members` are as for `Hosts`; `cors_origins` are the allowed foreign origins, as browsers send them.
+        """`hosts` and `members` are as for `HostAllowlist`; `cors_origins` are the allowed foreign origins, as browsers send them.
 
         `embedder_hosts` are `host` or `host:port` of servers that may be sent texts. `is_tls_only`: other machines reach this
         node over TLS alone.
         """
         self.is_tls_only = is_tls_only
-        self._hosts = Hosts(hosts, members)
+        self._hosts = HostAllowlist(hosts, members)
         self._embedder_hosts = frozenset(embedder_hosts)
         self._cors_origins = frozenset(cors_origins)
         self._warned: set[str] = set()
@@ -82,28 +82,28 @@ class OriginGuard:
         """Accepted host names, without those of the cluster's members."""
         return self._hosts.names
 
-    def permission(self, headers: Mapping[str, str]) -> Mapping[str, str]:
+    def cors_headers(self, headers: Mapping[str, str]) -> Mapping[str, str]:
         """Return the CORS headers that let the requesting page read the response; none if its origin is not allowed."""
         if not self._cors_origins or (origin := headers.get(hdrs.ORIGIN)) not in self._cors_origins:
-            return NOTHING
+            return NO_HEADERS
         return {
             hdrs.ACCESS_CONTROL_ALLOW_ORIGIN: origin,
             hdrs.ACCESS_CONTROL_EXPOSE_HEADERS: EXPOSED_HEADERS,
             hdrs.VARY: hdrs.ORIGIN,
         }
 
-    def additions(self, request: web.BaseRequest) -> Mapping[str, str]:
+    def response_headers(self, request: web.BaseRequest) -> Mapping[str, str]:
         """Return the headers that every response to `request` gets."""
-        permission = self.permission(request.headers)
+        cors_headers = self.cors_headers(request.headers)
         if not (self.is_tls_only and request.secure):
-            return permission
+            return cors_headers
         host, _ = split_authority(request.headers.get(hdrs.HOST, ""))
-        is_shared = f".{host}".endswith(".localhost")  # with everything else that is developed on that machine
-        return permission if is_shared else {**permission, **STRICT}
+        is_localhost = f".{host}".endswith(".localhost")  # with everything else that is developed on that machine
+        return cors_headers if is_localhost else {**cors_headers, **HSTS_HEADERS}
 
     def trusts(self, request: web.BaseRequest) -> bool:
         """Return whether `check` lets a request through."""
-        return self._objection(request) is None
+        return self._find_violation(request) is None
 
     def check(self, request: web.BaseRequest) -> None:
         """Check the host name and the origin of a request.
@@ -112,14 +112,14 @@ class OriginGuard:
             UnknownHostError: Its `Host` may be the name of a foreign page.
             ForeignPageError: A foreign page sent it.
         """
-        objection = self._objection(request)
-        if objection is None:
+        violation = self._find_violation(request)
+        if violation is None:
             return
-        said = str(objection)
-        if isinstance(objection, UnknownHostError) and said not in self._warned and len(self._warned) < WARNINGS_MAX:
-            self._warned.add(said)
-            _log.warning("refused a request: %s", said)
-        raise objection
+        message = str(violation)
+        if isinstance(violation, UnknownHostError) and message not in self._warned and len(self._warned) < WARNINGS_MAX:
+            self._warned.add(message)
+            _log.warning("refused a request: %s", message)
+        raise violation
 
     def check_embedder(self, base_url: str) -> None:
         """Check that texts may be sent to the embedding server at `base_url`.
@@ -127,75 +127,75 @@ class OriginGuard:
         Raises:
             InvalidError: It is on another machine, and no setting names it; or this is no http or https URL.
         """
-        server = server_of_url(base_url)
+        server = parse_host_and_port(base_url)
         if server is None:
             raise InvalidError("base_url must start with http:// or https://")
         host, port = server
         if self._embedder_hosts.isdisjoint({host, f"{host}:{port}", f"[{host}]:{port}"}):
             raise InvalidError(
-                f"base_url names the server {shown(f'{host}:{port}')}; texts are sent to this machine, to the server of "
+                f"base_url names the server {quote_text(f'{host}:{port}')}; texts are sent to this machine, to the server of "
                 "OPENAI_BASE_URL, and to those that ENGRAM_EMBEDDER_HOSTS names"
             )
 
-    def _objection(self, request: web.BaseRequest) -> UnknownHostError | ForeignPageError | None:
+    def _find_violation(self, request: web.BaseRequest) -> UnknownHostError | CrossOriginError | None:
         headers, target = request.headers, request.raw_path
         host = headers.get(hdrs.HOST, "")
-        if not target.startswith("/") and self._hosts.know(host):
-            host = authority_of(target)
-        if not self._hosts.know(host):
+        if not target.startswith("/") and self._hosts.allows(host):
+            host = target_authority(target)
+        if not self._hosts.allows(host):
             return UnknownHostError(
-                f"the host is {shown(host)}, which is not known to be this node: name it in ENGRAM_HOSTS, or ask by IP "
+                f"the host is {quote_text(host)}, which is not known to be this node: name it in ENGRAM_HOSTS, or ask by IP "
                 "address"
             )
-        if is_foreign(headers) and not self.permission(headers):
-            return ForeignPageError(
-                f"the request came from a page of {shown(headers.get(hdrs.ORIGIN, 'another site'))}; pages of other origins than the "
+        if is_cross_origin(headers) and not self.cors_headers(headers):
+            return CrossOriginError(
+                f"the request came from a page of {quote_text(headers.get(hdrs.ORIGIN, 'another site'))}; pages of other origins than the "
                 "node's own are allowed if ENGRAM_CORS_ORIGINS names them"
             )
         return None
 
 
-def is_foreign(headers: Mapping[str, str]) -> bool:
+def is_cross_origin(headers: Mapping[str, str]) -> bool:
     """Return whether a page of another origin sent the request."""
-    site = headers.get(FETCH_SITE)
+    site = headers.get(FETCH_SITE_HEADER)
     if site is not None:
-        return site not in OWN_SITES
+        return site not in OWN_FETCH_SITES
     origin = headers.get(hdrs.ORIGIN)
     if origin is None:
         return False
     scheme, _, authority = origin.partition("://")
-    page = _place(scheme, authority)
-    named = (headers.get(hdrs.HOST, ""), headers.get(FORWARDED_HOST, "").partition(",")[0].strip())
-    return page is None or page not in {_place(scheme, name) for name in named}
+    page = _parse_origin(scheme, authority)
+    own_hosts = (headers.get(hdrs.HOST, ""), headers.get(FORWARDED_HOST_HEADER, "").partition(",")[0].strip())
+    return page is None or page not in {_parse_origin(scheme, name) for name in own_hosts}
 
 
-def preflight(headers: Mapping[str, str]) -> Mapping[str, str]:
+def build_preflight_headers(headers: Mapping[str, str]) -> Mapping[str, str]:
     """Return the headers that answer a CORS preflight of an allowed page.
 
     All headers that it names are allowed: the API ignores those it does not know.
     """
-    answer: dict[str, str] = {
+    response_headers: dict[str, str] = {
         hdrs.ACCESS_CONTROL_ALLOW_METHODS: ALLOWED_METHODS,
         hdrs.ACCESS_CONTROL_ALLOW_HEADERS: headers.get(hdrs.ACCESS_CONTROL_REQUEST_HEADERS, ""),
-        hdrs.ACCESS_CONTROL_MAX_AGE: str(PREFLIGHT_S),
+        hdrs.ACCESS_CONTROL_MAX_AGE: str(PREFLIGHT_MAX_AGE_S),
     }
-    if PRIVATE_NETWORK in headers:
-        answer["Access-Control-Allow-Private-Network"] = "true"
-    return answer
+    if PRIVATE_NETWORK_HEADER in headers:
+        response_headers["Access-Control-Allow-Private-Network"] = "true"
+    return response_headers
 
 
-def _place(scheme: str, authority: str) -> tuple[str, str] | None:
+def _parse_origin(scheme: str, authority: str) -> tuple[str, str] | None:
     """Return host and port of a page. Its scheme is left out: a proxy may change it."""
     host, port = split_authority(authority)
-    usual = _WEB_PORTS.get(scheme)
-    return (host, port or str(usual)) if host and usual else None
+    default_port = _DEFAULT_PORTS.get(scheme)
+    return (host, port or str(default_port)) if host and default_port else None
 
 
-def server_of_url(url: str) -> tuple[str, int] | None:
+def parse_host_and_port(url: str) -> tuple[str, int] | None:
     """Return host and port of a URL; None when it has none, or when libraries may parse it differently."""
     try:
         parts = urlsplit(url)
-        port = parts.port or _WEB_PORTS[parts.scheme]
+        port = parts.port or _DEFAULT_PORTS[parts.scheme]
     except (ValueError, KeyError):
         return None
-    return (parts.hostname, port) if parts.hostname and _url.fullmatch(url) else None
+    return (parts.hostname, port) if parts.hostname and _UNAMBIGUOUS_URL_PATTERN.fullmatch(url) else None

@@ -7,42 +7,42 @@ from typing import Final, Literal, NamedTuple, Self, get_args
 
 from engram.errors import NotFoundError
 from engram.events import TENANT_DEFAULT, Reach, Right
-from engram.projections.state_machine.key_state import Key
+from engram.projections.state_machine.key_state import ApiKey
 
-Needs = Right | Literal["keys", "key", "nothing"]
+RequiredRight = Right | Literal["keys", "key", "nothing"]
 """The right that a route requires. `keys`: the right `tenant`, to manage the tenant's keys, not to read its memory. `key`: any valid
 key. `nothing`: no key, as the route reveals nothing of memory."""
 
-MEMORY: Final = frozenset[Right]({"read", "write", "forget"})
-TENANT: Final = frozenset[Right]({*MEMORY, "tenant"})
-DUTIES: Final = frozenset[Right]({"metrics", "backup"})
+MEMORY_RIGHTS: Final = frozenset[Right]({"read", "write", "forget"})
+TENANT_RIGHTS: Final = frozenset[Right]({*MEMORY_RIGHTS, "tenant"})
+SERVICE_RIGHTS: Final = frozenset[Right]({"metrics", "backup"})
 """Rights for unattended programs: Prometheus, and a nightly backup."""
 
-ALL: Final = frozenset[Right](get_args(Right))
+ALL_RIGHTS: Final = frozenset[Right](get_args(Right))
 
-OF_NODE: Final = frozenset[Needs]({"nothing", *DUTIES, "operator"})
+NODE_LEVEL_RIGHTS: Final = frozenset[RequiredRight]({"nothing", *SERVICE_RIGHTS, "operator"})
 """Needs of routes about the node, not a tenant: neither the fair queue nor the rate limits of tenants apply to them."""
 
 
 @cache
-def granted(rights: Sequence[Right]) -> AbstractSet[Right]:
+def expand_rights(rights: Sequence[Right]) -> AbstractSet[Right]:
     """Return all rights that a key has with `rights`: `tenant` includes those of memory, `operator` includes all."""
     if "operator" in rights:
-        return ALL
-    return TENANT if "tenant" in rights else frozenset(rights)
+        return ALL_RIGHTS
+    return TENANT_RIGHTS if "tenant" in rights else frozenset(rights)
 
 
-def right_of(needs: Needs) -> str:
+def required_right_name(needs: RequiredRight) -> str:
     """Return the right that a key must have for these needs, where they name one."""
     return "tenant" if needs == "keys" else needs
 
 
-def suffices(rights: AbstractSet[Right], needs: Needs) -> bool:
+def has_required_right(rights: AbstractSet[Right], needs: RequiredRight) -> bool:
     """Return whether a key with all these rights may use a route with these needs."""
-    return needs in {"key", "nothing"} or right_of(needs) in rights
+    return needs in {"key", "nothing"} or required_right_name(needs) in rights
 
 
-EVERYWHERE: Final = Reach()
+UNRESTRICTED_REACH: Final = Reach()
 """All sessions of a tenant."""
 
 
@@ -50,21 +50,21 @@ class Access(NamedTuple):
     """The tenant of a request, and its rights there. Determined once per request; only writes are checked again, by the state machine."""
 
     tenant: str = TENANT_DEFAULT
-    rights: AbstractSet[Right] = ALL
-    key: Key | None = None
+    rights: AbstractSet[Right] = ALL_RIGHTS
+    key: ApiKey | None = None
     """None: there was none, or it was one of the settings, or a token of an external issuer."""
-    reach: Reach = EVERYWHERE
+    reach: Reach = UNRESTRICTED_REACH
     """The sessions of the tenant that it can access: those of the key, or fewer if a token restricts them."""
-    ends_at_ms: int | None = None
+    expires_at_ms: int | None = None
     """When the key or the token expires; None: never."""
 
     @classmethod
-    def of(cls, key: Key) -> Self:
+    def from_key(cls, key: ApiKey) -> Self:
         """Return the access that a key grants."""
-        return cls(key.tenant, granted(key.rights), key, key.reach, key.expires_at_ms)
+        return cls(key.tenant, expand_rights(key.rights), key, key.reach, key.expires_at_ms)
 
     @property
-    def by(self) -> str | None:
+    def key_id(self) -> str | None:
         """The key id that the log records with a write; None: no key of the log."""
         return None if self.key is None else self.key.key_id
 
@@ -74,20 +74,20 @@ class Access(NamedTuple):
         return self.reach.is_limited
 
     @property
-    def narrowed(self) -> Reach | None:
+    def narrowed_reach(self) -> Reach | None:
         """The reach to record in the log with a write; None: it is that of the key."""
-        known = EVERYWHERE if self.key is None else self.key.reach
-        return None if self.reach == known else self.reach
+        key_reach = UNRESTRICTED_REACH if self.key is None else self.key.reach
+        return None if self.reach == key_reach else self.reach
 
-    def may(self, right: Right) -> bool:
+    def has_right(self, right: Right) -> bool:
         """Return whether it has a right."""
         return right in self.rights
 
-    def sees(self, session_id: str, user_id: str | None, agent_id: str | None) -> bool:
+    def can_see_session(self, session_id: str, user_id: str | None, agent_id: str | None) -> bool:
         """Return whether it sees a session of the tenant that has this owner."""
         return self.reach.has(session_id, user_id, agent_id)
 
-    def check_name(self, session_id: str) -> None:
+    def check_session_prefix(self, session_id: str) -> None:
         """Check that the id of a session has the prefix that the key is limited to.
 
         Raises:
@@ -97,11 +97,11 @@ class Access(NamedTuple):
         if prefix is not None and not session_id.startswith(prefix):
             raise NotFoundError("session", session_id)
 
-    def new_name(self, made: str) -> str:
+    def add_session_prefix(self, generated_id: str) -> str:
         """Return the id for a new session: `generated_id`, after the prefix that the key is limited to."""
         prefix = self.reach.session_prefix
-        return made if prefix is None else prefix + made
+        return generated_id if prefix is None else prefix + generated_id
 
 
-OPEN: Final = Access()
+OPEN_ACCESS: Final = Access()
 """Access of every request to a node without keys."""

@@ -14,8 +14,8 @@ from jwt.algorithms import OKPAlgorithm
 from jwt.types import SigOptions
 from msgspec import UNSET, Meta, UnsetType
 
-from engram.api.auth.credentials import Signer, verifier
-from engram.api.auth.rights import MEMORY, Access, granted
+from engram.api.auth.credentials import TokenSigner, load_public_key
+from engram.api.auth.rights import MEMORY_RIGHTS, Access, expand_rights
 from engram.errors import UnauthenticatedError
 from engram.events import Reach, Right
 from engram.util.lru import LRU
@@ -24,14 +24,14 @@ ALGORITHM: Final = "EdDSA"
 ED25519: Final = "Ed25519"
 """The same algorithm, by its name in RFC 9864."""
 
-LIFE_S_MAX: Final = 86_400
-SKEW_S: Final = 60
+TOKEN_TTL_S_MAX: Final = 86_400
+CLOCK_SKEW_S: Final = 60
 """Accepted clock skew of the signer."""
 
-KNOWN_MAX: Final = 4096
+TOKEN_CACHE_SIZE: Final = 4096
 """Size of the cache of verified tokens: to verify a signature takes 200 us."""
 
-Text = Annotated[str, Meta(min_length=1)]
+NonEmptyText = Annotated[str, Meta(min_length=1)]
 
 
 class TokenClaims(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -43,37 +43,37 @@ class TokenClaims(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     nbf: float = 0
     rights: Annotated[tuple[Right, ...], Meta(min_length=1)] | UnsetType = UNSET
     """Left out: those of the key. `null` is refused: it may be a limit that somebody forgot to fill in."""
-    user_id: Text | UnsetType = UNSET
-    agent_id: Text | UnsetType = UNSET
-    session_prefix: Text | UnsetType = UNSET
+    user_id: NonEmptyText | UnsetType = UNSET
+    agent_id: NonEmptyText | UnsetType = UNSET
+    session_prefix: NonEmptyText | UnsetType = UNSET
 
 
-class Token(NamedTuple):
+class VerifiedToken(NamedTuple):
     """A token with a valid signature."""
 
     public_key: bytes
     claims: TokenClaims
 
 
-def signatures(options: SigOptions | None = None) -> jwt.PyJWS:
+def build_jws(options: SigOptions | None = None) -> jwt.PyJWS:
     """Return a signer and verifier of JWTs that knows Ed25519 by both names."""
-    known = jwt.PyJWS(options=options)
-    known.register_algorithm(ED25519, OKPAlgorithm())
-    return known
+    jws = jwt.PyJWS(options=options)
+    jws.register_algorithm(ED25519, OKPAlgorithm())
+    return jws
 
 
-_jws = signatures()
-_claims = msgspec.json.Decoder(TokenClaims)
+_jws = build_jws()
+_claims_decoder = msgspec.json.Decoder(TokenClaims)
 
 
-def sign(signer: Signer, claims: TokenClaims) -> str:
+def sign_token(signer: TokenSigner, claims: TokenClaims) -> str:
     """Return a token."""
     return _jws.encode(
         msgspec.json.encode(claims), signer.private_key, algorithm=ALGORITHM, headers={"kid": signer.key_id}
     )
 
 
-def signer_in(text: str) -> str | None:
+def token_key_id(text: str) -> str | None:
     """Return the `kid` of a token; None: it is no token."""
     if text.count(".") != 2:  # noqa: PLR2004 - head, claims and signature
         return None
@@ -83,80 +83,84 @@ def signer_in(text: str) -> str | None:
         return None
 
 
-class Tokens:
+class TokenVerifier:
     """Verifies tokens, and caches the last ones by their hash."""
 
     def __init__(self) -> None:
-        self._known: LRU[bytes, Token] = LRU(KNOWN_MAX)
+        self._cache: LRU[bytes, VerifiedToken] = LRU(TOKEN_CACHE_SIZE)
 
-    def read(self, text: str, public_key: bytes, now_ms: int) -> TokenClaims:
+    def verify(self, text: str, public_key: bytes, now_ms: int) -> TokenClaims:
         """Return the claims of a token that was signed with the key of this public key.
 
         Raises:
             UnauthenticatedError: It is invalid, expired, not valid yet, or valid for too long.
         """
         digest = sha256(text.encode("utf-8", "surrogateescape")).digest()
-        known = self._known.get(digest)
-        if known is None or known.public_key != public_key:
-            known = Token(public_key, _read(text, public_key))
-        check_times(known.claims.nbf, known.claims.exp, now_ms)
-        if known.claims.exp > now_ms / 1000 + LIFE_S_MAX + SKEW_S:
-            raise UnauthenticatedError(f"the token is valid for longer than {LIFE_S_MAX // 3600} hours, the limit")
-        self._known.put(digest, known)
-        return known.claims
+        token = self._cache.get(digest)
+        if token is None or token.public_key != public_key:
+            token = VerifiedToken(public_key, _decode_token(text, public_key))
+        check_validity_period(token.claims.nbf, token.claims.exp, now_ms)
+        if token.claims.exp > now_ms / 1000 + TOKEN_TTL_S_MAX + CLOCK_SKEW_S:
+            raise UnauthenticatedError(f"the token is valid for longer than {TOKEN_TTL_S_MAX // 3600} hours, the limit")
+        self._cache.put(digest, token)
+        return token.claims
 
 
-def check_times(not_before_s: float, expires_s: float, now_ms: int) -> None:
+def check_validity_period(not_before_s: float, expires_s: float, now_ms: int) -> None:
     """Raise UnauthenticatedError if a token has expired, or is not valid yet."""
     if expires_s <= now_ms / 1000:
         raise UnauthenticatedError("the token has expired")
-    if not_before_s > now_ms / 1000 + SKEW_S:
-        ahead_s = not_before_s - now_ms / 1000
+    if not_before_s > now_ms / 1000 + CLOCK_SKEW_S:
+        starts_in_s = not_before_s - now_ms / 1000
         raise UnauthenticatedError(
-            f"the token is not valid yet: it begins {ahead_s:.0f} s after this node's time, and {SKEW_S} s are allowed"
+            f"the token is not valid yet: it begins {starts_in_s:.0f} s after this node's time, and {CLOCK_SKEW_S} s are allowed"
         )
 
 
-def _read(text: str, public_key: bytes) -> TokenClaims:
+def _decode_token(text: str, public_key: bytes) -> TokenClaims:
     try:
-        return _claims.decode(_jws.decode(text, verifier(public_key), algorithms=[ALGORITHM, ED25519]))
+        return _claims_decoder.decode(_jws.decode(text, load_public_key(public_key), algorithms=[ALGORITHM, ED25519]))
     except msgspec.MsgspecError as error:
         raise UnauthenticatedError(f"the claims of the token are invalid: {error}") from None
     except (jwt.PyJWTError, RecursionError):
         raise UnauthenticatedError("the token is not signed with the key that it names") from None
 
 
-def narrowed(access: Access, claims: TokenClaims) -> Access:
+def restrict_access(access: Access, claims: TokenClaims) -> Access:
     """Return the access of a key, restricted by the claims of a token that it signed.
 
     Raises:
         UnauthenticatedError: The token claims more than its key may do.
     """
-    rights = access.rights if claims.rights is UNSET else granted(claims.rights)
-    more = sorted(rights - access.rights)
-    if more:
-        raise UnauthenticatedError(f"the token claims rights that its key does not have: {', '.join(more)}")
-    own = access.reach
+    rights = access.rights if claims.rights is UNSET else expand_rights(claims.rights)
+    excess_rights = sorted(rights - access.rights)
+    if excess_rights:
+        raise UnauthenticatedError(f"the token claims rights that its key does not have: {', '.join(excess_rights)}")
+    key_reach = access.reach
     reach = Reach(
-        user_id=_either("user_id", own.user_id, claims.user_id),
-        agent_id=_either("agent_id", own.agent_id, claims.agent_id),
-        session_prefix=_either("session_prefix", own.session_prefix, claims.session_prefix, str.startswith),
+        user_id=_restrict_field("user_id", key_reach.user_id, claims.user_id),
+        agent_id=_restrict_field("agent_id", key_reach.agent_id, claims.agent_id),
+        session_prefix=_restrict_field(
+            "session_prefix", key_reach.session_prefix, claims.session_prefix, str.startswith
+        ),
     )
     return access._replace(
-        rights=rights & MEMORY if reach.is_limited else rights, reach=reach, ends_at_ms=ending(access, claims.exp)
+        rights=rights & MEMORY_RIGHTS if reach.is_limited else rights,
+        reach=reach,
+        expires_at_ms=token_expiry_ms(access, claims.exp),
     )
 
 
-def ending(access: Access, expires_s: float) -> int:
+def token_expiry_ms(access: Access, expires_s: float) -> int:
     """Return when a token expires that was signed with a key of this access, in milliseconds since 1970: not after the key."""
-    return min(int(1000 * expires_s), access.ends_at_ms or int(1000 * expires_s))
+    return min(int(1000 * expires_s), access.expires_at_ms or int(1000 * expires_s))
 
 
-def _either(
-    name: str, own: str | None, claimed: str | UnsetType, is_within: Callable[[str, str], bool] = str.__eq__
+def _restrict_field(
+    name: str, key_limit: str | None, claimed: str | UnsetType, is_within: Callable[[str, str], bool] = str.__eq__
 ) -> str | None:
     if claimed is UNSET:
-        return own
-    if own is not None and not is_within(claimed, own):
+        return key_limit
+    if key_limit is not None and not is_within(claimed, key_limit):
         raise UnauthenticatedError(f"the token claims another {name} than its key is limited to")
     return claimed

@@ -12,18 +12,18 @@ from engram.api.request_context import RequestContext
 from engram.api.route import Route
 from engram.api.schemas.resources import Count
 from engram.errors import NotReadyError
-from engram.inference.factory import EmbedderKind, EmbedderRequest, Move
-from engram.projections.maintenance.comparison import StoreDifference, place_of
-from engram.projections.maintenance.job import Job, Target, What
+from engram.inference.factory import EmbedderKind, EmbedderRequest, ReembedProgress
+from engram.projections.maintenance.comparison import StoreDifference, describe_session
+from engram.projections.maintenance.job import JobKind, MaintenanceJob, RebuildTarget
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.session_ids import is_of_client
-from engram.workers.embedding.reembed_requests import ReembedRequests
+from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
 
 class RebuildWanted(Struct, kw_only=True):
     """Which projection to drop and rebuild."""
 
-    what: Annotated[Target, Meta(description="`all`: one after the other, redis only where there is one")]
+    what: Annotated[RebuildTarget, Meta(description="`all`: one after the other, redis only where there is one")]
 
 
 class FindingView(Struct, kw_only=True):
@@ -40,7 +40,7 @@ class FindingView(Struct, kw_only=True):
 class JobView(Struct, kw_only=True):
     """The job that runs on this node, or the last one of this kind."""
 
-    what: Annotated[What, Meta(description="what is done")] | None
+    what: Annotated[JobKind, Meta(description="what is done")] | None
     state: Annotated[Literal["none", "running", "done", "failed"], Meta(description="none: there was none yet")]
     step: str
     done: Count
@@ -53,39 +53,39 @@ class JobView(Struct, kw_only=True):
     error: Annotated[str, Meta(description="why it failed")] | None
 
 
-_rebuild_wanted = msgspec.json.Decoder(RebuildWanted)
+_rebuild_decoder = msgspec.json.Decoder(RebuildWanted)
 
 
-async def start_verify(call: RequestContext) -> Reply:
+async def start_verify(context: RequestContext) -> Reply:
     """Start a verification: replay the log, and compare this node's read models with the result. It changes nothing."""
-    return json_reply(_view_job(_upkeep(call).start("verify")), is_begun=True)
+    return json_reply(_view_job(_require_maintenance(context).start_job("verify")), is_accepted=True)
 
 
-async def get_verify(call: RequestContext) -> Reply:
+async def get_verify(context: RequestContext) -> Reply:
     """Return the progress of the verification, or the findings of the last one."""
-    return json_reply(_view_job(_upkeep(call).last_verify))
+    return json_reply(_view_job(_require_maintenance(context).last_verify))
 
 
-async def start_rebuild(call: RequestContext) -> Reply:
+async def start_rebuild(context: RequestContext) -> Reply:
     """Start to rebuild a projection of this node: the read models from the log, or another store from the read models."""
-    upkeep = _upkeep(call)
-    wanted = await call.body(_rebuild_wanted)
-    return json_reply(_view_job(upkeep.start(wanted.what)), is_begun=True)
+    maintenance = _require_maintenance(context)
+    body = await context.read_body(_rebuild_decoder)
+    return json_reply(_view_job(maintenance.start_job(body.what)), is_accepted=True)
 
 
-async def get_rebuild(call: RequestContext) -> Reply:
+async def get_rebuild(context: RequestContext) -> Reply:
     """Return the progress of the rebuild, or the result of the last one."""
-    return json_reply(_view_job(_upkeep(call).last_rebuild))
+    return json_reply(_view_job(_require_maintenance(context).last_rebuild))
 
 
-def _upkeep(call: RequestContext) -> MaintenanceRunner:
-    upkeep = call.node.upkeep
-    if upkeep is None:
+def _require_maintenance(context: RequestContext) -> MaintenanceRunner:
+    maintenance = context.node.maintenance
+    if maintenance is None:
         raise NotReadyError("this node does not support verification or rebuilds")
-    return upkeep
+    return maintenance
 
 
-def _view_job(job: Job | None) -> JobView:
+def _view_job(job: MaintenanceJob | None) -> JobView:
     if job is None:
         return JobView(
             what=None, state="none", step="", done=0, total=0, started_at=None, ended_at=None, index=0, findings=[],
@@ -106,31 +106,31 @@ def _view_job(job: Job | None) -> JobView:
     )
 
 
-def _view_finding(found: StoreDifference) -> FindingView:
-    session_id, key = found.session_id, found.key
+def _view_finding(finding: StoreDifference) -> FindingView:
+    session_id, key = finding.session_id, finding.key
     if session_id is not None and not is_of_client(session_id):  # no route takes the id of a namespace or a home
-        key = f"{place_of(session_id)}, {key}".removesuffix(", ")
+        key = f"{describe_session(session_id)}, {key}".removesuffix(", ")
         session_id = None
     return FindingView(
-        projection=found.projection,
-        model=found.model,
+        projection=finding.projection,
+        model=finding.model,
         session_id=session_id,
         key=key,
-        index=found.log_index,
-        what=found.what,
+        index=finding.log_index,
+        what=finding.what,
     )
 
 
 REEMBED_PATH = "/admin/reembed"
 
-Name = Annotated[str, Meta(min_length=1, max_length=200)]
+ModelName = Annotated[str, Meta(min_length=1, max_length=200)]
 
 
 class ReembedWanted(Struct, kw_only=True, forbid_unknown_fields=True):
     """The embedder to switch to. The API key of its server belongs in the settings of the nodes, never here."""
 
     embedder: EmbedderKind
-    model: Annotated[Name, Meta(description="for `openai`: a model of the server")] | None = None
+    model: Annotated[ModelName, Meta(description="for `openai`: a model of the server")] | None = None
     dimension: (
         Annotated[int, Meta(ge=1, le=65_536, description="length of a vector; optional for OpenAI's own models")] | None
     ) = None
@@ -161,60 +161,62 @@ class MoveView(Struct, kw_only=True):
     error: Annotated[str, Meta(description="why it is paused; it resumes by itself")] | None
 
 
-_reembed_wanted = msgspec.json.Decoder(ReembedWanted)
+_reembed_decoder = msgspec.json.Decoder(ReembedWanted)
 
 
-async def start_reembed(call: RequestContext) -> Reply:
+async def start_reembed(context: RequestContext) -> Reply:
     """Start to re-embed all messages with another embedder. Searches use both embedders until it is done."""
-    reembeds = _reembeds(call)
-    body = await call.body(_reembed_wanted)
+    reembed_requests = _require_reembed_requests(context)
+    body = await context.read_body(_reembed_decoder)
     if body.base_url is not None:
-        call.node.guard.check_embedder(body.base_url)
+        context.node.origin_guard.check_embedder(body.base_url)
     return json_reply(
-        _view_move(await reembeds.begin(EmbedderRequest(body.embedder, body.model, body.dimension, body.base_url))),
-        is_begun=True,
+        _view_reembed_status(
+            await reembed_requests.begin(EmbedderRequest(body.embedder, body.model, body.dimension, body.base_url))
+        ),
+        is_accepted=True,
     )
 
 
-async def get_reembed(call: RequestContext) -> Reply:
+async def get_reembed(context: RequestContext) -> Reply:
     """Return the progress of the re-embedding on this node; only the leader knows which messages the embedder refused."""
-    return json_reply(_view_move(await _reembeds(call).status()))
+    return json_reply(_view_reembed_status(await _require_reembed_requests(context).status()))
 
 
-def _reembeds(call: RequestContext) -> ReembedRequests:
-    reembeds = call.node.reembeds
-    if reembeds is None:
+def _require_reembed_requests(context: RequestContext) -> ReembedRequestHandler:
+    reembed_requests = context.node.reembed_requests
+    if reembed_requests is None:
         raise NotReadyError("this node does not support re-embedding")
-    return reembeds
+    return reembed_requests
 
 
-def _view_move(move: Move) -> MoveView:
+def _view_reembed_status(status: ReembedProgress) -> MoveView:
     return MoveView(
-        state=move.state,
-        model=move.model,
-        dimension=move.dimension,
-        others=list(move.others),
-        done=move.done,
-        total=move.total,
-        refused=move.refused,
-        error=move.error,
+        state=status.state,
+        model=status.model,
+        dimension=status.dimension,
+        others=list(status.others),
+        done=status.done,
+        total=status.total,
+        refused=status.refused,
+        error=status.error,
     )
 
 
 ROUTES: Sequence[Route] = (
     Route(
-        "POST", "/admin/verify", start_verify, needs="operator", tag="service", anywhere=True, answer=JobView, begins=True,
+        "POST", "/admin/verify", start_verify, needs="operator", tag="service", on_any_node=True, response=JobView, runs_in_background=True,
         problems=["job_running", "not_ready"],
     ),
-    Route("GET", "/admin/verify", get_verify, needs="operator", tag="service", answer=JobView, problems=["not_ready"]),
+    Route("GET", "/admin/verify", get_verify, needs="operator", tag="service", response=JobView, problems=["not_ready"]),
     Route(
-        "POST", "/admin/rebuild", start_rebuild, needs="operator", tag="service", anywhere=True, request=[RebuildWanted], answer=JobView,
-        begins=True, problems=["job_running", "not_ready"],
+        "POST", "/admin/rebuild", start_rebuild, needs="operator", tag="service", on_any_node=True, request=[RebuildWanted], response=JobView,
+        runs_in_background=True, problems=["job_running", "not_ready"],
     ),
-    Route("GET", "/admin/rebuild", get_rebuild, needs="operator", tag="service", answer=JobView, problems=["not_ready"]),
+    Route("GET", "/admin/rebuild", get_rebuild, needs="operator", tag="service", response=JobView, problems=["not_ready"]),
     Route(
-        "POST", REEMBED_PATH, start_reembed, needs="operator", tag="service", request=[ReembedWanted], answer=MoveView, begins=True,
+        "POST", REEMBED_PATH, start_reembed, needs="operator", tag="service", request=[ReembedWanted], response=MoveView, runs_in_background=True,
         problems=["reembedding_running", "embedder_in_use", "embedder_unavailable", "not_ready"],
     ),
-    Route("GET", REEMBED_PATH, get_reembed, needs="operator", tag="service", answer=MoveView, problems=["not_ready"]),
+    Route("GET", REEMBED_PATH, get_reembed, needs="operator", tag="service", response=MoveView, problems=["not_ready"]),
 )  # fmt: skip

@@ -7,9 +7,9 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from engram.api.handlers.imports import EXPORT_TYPE
-from engram.api.http.parameters import Identifier
-from engram.api.http.responses import Stream
-from engram.api.query_params import AfterIndex, OfSession
+from engram.api.http.parameters import IdParam
+from engram.api.http.responses import StreamReply
+from engram.api.query_params import AfterIndexParam, SessionIdParam
 from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.errors import InvalidError, NoLeaderError, NotReadyError, UnauthenticatedError
@@ -18,7 +18,7 @@ from engram.log.cluster import Cluster
 BACKUP_TYPE = "application/octet-stream"
 
 
-class CopyQuery(Struct, frozen=True, kw_only=True):
+class DumpQuery(Struct, frozen=True, kw_only=True):
     """Whether a copy may lack the newest writes."""
 
     stale: Annotated[
@@ -26,13 +26,13 @@ class CopyQuery(Struct, frozen=True, kw_only=True):
     ] = False
 
 
-class ExportQuery(CopyQuery, frozen=True, kw_only=True):
+class ExportQuery(DumpQuery, frozen=True, kw_only=True):
     """Which events to export."""
 
-    after: AfterIndex = 0
-    session_id: OfSession | None = None
+    after: AfterIndexParam = 0
+    session_id: SessionIdParam | None = None
     user_id: (
-        Annotated[Identifier, Meta(description="Only events of the sessions, facts and documents of this user.")] | None
+        Annotated[IdParam, Meta(description="Only events of the sessions, facts and documents of this user.")] | None
     ) = None
     only: (
         Annotated[
@@ -43,57 +43,57 @@ class ExportQuery(CopyQuery, frozen=True, kw_only=True):
     ) = None
 
 
-async def get_backup(call: QueryContext[CopyQuery]) -> Stream:
+async def get_backup(context: QueryContext[DumpQuery]) -> StreamReply:
     """Return an online backup of the log, consistent as of one log index."""
-    parts = call.backup()
-    await _see(call)
-    return Stream(_noted(_while_admitted(call, parts), call), BACKUP_TYPE)
+    parts = context.stream_backup()
+    await _wait_unless_stale(context)
+    return StreamReply(_record_backup_time(_stream_while_authorized(context, parts), context), BACKUP_TYPE)
 
 
-async def _noted(parts: AsyncGenerator[bytes], call: RequestContext) -> AsyncGenerator[bytes]:
+async def _record_backup_time(parts: AsyncGenerator[bytes], context: RequestContext) -> AsyncGenerator[bytes]:
     """Yield `parts`, and record the time of the backup in the metrics once the last one was sent."""
     async with aclosing(parts):
         async for part in parts:
             yield part
-    call.node.metrics.last_backup_timestamp_seconds.set(call.node.clock.now_ms() / 1000)
+    context.node.metrics.last_backup_timestamp_seconds.set(context.node.clock.now_ms() / 1000)
 
 
-async def get_export(call: QueryContext[ExportQuery]) -> Stream:
+async def get_export(context: QueryContext[ExportQuery]) -> StreamReply:
     """Export the events of the caller's tenant, of a user, or of one session, as JSON lines."""
-    query = call.query
+    query = context.query
     if query.user_id is not None and (query.session_id is not None or query.only is not None):
         raise InvalidError(
             "user_id cannot be combined with session_id or only: the deletion of a session names no user"
         )
-    parts = call.memory.export(
+    parts = context.memory.export(
         after=query.after, session_id=query.session_id, user_id=query.user_id, only_deletions=query.only == "deletions"
     )
-    await _see(call)
-    return Stream(_while_admitted(call, parts), EXPORT_TYPE)
+    await _wait_unless_stale(context)
+    return StreamReply(_stream_while_authorized(context, parts), EXPORT_TYPE)
 
 
-async def _while_admitted(call: RequestContext, parts: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+async def _stream_while_authorized(context: RequestContext, parts: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     """Yield the parts of a backup or an export; abort when the key expires or is revoked."""
     async with aclosing(parts):
         async for part in parts:
-            if not call.node.entrance.is_good(call.access):
+            if not context.node.authenticator.is_still_valid(context.access):
                 raise UnauthenticatedError("the key expired or was revoked during the copy")
             yield part
 
 
-async def _see(call: QueryContext[CopyQuery]) -> None:
+async def _wait_unless_stale(context: QueryContext[DumpQuery]) -> None:
     """Return once this node has seen all that was acknowledged anywhere before this request.
 
     With `stale` it may lack some of that, so that the last node alive can be copied, too.
     """
-    node = call.node
-    if node.cluster is not None and not call.query.stale:
-        index = await _read_index(node.cluster, call.applied_index)
+    node = context.node
+    if node.cluster is not None and not context.query.stale:
+        index = await _fetch_read_index(node.cluster, context.applied_index)
         await node.applied.wait_applied(index, node.wait_s)
-        call.read_index = call.applied_index
+        context.read_index = context.applied_index
 
 
-async def _read_index(cluster: Cluster, applied_index: int) -> int:
+async def _fetch_read_index(cluster: Cluster, applied_index: int) -> int:
     try:
         return await cluster.read_index()
     except (NoLeaderError, NotReadyError) as error:
@@ -105,11 +105,11 @@ async def _read_index(cluster: Cluster, applied_index: int) -> int:
 
 ROUTES: Sequence[Route] = (
     Route(
-        "GET", "/backup", get_backup, needs="backup", tag="service", answer_type=BACKUP_TYPE,
+        "GET", "/backup", get_backup, needs="backup", tag="service", response_type=BACKUP_TYPE,
         problems=["overloaded", *READ_PROBLEMS],
     ),
     Route(
-        "GET", "/export", get_export, needs="tenant", tag="service", answer_type=EXPORT_TYPE,
+        "GET", "/export", get_export, needs="tenant", tag="service", response_type=EXPORT_TYPE,
         problems=["overloaded", *READ_PROBLEMS],
     ),
 )  # fmt: skip

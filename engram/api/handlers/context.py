@@ -6,20 +6,20 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from engram.api.handlers.recalls import note
-from engram.api.http.parameters import Time, Words
+from engram.api.handlers.recalls import record_recall
+from engram.api.http.parameters import TextParam, TimeParam
 from engram.api.http.responses import Reply, json_reply
-from engram.api.http.times import parse_offset, parse_time
-from engram.api.query_params import OfAgent, OfUser, PastQuery
+from engram.api.http.times import parse_time, parse_utc_offset
+from engram.api.query_params import AgentIdParam, AsOfQuery, UserIdParam
 from engram.api.request_context import QueryContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.errors import InvalidError
 from engram.limits import check_id
-from engram.recall.context.reader import ContextRequest, Owner, Scope
+from engram.recall.context.reader import ContextOwner, ContextRequest, Scope
 from engram.recall.context.response import Context, ContextFormat
 
 
-class ContextQuery(PastQuery, frozen=True, kw_only=True):
+class ContextQuery(AsOfQuery, frozen=True, kw_only=True):
     """The parameters of a context."""
 
     max_tokens: Annotated[int, Meta(ge=0, le=1_000_000, description="The budget, in cl100k_base tokens.")] = 8000
@@ -29,10 +29,10 @@ class ContextQuery(PastQuery, frozen=True, kw_only=True):
     long_term_top_k: Annotated[
         int, Meta(ge=0, le=200, description="Most memories to include. If omitted: as many as are relevant and fit.")
     ] = 10
-    query: Annotated[Words, Meta(description="What to recall; by default the last user message.")] | None = None
+    query: Annotated[TextParam, Meta(description="What to recall; by default the last user message.")] | None = None
     now: (
         Annotated[
-            Time,
+            TimeParam,
             Meta(description="What `last week` in the query is relative to; else the clock."),
         ]
         | None
@@ -57,55 +57,55 @@ class SessionContextQuery(ContextQuery, frozen=True, kw_only=True):
 class OwnerContextQuery(ContextQuery, frozen=True, kw_only=True):
     """The parameters of a user's or an agent's context."""
 
-    agent_id: OfAgent | None = None
-    user_id: OfUser | None = None
+    agent_id: AgentIdParam | None = None
+    user_id: UserIdParam | None = None
 
 
-async def get_context(call: QueryContext[SessionContextQuery]) -> Reply:
+async def get_context(ctx: QueryContext[SessionContextQuery]) -> Reply:
     """Return the context for a session: its most relevant memories, within an exact token budget."""
-    return await _context(call, call.segments[0], call.query.scope)
+    return await _build_context_reply(ctx, ctx.path_params[0], ctx.query.scope)
 
 
-async def get_context_of_owner(call: QueryContext[OwnerContextQuery]) -> Reply:
+async def get_context_of_owner(ctx: QueryContext[OwnerContextQuery]) -> Reply:
     """Return a context from all sessions of a user or an agent, for a conversation that has not begun."""
-    owner = parse_owner(call.query.user_id, call.query.agent_id)
-    return await _context(call, owner, "agent" if owner.user_id is None else "user")
+    owner = parse_owner(ctx.query.user_id, ctx.query.agent_id)
+    return await _build_context_reply(ctx, owner, "agent" if owner.user_id is None else "user")
 
 
-async def _context(call: QueryContext[ContextQuery], of: str | Owner, scope: Scope) -> Reply:
-    metrics, clock, query = call.node.metrics, call.node.clock, call.query
+async def _build_context_reply(ctx: QueryContext[ContextQuery], subject: str | ContextOwner, scope: Scope) -> Reply:
+    metrics, clock, query = ctx.node.metrics, ctx.node.clock, ctx.query
     metrics.memory_context_requests_total.inc()
     started_s = clock.monotonic_s()
-    now_ms = await call.memory.now_ms() if query.now is None else parse_time("now", query.now)
+    now_ms = await ctx.memory.now_ms() if query.now is None else parse_time("now", query.now)
     if query.today is None and query.now is not None and query.as_of is None:
         # A recall is repeated with `now` and `as_of`, so its parameters have to say that it had the date.
         query = msgspec.structs.replace(query, today=True)
-    context = await call.memory.context(
+    context = await ctx.memory.context(
         ContextRequest(
-            of,
+            subject,
             query.max_tokens,
             query=query.query,
             now_ms=now_ms,
-            ahead_min=None if query.now is None else parse_offset(query.now),
+            utc_offset_min=None if query.now is None else parse_utc_offset(query.now),
             similarity_threshold=query.similarity_threshold,
-            long_term_top_k=query.long_term_top_k if "long_term_top_k" in call.request.query_string else None,
+            long_term_top_k=query.long_term_top_k if "long_term_top_k" in ctx.request.query else None,
             scope=scope,
             format=query.format,
             explain=query.explain,
             rerank=query.rerank,
-            states_date=bool(query.today),
+            include_date=bool(query.today),
         )
     )
     took_s = clock.monotonic_s() - started_s
-    metrics.made_context(took_s)
-    note(
-        call, "context", query, session_id=of if isinstance(of, str) else None, now_ms=now_ms, index=context.index,
-        tokens=context.tokens, results=sum(len(part.items) for part in context.sections), took_s=took_s,
+    metrics.observe_context(took_s)
+    record_recall(
+        ctx, "context", query, session_id=subject if isinstance(subject, str) else None, now_ms=now_ms, index=context.index,
+        tokens=context.tokens, results=sum(len(section.items) for section in context.sections), took_s=took_s,
     )  # fmt: skip
-    return json_reply(context if query.explain else _unexplained(context), log_index=context.index)
+    return json_reply(context if query.explain else _strip_scores(context), log_index=context.index)
 
 
-def parse_owner(user_id: str | None, agent_id: str | None) -> Owner:
+def parse_owner(user_id: str | None, agent_id: str | None) -> ContextOwner:
     """Return the owner that a request names.
 
     Raises:
@@ -116,26 +116,26 @@ def parse_owner(user_id: str | None, agent_id: str | None) -> Owner:
     for name, value in (("user_id", user_id), ("agent_id", agent_id)):
         if value is not None:
             check_id(name, value)
-    return Owner(user_id, agent_id)
+    return ContextOwner(user_id, agent_id)
 
 
-def _unexplained(context: Context) -> Context:
+def _strip_scores(context: Context) -> Context:
     """Return the context without the scores of its memories."""
     sections = [
         msgspec.structs.replace(
-            part, items=[msgspec.structs.replace(item, score=None, similarity=None) for item in part.items]
+            section, items=[msgspec.structs.replace(item, score=None, similarity=None) for item in section.items]
         )
-        if part.name == "memories"
-        else part
-        for part in context.sections
+        if section.name == "memories"
+        else section
+        for section in context.sections
     ]
     return msgspec.structs.replace(context, sections=sections)
 
 
 ROUTES: Sequence[Route] = (
     Route(
-        "GET", "/sessions/{session_id}/context", get_context, needs="read", tag="memory", answer=Context,
+        "GET", "/sessions/{session_id}/context", get_context, needs="read", tag="memory", response=Context,
         problems=["session_not_found", *READ_PROBLEMS],
     ),
-    Route("GET", "/context", get_context_of_owner, needs="read", tag="memory", answer=Context, problems=READ_PROBLEMS),
+    Route("GET", "/context", get_context_of_owner, needs="read", tag="memory", response=Context, problems=READ_PROBLEMS),
 )  # fmt: skip

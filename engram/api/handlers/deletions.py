@@ -10,19 +10,19 @@ from engram.recorder import Receipt
 NOTHING_DELETED: Final = Reply(headers=deletion_headers(was_deleted=False))
 
 
-async def reply_when_erased(call: RequestContext, receipt: Receipt) -> Reply:
+async def reply_when_erased(context: RequestContext, receipt: Receipt) -> Reply:
     """Return the response to the delete of one item, when it is erased from disk."""
-    await call.wait_erased(receipt.log_index)
+    await context.wait_erased(receipt.log_index)
     was_deleted = receipt.verdicts[0].outcome is Outcome.ACCEPTED
     return Reply(log_index=receipt.log_index, headers=deletion_headers(was_deleted=was_deleted))
 
 
-async def is_missing(call: RequestContext, session_id: str) -> bool:
+async def is_session_missing(context: RequestContext, session_id: str) -> bool:
     """Return whether there is no session to delete something from: an entry would only leave its id in the log.
 
     A restricted key gets its 404 from the delete itself.
     """
-    if call.access.is_limited or await call.memory.session(session_id) is not None:
+    if context.access.is_limited or await context.memory.session(session_id) is not None:
         return False
-    await call.see_acknowledged()
-    return await call.memory.session(session_id) is None
+    await context.wait_for_acknowledged_writes()
+    return await context.memory.session(session_id) is None

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from datetime import timedelta
 from typing import Final
 
-from engram.api.handler_services import LEADER, Dependency
+from engram.api.handler_services import LEADER_DEPENDENCY, DependencyStatus
 from engram.disk.free_space import MEBIBYTE, FreeSpaceGuard
 from engram.inference.embedder import EmbedderError
 from engram.inference.remote.embedder import OpenAIEmbedder
@@ -19,86 +19,95 @@ LAG_READY_ENTRIES: Final = 1000
 """A projection that lags by more than this is not ready: its responses would be outdated."""
 
 
-def leader(replica: Replica, trouble: str = "") -> Dependency:
+def leader_status(replica: Replica, error_text: str = "") -> DependencyStatus:
     """Return the leader; without one nothing can be written. `error_text` is why this node cannot take part in the cluster, or empty."""
     status = replica.status()
     detail = f"node {status.leader_id}, term {status.term}"
     if not status.leader_id:
         detail = f"none, term {status.term}: an election, or no majority"
-    return Dependency(LEADER, ready=status.leader_id != 0 and not trouble, detail=trouble or detail)
+    return DependencyStatus(
+        LEADER_DEPENDENCY, ready=status.leader_id != 0 and not error_text, detail=error_text or detail
+    )
 
 
-def disk_room(room: FreeSpaceGuard) -> Dependency:
+def disk_status(space_guard: FreeSpaceGuard) -> DependencyStatus:
     """Return the free disk space. When it is too low, new data is refused and everything else keeps working."""
-    free = ", ".join(f"{name} {free_bytes // MEBIBYTE} MiB" for name, free_bytes in room.free_bytes.items())
-    return Dependency("disk", ready=room.refusal is None, detail=room.refusal or f"free: {free}", required=False)
+    free = ", ".join(f"{name} {free_bytes // MEBIBYTE} MiB" for name, free_bytes in space_guard.free_bytes.items())
+    return DependencyStatus(
+        "disk",
+        ready=space_guard.refusal_reason is None,
+        detail=space_guard.refusal_reason or f"free: {free}",
+        required=False,
+    )
 
 
-def projections(applied_index: int, commit_index: int, floor_index: int) -> Dependency:
+def projections_status(applied_index: int, commit_index: int, floor_index: int) -> DependencyStatus:
     """Return the lag of the read models. They must have applied `floor_index`, the commit index when the node started."""
     lag = max(0, commit_index - applied_index)
     is_current = applied_index >= floor_index and lag <= LAG_READY_ENTRIES
-    return Dependency("projections", ready=is_current, detail=f"{lag} entries behind")
+    return DependencyStatus("projections", ready=is_current, detail=f"{lag} entries behind")
 
 
-def wall_clock(ahead_ms: int) -> Dependency:
+def clock_status(clock_skew_ms: int) -> DependencyStatus:
     """Return whether the log has a later time than the clock: one of the two clocks that were read is wrong."""
     detail = "not behind the log"
-    if ahead_ms:
-        ahead = timedelta(seconds=round(ahead_ms / 1000))
-        detail = f"the newest time in the log is {ahead} ahead of it: a clock was ahead, or this one is behind"
-    return Dependency("clock", ready=True, detail=detail, required=False)
+    if clock_skew_ms:
+        skew = timedelta(seconds=round(clock_skew_ms / 1000))
+        detail = f"the newest time in the log is {skew} ahead of it: a clock was ahead, or this one is behind"
+    return DependencyStatus("clock", ready=True, detail=detail, required=False)
 
 
-def certificate(listener: str, left_s: float, trouble: str) -> Dependency:
+def certificate_status(listener: str, left_s: float, error_text: str) -> DependencyStatus:
     """Return the state of a listener's certificate. `error_text` is why a newer one is not in use, or empty."""
     detail = f"the certificate {describe_validity(left_s)}"
-    if trouble:
+    if error_text:
         detail += "; a newer one cannot be used: the log has the reason"
-    return Dependency(f"{listener}_tls", ready=left_s > 0 and not trouble, detail=detail, required=False)
+    return DependencyStatus(f"{listener}_tls", ready=left_s > 0 and not error_text, detail=detail, required=False)
 
 
-def issuer(trouble: str) -> Dependency:
+def issuer_status(error_text: str) -> DependencyStatus:
     """Return whether the keys of `ENGRAM_JWT_KEYS` can be read; `error_text` is why not. Cached keys stay valid for a day."""
-    return Dependency("issuer", ready=not trouble, detail=trouble or "its keys are known", required=False)
+    return DependencyStatus("issuer", ready=not error_text, detail=error_text or "its keys are known", required=False)
 
 
-def plain_text(peers: Collection[int]) -> Dependency:
+def raft_plain_text_status(peers: Collection[int]) -> DependencyStatus:
     """Return the notice that other nodes may connect without TLS; `peers` are those that do."""
     detail = "RAFT_TLS is both: connections without TLS are still trusted; "
     if peers:
         detail += f"nodes {', '.join(map(str, sorted(peers)))} do so"
     else:
         detail += "no node does so any more, and it can be set to required"
-    return Dependency("raft_plain_text", ready=True, detail=detail, required=False)
+    return DependencyStatus("raft_plain_text", ready=True, detail=detail, required=False)
 
 
-def embeddings(target: Embedder, outage: EmbedderError | None) -> Dependency:
+def embedder_status(embedder: Embedder, outage: EmbedderError | None) -> DependencyStatus:
     """Return the state of the embedder. While its server is unavailable, searches match by words only."""
-    detail = f"{target.model}, {target.dimension} dimensions"
+    detail = f"{embedder.model}, {embedder.dimension} dimensions"
     if outage is not None:
         detail += f"; {outage}: searches go by words, and new messages wait for their vectors"
-    return Dependency("embedder", ready=outage is None, detail=detail, required=not isinstance(target, OpenAIEmbedder))
+    return DependencyStatus(
+        "embedder", ready=outage is None, detail=detail, required=not isinstance(embedder, OpenAIEmbedder)
+    )
 
 
-def summaries(worker: ConsolidationWorker | None) -> Dependency:
+def summarizer_status(worker: ConsolidationWorker | None) -> DependencyStatus:
     """Return the state of the summarizer, which only the leader knows. Without it conversations stay as they are."""
     if worker is None:
-        return Dependency("summarizer", ready=True, detail="not used: SUMMARIZER is off", required=False)
+        return DependencyStatus("summarizer", ready=True, detail="not used: SUMMARIZER is off", required=False)
     detail = worker.error or f"{worker.model}, {worker.waiting} sessions wait"
-    return Dependency("summarizer", ready=worker.error is None, detail=detail, required=False)
+    return DependencyStatus("summarizer", ready=worker.error is None, detail=detail, required=False)
 
 
-def long_term(status: LanceStatus) -> Dependency:
+def lancedb_status(status: LanceStatus) -> DependencyStatus:
     """Return the state of LanceDB; no request needs it."""
     detail = f"vectors up to entry {status.cursor}, {status.lag_rows} rows behind" if status.ready else "not open yet"
     if status.last_error is not None:  # LanceDB's own message can name buckets and addresses: it is only in the log
         detail = f"failed to {status.last_error.partition(':')[0]}, trying again: the log has the reason"
-    return Dependency("lancedb", ready=status.ready, detail=detail, required=False)
+    return DependencyStatus("lancedb", ready=status.ready, detail=detail, required=False)
 
 
-def short_term(redis: RedisProjection | None) -> Dependency:
+def redis_status(redis: RedisProjection | None) -> DependencyStatus:
     """Return the state of Redis, if it is configured; the primary store replaces it while it is unavailable."""
     if redis is None:
-        return Dependency("redis", ready=True, detail="not used: short-term memory is embedded", required=False)
-    return Dependency("redis", ready=redis.feed.status().ready, detail=redis.detail(), required=False)
+        return DependencyStatus("redis", ready=True, detail="not used: short-term memory is embedded", required=False)
+    return DependencyStatus("redis", ready=redis.feed.status().ready, detail=redis.describe_status(), required=False)

@@ -7,15 +7,15 @@ import msgspec
 from msgspec import Meta, Struct
 
 from engram.api.handlers.deletions import reply_when_erased
-from engram.api.http.cursors import read_cursor, write_cursor
-from engram.api.http.parameters import Identifier
-from engram.api.http.responses import DELETED, Reply, json_reply
+from engram.api.http.cursors import decode_cursor, encode_cursor
+from engram.api.http.parameters import IdParam
+from engram.api.http.responses import DELETED_HEADER, Reply, json_reply
 from engram.api.http.times import format_time
-from engram.api.memory.writes import first_index
+from engram.api.memory.writes import index_or_raise
 from engram.api.owner_check import ANY_OWNER
-from engram.api.query_params import OfAgent, OfUser, PageQuery, PastQuery, ReadQuery
+from engram.api.query_params import AgentIdParam, AsOfQuery, PageQuery, ReadQuery, UserIdParam
 from engram.api.request_context import QueryContext, RequestContext
-from engram.api.route import ADD_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
+from engram.api.route import ADD_DATA_PROBLEMS, READ_PROBLEMS, WRITE_PROBLEMS, Route
 from engram.api.schemas.resources import (
     NewSession,
     SessionIfNew,
@@ -24,102 +24,110 @@ from engram.api.schemas.resources import (
     SessionView,
     VisibilityWanted,
 )
-from engram.api.schemas.views import view_previewed, view_session
+from engram.api.schemas.views import view_session, view_session_with_preview
 from engram.errors import NotFoundError
 from engram.events import Reach, Role
-from engram.projections.primary.outline import Point
+from engram.projections.primary.outline import OutlinePoint as OutlinePointRow
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome
 
-_new_session = msgspec.json.Decoder(NewSession)
-_visibility_wanted = msgspec.json.Decoder(VisibilityWanted)
+_session_decoder = msgspec.json.Decoder(NewSession)
+_visibility_decoder = msgspec.json.Decoder(VisibilityWanted)
 
 
-async def create_session(call: RequestContext) -> Reply:
+async def create_session(context: RequestContext) -> Reply:
     """Create a session; without an id it gets a generated one."""
-    wanted = await call.body_if_any(_new_session) or NewSession()
-    keyed = call.id_of_key()
-    session_id = wanted.session_id
+    body = await context.read_optional_body(_session_decoder) or NewSession()
+    idempotent_id = context.idempotent_id()
+    session_id = body.session_id
     if session_id is None:
-        session_id = call.access.new_name(keyed or call.node.new_id())
-    receipt = await call.memory.create_session(
-        session_id, agent_id=wanted.agent_id, user_id=wanted.user_id, metadata=wanted.metadata
+        session_id = context.access.add_session_prefix(idempotent_id or context.node.new_id())
+    receipt = await context.memory.create_session(
+        session_id, agent_id=body.agent_id, user_id=body.user_id, metadata=body.metadata
     )
-    index = first_index("session", session_id, receipt.verdicts[0])
+    index = index_or_raise("session", session_id, receipt.verdicts[0])
     is_new = receipt.verdicts[0].outcome is Outcome.ACCEPTED
-    if call.wants_representation() and (is_new or call.access.may("read")):
-        return json_reply(view_session(await find_session(call, session_id)), log_index=index)
+    if context.wants_representation() and (is_new or context.access.has_right("read")):
+        return json_reply(view_session(await require_session(context, session_id)), log_index=index)
     return json_reply(SessionMade(session_id=session_id), log_index=index)
 
 
-Preview = Annotated[bool, Meta(description="Adds the title and the latest message, as they are now.")]
+PreviewParam = Annotated[bool, Meta(description="Adds the title and the latest message, as they are now.")]
 
 
 class SessionsQuery(PageQuery, frozen=True, kw_only=True):
     """Which sessions to list."""
 
-    agent_id: OfAgent | None = None
-    user_id: OfUser | None = None
-    prefix: Annotated[Identifier, Meta(description="Only sessions whose id begins like this.")] | None = None
+    agent_id: AgentIdParam | None = None
+    user_id: UserIdParam | None = None
+    prefix: Annotated[IdParam, Meta(description="Only sessions whose id begins like this.")] | None = None
     order: Annotated[
         Literal["asc", "desc", "active"],
         Meta(description="Oldest or newest first; `active`: by the latest message."),
     ] = "asc"
-    preview: Preview = False
+    preview: PreviewParam = False
 
 
-async def list_sessions(call: QueryContext[SessionsQuery]) -> Reply:
+async def list_sessions(context: QueryContext[SessionsQuery]) -> Reply:
     """List sessions by creation time, oldest first or newest first, or by their latest message."""
-    if call.query.order == "active":
-        return await _active_sessions(call)
-    query, limit = call.query, call.query.limit
-    of = ("sessions", call.memory.tenant, query.agent_id, query.user_id, *filter(None, [query.prefix]))
+    if context.query.order == "active":
+        return await _list_active_sessions(context)
+    query, limit = context.query, context.query.limit
+    list_key = ("sessions", context.memory.tenant, query.agent_id, query.user_id, *filter(None, [query.prefix]))
     if query.order == "desc":
-        of = (*of, "desc")
-    rows = await call.memory.sessions(
+        list_key = (*list_key, "desc")
+    rows = await context.memory.sessions(
         agent_id=query.agent_id,
         user_id=query.user_id,
-        after=None if query.cursor is None else read_cursor(query.cursor, of),
+        after=None if query.cursor is None else decode_cursor(query.cursor, list_key),
         limit=limit + 1,
         prefix=query.prefix,
         descending=query.order == "desc",
         of_clients=True,
     )
-    more = write_cursor(rows[limit - 1].session_key, of) if len(rows) > limit else None
+    next_cursor = encode_cursor(rows[limit - 1].session_key, list_key) if len(rows) > limit else None
     return json_reply(
-        SessionList(sessions=await _views(call, rows[:limit], with_preview=query.preview), next_cursor=more)
+        SessionList(
+            sessions=await _view_sessions(context, rows[:limit], with_preview=query.preview), next_cursor=next_cursor
+        )
     )
 
 
-async def _active_sessions(call: QueryContext[SessionsQuery]) -> Reply:
+async def _list_active_sessions(context: QueryContext[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. A session that gets a new message meanwhile is missing from later pages."""
-    query, limit = call.query, call.query.limit
-    wanted = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
-    of = ("active sessions", call.memory.tenant, query.user_id, query.agent_id, query.prefix)
-    before = None if query.cursor is None else read_cursor(query.cursor, of)
-    found = await call.memory.latest.sessions(wanted, before=before, limit=limit + 1)
-    more = write_cursor(found[limit - 1].said_index, of) if len(found) > limit else None
-    rows = [each.session for each in found[:limit]]
-    return json_reply(SessionList(sessions=await _views(call, rows, with_preview=query.preview), next_cursor=more))
+    query, limit = context.query, context.query.limit
+    reach = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
+    list_key = ("active sessions", context.memory.tenant, query.user_id, query.agent_id, query.prefix)
+    before = None if query.cursor is None else decode_cursor(query.cursor, list_key)
+    active_sessions = await context.memory.recent.active_sessions(reach, before=before, limit=limit + 1)
+    next_cursor = (
+        encode_cursor(active_sessions[limit - 1].last_message_index, list_key) if len(active_sessions) > limit else None
+    )
+    rows = [active.session for active in active_sessions[:limit]]
+    return json_reply(
+        SessionList(sessions=await _view_sessions(context, rows, with_preview=query.preview), next_cursor=next_cursor)
+    )
 
 
-async def _views(call: RequestContext, rows: Sequence[SessionRow], *, with_preview: bool) -> list[SessionView]:
+async def _view_sessions(
+    context: RequestContext, rows: Sequence[SessionRow], *, with_preview: bool
+) -> list[SessionView]:
     if not with_preview:
         return list(map(view_session, rows))
-    ends = await call.memory.latest.ends([row.session_key for row in rows])
-    return [view_previewed(row, ends[row.session_key]) for row in rows]
+    ends = await context.memory.recent.session_ends([row.session_key for row in rows])
+    return [view_session_with_preview(row, ends[row.session_key]) for row in rows]
 
 
-class SessionQuery(PastQuery, frozen=True, kw_only=True):
+class SessionQuery(AsOfQuery, frozen=True, kw_only=True):
     """How much of a session to return."""
 
-    preview: Preview = False
+    preview: PreviewParam = False
 
 
-async def get_session(call: QueryContext[SessionQuery]) -> Reply:
+async def get_session(context: QueryContext[SessionQuery]) -> Reply:
     """Return a session: its owner, its metadata and its counts."""
-    row = await call.memory.whole_session(await find_session(call, call.segments[0]))
-    [view] = await _views(call, [row], with_preview=call.query.preview)
+    row = await context.memory.whole_session(await require_session(context, context.path_params[0]))
+    [view] = await _view_sessions(context, [row], with_preview=context.query.preview)
     return json_reply(view)
 
 
@@ -159,50 +167,56 @@ class OutlineQuery(ReadQuery, frozen=True, kw_only=True):
     parts: Annotated[int, Meta(ge=2, le=1000, description="Messages at most.")] = 240
 
 
-async def get_outline(call: QueryContext[OutlineQuery]) -> Reply:
+async def get_outline(context: QueryContext[OutlineQuery]) -> Reply:
     """Return an outline of a session: evenly spaced messages, including the first and the last."""
-    session = await find_session(call, call.segments[0])
-    points = await call.memory.outline(session, call.query.parts)
-    shown = [_point(point) for point in points]
+    session = await require_session(context, context.path_params[0])
+    points = await context.memory.outline(session, context.query.parts)
+    point_views = [_view_outline_point(point) for point in points]
     marks = [
         OutlineMark(kind=mark.kind, position=mark.next_ordinal, index=mark.log_index)
-        for mark in await call.memory.marks(session, call.query.parts)
+        for mark in await context.memory.outline_marks(session, context.query.parts)
     ]
-    return json_reply(Outline(messages=session.message_count, points=shown, marks=marks))
+    return json_reply(Outline(messages=session.message_count, points=point_views, marks=marks))
 
 
-def _point(point: Point) -> OutlinePoint:
+def _view_outline_point(point: OutlinePointRow) -> OutlinePoint:
     return OutlinePoint(
         id=point.message_id, role=point.role, tokens=point.tokens, position=point.ordinal, index=point.log_index,
         timestamp=format_time(point.when_ms),
     )  # fmt: skip
 
 
-async def delete_session(call: RequestContext) -> Reply:
+async def delete_session(context: RequestContext) -> Reply:
     """Delete a session. The response is sent when its text is erased from the log and the projections."""
-    await call.see_acknowledged()  # the event says whose session it was
-    return await reply_when_erased(call, await call.memory.delete_session(call.segments[0], call.owner.user_id))
+    await context.wait_for_acknowledged_writes()  # the event says whose session it was
+    return await reply_when_erased(
+        context, await context.memory.delete_session(context.path_params[0], context.expected_owner.user_id)
+    )
 
 
-async def put_visibility(call: RequestContext) -> Reply:
+async def put_visibility(context: RequestContext) -> Reply:
     """Set whether the shared knowledge may use a session."""
-    wanted = await call.body(_visibility_wanted)
-    session_id = call.segments[0]
-    owner = None if call.owner == ANY_OWNER else SessionIfNew(user_id=call.owner.user_id, agent_id=call.owner.agent_id)
-    receipt = await call.memory.change_visibility(session_id, wanted.visibility, owner)
-    index = first_index("session", session_id, receipt.verdicts[0])
-    if call.wants_representation() and call.access.may("read"):
-        return json_reply(view_session(await find_session(call, session_id)), log_index=index)
+    body = await context.read_body(_visibility_decoder)
+    session_id = context.path_params[0]
+    owner = (
+        None
+        if context.expected_owner == ANY_OWNER
+        else SessionIfNew(user_id=context.expected_owner.user_id, agent_id=context.expected_owner.agent_id)
+    )
+    receipt = await context.memory.change_visibility(session_id, body.visibility, owner)
+    index = index_or_raise("session", session_id, receipt.verdicts[0])
+    if context.wants_representation() and context.access.has_right("read"):
+        return json_reply(view_session(await require_session(context, session_id)), log_index=index)
     return Reply(log_index=index)
 
 
-async def find_session(call: RequestContext, session_id: str) -> SessionRow:
+async def require_session(context: RequestContext, session_id: str) -> SessionRow:
     """Return a session.
 
     Raises:
         NotFoundError: It is unknown.
     """
-    row = await call.memory.session(session_id)
+    row = await context.memory.session(session_id)
     if row is None:
         raise NotFoundError("session", session_id)
     return row
@@ -211,23 +225,23 @@ async def find_session(call: RequestContext, session_id: str) -> SessionRow:
 ROUTES: Sequence[Route] = (
     Route(
         "POST", "/sessions", create_session, needs="write", tag="sessions", request=[NewSession], body_required=False,
-        answer=SessionMade, representation=SessionView, request_headers=["Idempotency-Key", "Prefer"],
-        problems=["session_conflict", *ADD_PROBLEMS], example={"agent_id": "assistant-1", "user_id": "ann"},
+        response=SessionMade, representation=SessionView, request_headers=["Idempotency-Key", "Prefer"],
+        problems=["session_conflict", *ADD_DATA_PROBLEMS], example={"agent_id": "assistant-1", "user_id": "ann"},
     ),
     Route(
-        "GET", "/sessions", list_sessions, needs="read", tag="sessions", answer=SessionList,
+        "GET", "/sessions", list_sessions, needs="read", tag="sessions", response=SessionList,
         problems=["invalid_cursor", *READ_PROBLEMS],
     ),
     Route(
-        "GET", "/sessions/{session_id}", get_session, needs="read", tag="sessions", answer=SessionView,
+        "GET", "/sessions/{session_id}", get_session, needs="read", tag="sessions", response=SessionView,
         problems=["session_not_found", *READ_PROBLEMS],
     ),
     Route(
-        "GET", "/sessions/{session_id}/outline", get_outline, needs="read", tag="sessions", answer=Outline,
+        "GET", "/sessions/{session_id}/outline", get_outline, needs="read", tag="sessions", response=Outline,
         problems=["session_not_found", *READ_PROBLEMS],
     ),
     Route(
-        "DELETE", "/sessions/{session_id}", delete_session, needs="forget", tag="sessions", answer_headers=[DELETED],
+        "DELETE", "/sessions/{session_id}", delete_session, needs="forget", tag="sessions", response_headers=[DELETED_HEADER],
         problems=WRITE_PROBLEMS,
     ),
     Route(

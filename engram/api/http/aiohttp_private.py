@@ -15,7 +15,7 @@ class HttpProtocol(web.RequestHandler):
     __slots__ = ()
 
     @property
-    def is_waiting(self) -> bool:
+    def is_awaiting_request(self) -> bool:
         """Whether it waits for the next head: every request that came is answered."""
         return self._waiter is not None and not self._waiter.done()
 
@@ -30,6 +30,6 @@ class HttpProtocol(web.RequestHandler):
         return [body for _, body in self._messages]
 
 
-def as_last(message: RawRequestMessage) -> RawRequestMessage:
+def with_connection_close(message: RawRequestMessage) -> RawRequestMessage:
     """Return the head of a request as if it had `Connection: close`, so that the response has it, too."""
     return message._replace(should_close=True)

@@ -2,13 +2,13 @@
 
 from typing import Final
 
-SIZE_BYTES_MIN: Final = 16 * 1024
+COUNTED_CHUNK_BYTES_MIN: Final = 16 * 1024
 """Only chunks of at least this size count: long bodies arrive in such. Shorter requests are not delayed."""
 
-PACE_BYTES_S: Final = 100_000_000
+RATE_BYTES_PER_S: Final = 100_000_000
 """Receiving at this rate takes a third of the event loop's time, measured."""
 
-AHEAD_S: Final = 0.02
+BURST_S: Final = 0.02
 """The allowed burst, as time at that rate: a single batch is not delayed."""
 
 
@@ -19,7 +19,7 @@ class BodyRateLimiter:
         self._until_s = 0.0
         """When all bytes so far would have arrived at exactly that rate."""
 
-    def take(self, size_bytes: int, now_s: float) -> float:
+    def consume(self, size_bytes: int, now_s: float) -> float:
         """Count bytes that came; return for how many seconds their sender has to wait before it sends more."""
-        self._until_s = max(self._until_s, now_s - AHEAD_S) + size_bytes / PACE_BYTES_S
+        self._until_s = max(self._until_s, now_s - BURST_S) + size_bytes / RATE_BYTES_PER_S
         return max(0.0, self._until_s - now_s)

@@ -15,11 +15,11 @@ CONNECTIONS_MAX: Final = 1000
 BACKLOG: Final = 1024
 """Connections that wait to be accepted."""
 
-FILES_SPARE: Final = 256
+RESERVED_FILE_DESCRIPTORS: Final = 256
 """File descriptors reserved for the log and the stores."""
 
-_count = struct.Struct("i")
-_linger = struct.Struct("ii")
+_INT_STRUCT = struct.Struct("i")
+_LINGER_STRUCT = struct.Struct("ii")
 
 
 class ConnectionLimits(NamedTuple):
@@ -31,7 +31,7 @@ class ConnectionLimits(NamedTuple):
     """From the first byte of a request to the end of its head; a new connection has as long for its first request."""
     keep_alive_s: float = 3630.0
     """An idle connection is closed after this: longer than proxies keep one, so that they never send into a closed one."""
-    look_s: float = 5.0
+    check_interval_s: float = 5.0
     """How often connections are checked."""
     connections: int = CONNECTIONS_MAX
     """Most connections; beyond, a new one replaces the one that has been idle for longest."""
@@ -42,43 +42,45 @@ class ConnectionLimits(NamedTuple):
 class StallTimer:
     """Measures for how long a value has not changed."""
 
-    __slots__ = ("_mark", "_since_s")
+    __slots__ = ("_progress", "_since_s")
 
     def __init__(self) -> None:
-        self._mark: Hashable = None
+        self._progress: Hashable = None
         self._since_s = 0.0
 
-    def seconds(self, mark: Hashable, now_s: float) -> float:
+    def stalled_seconds(self, progress: Hashable, now_s: float) -> float:
         """Return for how long `progress` has been the same; 0 for None."""
-        if mark is None or mark != self._mark:
-            self._mark, self._since_s = mark, now_s
+        if progress is None or progress != self._progress:
+            self._progress, self._since_s = progress, now_s
         return now_s - self._since_s
 
 
-def limits_of_process() -> ConnectionLimits:
+def default_connection_limits() -> ConnectionLimits:
     """Return the limits that fit the process's limit on open files."""
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if files == resource.RLIM_INFINITY:
         return ConnectionLimits()
-    return ConnectionLimits(connections=min(CONNECTIONS_MAX, max(files - FILES_SPARE, files // 2)))
+    return ConnectionLimits(connections=min(CONNECTIONS_MAX, max(files - RESERVED_FILE_DESCRIPTORS, files // 2)))
 
 
-def cut(transport: asyncio.Transport) -> None:
+def abort_connection(transport: asyncio.Transport) -> None:
     """End a connection at once; unsent data is dropped, by the system too."""
-    connected: socket.socket | None = transport.get_extra_info("socket")
-    if connected is not None:
+    client_socket: socket.socket | None = transport.get_extra_info("socket")
+    if client_socket is not None:
         with suppress(OSError):
-            connected.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _linger.pack(1, 0))
+            client_socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_STRUCT.pack(1, 0))
     transport.abort()
 
 
 def unsent_bytes(transport: asyncio.Transport) -> int:
     """Return how many written bytes the other side has not acknowledged."""
-    connected: socket.socket | None = transport.get_extra_info("socket")
-    held = transport.get_write_buffer_size()
-    if connected is None:
-        return held
+    client_socket: socket.socket | None = transport.get_extra_info("socket")
+    buffered_bytes = transport.get_write_buffer_size()
+    if client_socket is None:
+        return buffered_bytes
     try:
-        return held + int(_count.unpack(ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(_count.size)))[0])
+        return buffered_bytes + int(
+            _INT_STRUCT.unpack(ioctl(client_socket.fileno(), termios.TIOCOUTQ, bytes(_INT_STRUCT.size)))[0]
+        )
     except (OSError, ValueError):  # it is closed, or the system does not count them
-        return held
+        return buffered_bytes

@@ -20,7 +20,7 @@ from engram.errors import InvalidError
 PAGE_BYTES_MAX: Final = 4 * 1024 * 1024
 """A page ends before this, unless one item is larger: the pages of many clients have to fit the memory."""
 
-READ_ROWS: Final = 32
+ROWS_PER_READ: Final = 32
 """Rows that are read at once of those that can be long, each up to 1 MiB of text."""
 
 _ENVELOPE_BYTES: Final = 1024
@@ -33,13 +33,13 @@ _DIGEST_BYTES = 10
 """With the position 18 bytes: in Base64 they have no padding and no unused bits, so each cursor has only one spelling."""
 
 
-def write_cursor(position: int, of: Sequence[object]) -> str:
+def encode_cursor(position: int, list_key: Sequence[object]) -> str:
     """Return the cursor that continues after `position` in the list with the parameters `list_key`."""
     packed = _POSITION.pack(position)
-    return urlsafe_b64encode(packed + _digest(packed, of)).decode()
+    return urlsafe_b64encode(packed + _cursor_digest(packed, list_key)).decode()
 
 
-def read_cursor(cursor: str, of: Sequence[object]) -> int:
+def decode_cursor(cursor: str, list_key: Sequence[object]) -> int:
     """Return the position of a cursor.
 
     Raises:
@@ -52,7 +52,7 @@ def read_cursor(cursor: str, of: Sequence[object]) -> int:
     packed = data[: _POSITION.size]
     if (
         len(packed) < _POSITION.size
-        or data[_POSITION.size :] != _digest(packed, of)
+        or data[_POSITION.size :] != _cursor_digest(packed, list_key)
         or urlsafe_b64encode(data).decode() != cursor
     ):
         raise InvalidError("cursor is not valid for this list; start without one", code="invalid_cursor")
@@ -65,17 +65,17 @@ def page_reply(items: Sequence[object], page: Callable[[int], object]) -> Reply:
     reply = json_reply(page(len(items)))
     if reply.body is None or len(reply.body) <= PAGE_BYTES_MAX:
         return reply
-    room = PAGE_BYTES_MAX - _ENVELOPE_BYTES
+    free_bytes = PAGE_BYTES_MAX - _ENVELOPE_BYTES
     count = 0
     for item in items:
-        room -= len(msgspec.json.encode(item)) + 1
-        if room < 0:
+        free_bytes -= len(msgspec.json.encode(item)) + 1
+        if free_bytes < 0:
             break
         count += 1
     return json_reply(page(max(1, count)))
 
 
-async def read_rows(
+async def read_page_rows(
     read: Callable[[int | None, int], Awaitable[Sequence[Row]]],
     after: int | None,
     limit: int,
@@ -86,17 +86,17 @@ async def read_rows(
     """Return `limit` rows after `after`, or fewer when those fill a page, and whether none is left."""
     rows: list[Row] = []
     while True:
-        wanted = min(READ_ROWS, limit + 1 - len(rows))
-        found = await read(after, wanted)
-        rows += found
-        if len(found) < wanted:
+        batch_size = min(ROWS_PER_READ, limit + 1 - len(rows))
+        batch = await read(after, batch_size)
+        rows += batch
+        if len(batch) < batch_size:
             return rows, True
         if len(rows) > limit or sum(map(size, rows)) > PAGE_BYTES_MAX:
             return rows[:limit], False
         after = position(rows[-1])
 
 
-def _digest(packed: bytes, of: Sequence[object]) -> bytes:
+def _cursor_digest(packed: bytes, list_key: Sequence[object]) -> bytes:
     return blake2s(
-        packed + repr(tuple(of)).encode("utf-8", "surrogatepass"), digest_size=_DIGEST_BYTES, key=b"engram cursor"
+        packed + repr(tuple(list_key)).encode("utf-8", "surrogatepass"), digest_size=_DIGEST_BYTES, key=b"engram cursor"
     ).digest()

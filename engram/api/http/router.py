@@ -4,10 +4,10 @@ import re
 from typing import Generic, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
-from engram.api.http.errors import MalformedError, MethodError, UnknownPathError
+from engram.api.http.errors import MalformedRequestError, MethodNotAllowedError, UnknownPathError
 
-_bad_escape = re.compile(r"%(?![0-9A-Fa-f]{2})")
-_absolute = re.compile(r"^https?://([^/?#]*)", re.IGNORECASE)
+_BAD_ESCAPE_PATTERN = re.compile(r"%(?![0-9A-Fa-f]{2})")
+_ABSOLUTE_URL_PATTERN = re.compile(r"^https?://([^/?#]*)", re.IGNORECASE)
 
 PathRoute = TypeVar("PathRoute")
 
@@ -20,16 +20,16 @@ def decode_percent(where: str, text: str) -> str:
     """
     if "%" not in text:
         return text
-    bad = _bad_escape.search(text)
+    bad = _BAD_ESCAPE_PATTERN.search(text)
     if bad is not None:
-        raise MalformedError(
+        raise MalformedRequestError(
             f"{where} has {text[bad.start() : bad.start() + 3]!r}; a percent sign takes two hexadecimal digits",
             code="invalid_encoding",
         )
     try:
         return unquote_to_bytes(text.encode("utf-8", "surrogateescape")).decode()
     except UnicodeDecodeError as error:
-        raise MalformedError(f"{where} is not UTF-8 at byte {error.start}", code="invalid_encoding") from None
+        raise MalformedRequestError(f"{where} is not UTF-8 at byte {error.start}", code="invalid_encoding") from None
 
 
 def encode_header(text: str) -> str:
@@ -42,29 +42,29 @@ def encode_header(text: str) -> str:
 def split_target(target: str) -> tuple[str, str]:
     """Return path and query of a request target, both as they came; the query without its `?`."""
     if not target.startswith("/"):
-        target = _absolute.sub("", target, count=1) or "/"
+        target = _ABSOLUTE_URL_PATTERN.sub("", target, count=1) or "/"
     path, _, query = target.partition("?")
     return path, query
 
 
-def authority_of(target: str) -> str:
+def target_authority(target: str) -> str:
     """Return `host:port` of a request target that is an absolute URL; an empty string for any other."""
-    match = _absolute.match(target)
+    match = _ABSOLUTE_URL_PATTERN.match(target)
     return "" if match is None else match[1]
 
 
 class PathNode(Generic[PathRoute]):
     """A node in the tree of path segments. A path can end here if it has `methods`."""
 
-    __slots__ = ("fixed", "methods", "placeholder", "template")
+    __slots__ = ("fixed_children", "methods", "placeholder", "template")
 
     def __init__(self, template: str) -> None:
         self.template = template
-        self.fixed: dict[str, PathNode[PathRoute]] = {}
+        self.fixed_children: dict[str, PathNode[PathRoute]] = {}
         self.placeholder: PathNode[PathRoute] | None = None
         self.methods: dict[str, PathRoute] = {}
 
-    def route(self, method: str) -> PathRoute:
+    def route_for_method(self, method: str) -> PathRoute:
         """Return the route for `method`; HEAD is served by GET.
 
         Raises:
@@ -72,11 +72,13 @@ class PathNode(Generic[PathRoute]):
         """
         route = self.methods.get("GET" if method == "HEAD" else method)
         if route is None:
-            raise MethodError(method, sorted({*self.methods, "HEAD"} if "GET" in self.methods else self.methods))
+            raise MethodNotAllowedError(
+                method, sorted({*self.methods, "HEAD"} if "GET" in self.methods else self.methods)
+            )
         return route
 
 
-class Paths(Generic[PathRoute]):
+class Router(Generic[PathRoute]):
     """The routes as a tree of path segments. A fixed segment wins over a placeholder, if the rest of the path fits below it.
 
     Fixed segments are compared as they were sent, not decoded: so a client cannot bypass a proxy's rules for paths.
@@ -87,18 +89,18 @@ class Paths(Generic[PathRoute]):
 
     def add(self, method: str, template: str, route: PathRoute) -> None:
         """Add a route for a path such as `/sessions/{session_id}/messages`."""
-        branch = self._root
+        node = self._root
         for segment in template[1:].split("/"):
             if segment.startswith("{"):
-                branch.placeholder = branch.placeholder or PathNode(template)
-                branch = branch.placeholder
+                node.placeholder = node.placeholder or PathNode(template)
+                node = node.placeholder
             else:
-                branch = branch.fixed.setdefault(segment, PathNode(template))
-        branch.template = template
-        assert method not in branch.methods, f"{method} {template} stands twice"
-        branch.methods[method] = route
+                node = node.fixed_children.setdefault(segment, PathNode(template))
+        node.template = template
+        assert method not in node.methods, f"{method} {template} stands twice"
+        node.methods[method] = route
 
-    def locate(self, path: str) -> tuple[PathNode[PathRoute], list[str]]:
+    def resolve(self, path: str) -> tuple[PathNode[PathRoute], list[str]]:
         """Return the branch of a path, and the values of its placeholders.
 
         Raises:
@@ -107,26 +109,26 @@ class Paths(Generic[PathRoute]):
         """
         if not path.startswith("/"):  # the `*` of OPTIONS
             raise UnknownPathError("no route has this path")
-        match = _match(self._root, path[1:].split("/"))
+        match = _match_segments(self._root, path[1:].split("/"))
         if match is None:
             decode_percent("the path", path)  # a malformed path is refused as such
             raise UnknownPathError("no route has this path")
-        branch, values = match
-        return branch, [decode_percent("the path", value) for value in values]
+        node, values = match
+        return node, [decode_percent("the path", value) for value in values]
 
 
-def _match(branch: PathNode[PathRoute], segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
+def _match_segments(node: PathNode[PathRoute], segments: list[str]) -> tuple[PathNode[PathRoute], list[str]] | None:
     """Return the branch at the end of `segments`, and those of them that are values of placeholders; None if there is none."""
     values: list[str] = []
     for depth, segment in enumerate(segments):
-        fixed, placeholder = branch.fixed.get(segment), branch.placeholder
+        fixed, placeholder = node.fixed_children.get(segment), node.placeholder
         if fixed is not None and placeholder is None:
-            branch = fixed
-        elif fixed is not None and (below := _match(fixed, segments[depth + 1 :])) is not None:
+            node = fixed
+        elif fixed is not None and (below := _match_segments(fixed, segments[depth + 1 :])) is not None:
             return below[0], values + below[1]
         elif placeholder is not None:
-            branch = placeholder
+            node = placeholder
             values.append(segment)
         else:
             return None
-    return (branch, values) if branch.methods else None
+    return (node, values) if node.methods else None

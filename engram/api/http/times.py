@@ -4,14 +4,14 @@ import re
 from datetime import UTC, datetime, timedelta
 
 from engram.errors import InvalidError
-from engram.recall.context.render import timestamp
+from engram.recall.context.render import format_timestamp
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 
 RFC3339 = r"^\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(\.\d{1,9})?([Zz]|[+-]\d{2}:\d{2})$"
-_shape = re.compile(RFC3339, re.ASCII)
-_decoded = re.compile(r"(:\d\d:\d\d(?:\.\d+)?) (\d\d:\d\d)$", re.ASCII)
+_RFC3339_PATTERN = re.compile(RFC3339, re.ASCII)
+_SPACE_BEFORE_OFFSET = re.compile(r"(:\d\d:\d\d(?:\.\d+)?) (\d\d:\d\d)$", re.ASCII)
 
 
 def parse_time(field: str, text: str) -> int:
@@ -20,7 +20,7 @@ def parse_time(field: str, text: str) -> int:
     Raises:
         InvalidError: It is another notation, has no offset, or names a time that does not exist.
     """
-    match = _shape.fullmatch(text)
+    match = _RFC3339_PATTERN.fullmatch(text)
     if match is None:
         raise InvalidError(f"{field} is {text[:64]!r}; it takes an RFC 3339 time such as '2026-05-01T09:30:00Z'")
     fraction, offset = match.groups()
@@ -33,7 +33,7 @@ def parse_time(field: str, text: str) -> int:
     return since_epoch_ms + int(((fraction or ".0")[1:] + "00")[:3])
 
 
-def parse_offset(text: str) -> int | None:
+def parse_utc_offset(text: str) -> int | None:
     """Return the offset from UTC, in minutes, of an RFC 3339 time that was parsed already.
 
     None: `Z` and `-00:00` leave the local offset unknown (RFC 9557), as many clients write every time in UTC.
@@ -47,11 +47,11 @@ def parse_offset(text: str) -> int | None:
     return offset_min
 
 
-def with_plus(text: str) -> str:
+def restore_offset_plus(text: str) -> str:
     """Restore the plus sign of a time's UTC offset, which a query string turns into a space unless it is encoded."""
-    return _decoded.sub(r"\1+\2", text)
+    return _SPACE_BEFORE_OFFSET.sub(r"\1+\2", text)
 
 
 def format_time(at_ms: int) -> str:
     """Return `at_ms` as RFC 3339 in UTC, to the millisecond."""
-    return timestamp(at_ms)
+    return format_timestamp(at_ms)

@@ -25,7 +25,7 @@ class TlsSite(web.BaseSite):
 
     def __init__(self, runner: web.BaseRunner, address: TlsAddress) -> None:
         super().__init__(runner, ssl_context=address.context, backlog=BACKLOG)
-        self._served_by = runner
+        self._server_runner = runner
         self._address = address
         self._listener: asyncio.Server | None = None
         self.port = address.port
@@ -40,9 +40,9 @@ class TlsSite(web.BaseSite):
     async def start(self) -> None:
         """Listen; raises OSError where that is not possible."""
         await super().start()
-        assert self._served_by.server is not None, "the runner is set up"
+        assert self._server_runner.server is not None, "the runner is set up"
         self._listener = await asyncio.get_running_loop().create_server(
-            self._served_by.server,
+            self._server_runner.server,
             self._address.host,
             self._address.port,
             ssl=self._address.context,

@@ -4,53 +4,55 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from engram.projections.primary.rows import SessionRow
-from engram.recall.as_of import AsOfReader, Past
+from engram.recall.as_of import AsOfReader, AsOfServices
 from engram.recall.context.reader import ContextRequest
 from engram.recall.context.response import Context
-from engram.recall.diff import Difference, DocumentsDifference, difference, difference_of_documents
+from engram.recall.diff import DocumentsDiff, SessionDiff, diff_documents, diff_session
 
 
-class MomentsCompared(NamedTuple):
+class MemoryComparison(NamedTuple):
     """Two moments; `before` is not later than `after`."""
 
-    lookback: AsOfReader
+    as_of_reader: AsOfReader
     tenant: str
-    before: Past
-    after: Past
-    sees: Callable[[SessionRow], bool] | None = None
+    before: AsOfServices
+    after: AsOfServices
+    is_visible: Callable[[SessionRow], bool] | None = None
     """Which sessions contexts may be made of; None: all."""
 
     @classmethod
-    def of(cls, lookback: AsOfReader, tenant: str, from_index: int, to_index: int) -> "MomentsCompared":
+    def between(cls, as_of_reader: AsOfReader, tenant: str, from_index: int, to_index: int) -> "MemoryComparison":
         """Return a tenant's memory at two log indexes, both applied."""
-        return cls(lookback, tenant, lookback.at(from_index), lookback.at(to_index))
+        return cls(as_of_reader, tenant, as_of_reader.services_at(from_index), as_of_reader.services_at(to_index))
 
-    async def difference(self, session_id: str) -> Difference:
+    async def diff_session(self, session_id: str) -> SessionDiff:
         """Return what changed in a session.
 
         Raises:
             InvalidError: Too much changed.
             NotFoundError: The session did not exist at the later moment, or is forgotten.
         """
-        return await difference(
-            self.lookback.present, self.lookback.log, self.before.reads, self.after.reads,
+        return await diff_session(
+            self.as_of_reader.current_reads, self.as_of_reader.log, self.before.reads, self.after.reads,
             session_id=session_id, tenant=self.tenant,
         )  # fmt: skip
 
-    async def documents(self, session: SessionRow) -> DocumentsDifference:
+    async def diff_documents(self, session: SessionRow) -> DocumentsDiff:
         """Return what changed in a namespace of documents.
 
         Raises:
             InvalidError: Too much changed.
         """
-        return await difference_of_documents(
-            self.lookback.present, self.lookback.log, self.before.reads, self.after.reads, session
+        return await diff_documents(
+            self.as_of_reader.current_reads, self.as_of_reader.log, self.before.reads, self.after.reads, session
         )
 
-    async def context(self, past: Past, wanted: ContextRequest) -> Context:
+    async def build_context(self, past: AsOfServices, request: ContextRequest) -> Context:
         """Return the context of a session at one of the two moments.
 
         Raises:
             NotFoundError: The session did not exist.
         """
-        return await past.contexts.read(wanted._replace(now_ms=await past.at_ms()), self.tenant, sees=self.sees)
+        return await past.context_reader.read(
+            request._replace(now_ms=await past.at_ms()), self.tenant, is_visible=self.is_visible
+        )

@@ -5,19 +5,19 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engram.api.auth.rights import Access
-from engram.api.schemas.events import LoggedEvent, Place
-from engram.api.services import Services
+from engram.api.schemas.events import EventPosition, LoggedEvent
+from engram.api.services import NodeServices
 from engram.errors import NotReadyError
 from engram.events import UserForgotten
-from engram.projections.entries import LogEntry, decoded, has_events
+from engram.projections.entries import LogEntry, decode_entry, has_events
 from engram.projections.primary.rows import SessionRow
-from engram.projections.state_machine.fold import Decoded
+from engram.projections.state_machine.fold import DecodedEntry
 from engram.session_ids import is_home
 
 BATCH_ENTRIES = 128
 """Entries read at a time: one call of a thread for some 250 events, short enough not to delay other requests."""
 
-FIRST_ENTRIES = 1
+FIRST_BATCH_ENTRIES = 1
 """Entries that a page reads at first; then twice as many each time. One can have more events than a page holds."""
 
 GAP_ENTRIES_MAX = 8
@@ -39,27 +39,27 @@ class EventFilter(NamedTuple):
 class EventsBatch(NamedTuple):
     """The matching events of some entries, and the index of the last entry read."""
 
-    reached: int
+    last_index: int
     events: Sequence[LoggedEvent]
-    entries: int = 0
+    entry_count: int = 0
     """How many were read for it."""
 
 
-class Events:
+class TenantEvents:
     """Reads the events of one tenant, in log order."""
 
-    def __init__(self, services: Services, access: Access) -> None:
+    def __init__(self, services: NodeServices, access: Access) -> None:
         self._services = services
         self._access = access
 
-    async def wait_clean(self) -> None:
+    async def wait_for_erasures(self) -> None:
         """Return when everything deleted so far is erased from the log.
 
         Raises:
             NotReadyError: It was not, in time.
         """
         services = self._services
-        erasures = await services.reads.erasures(limit=ERASURES_MAX, log_is_clean=False)
+        erasures = await services.reads.pending_erasures(limit=ERASURES_MAX, log_is_clean=False)
         try:
             async with asyncio.timeout(services.wait_s):
                 for erasure in erasures:
@@ -70,84 +70,100 @@ class Events:
                 "until it is, the log cannot be read"
             ) from None
 
-    async def read(self, wanted: EventFilter, after: int, up_to: int, entries_max: int = BATCH_ENTRIES) -> EventsBatch:
+    async def read(
+        self, event_filter: EventFilter, after: int, up_to: int, entries_max: int = BATCH_ENTRIES
+    ) -> EventsBatch:
         """Return the matching events of some entries after the index `after`, up to `up_to`, which is applied."""
         entries = await self._services.log.read(after, min(entries_max, up_to - after))
-        held = [entry for entry in entries if entry.index <= up_to]
-        return EventsBatch(held[-1].index if held else up_to, await self._happened(wanted, held))
+        selected = [entry for entry in entries if entry.index <= up_to]
+        return EventsBatch(selected[-1].index if selected else up_to, await self._decode_events(event_filter, selected))
 
-    async def of_session(
-        self, session: SessionRow, after: int, wanted: EventFilter, *, descending: bool = False
+    async def read_session(
+        self, session: SessionRow, after: int, event_filter: EventFilter, *, descending: bool = False
     ) -> AsyncIterator[EventsBatch]:
         """Yield the events of a session after the index `after`, or, the latest first, those before it."""
         reads = self._services.reads
-        look = reads.named if wanted.with_refused else reads.timeline
-        limit = FIRST_ENTRIES
-        while indexes := await look(session.session_key, after=after, limit=limit, descending=descending):
-            runs = _runs(sorted(indexes))
+        find_indexes = reads.session_entry_indexes if event_filter.with_refused else reads.timeline
+        limit = FIRST_BATCH_ENTRIES
+        while indexes := await find_indexes(session.session_key, after=after, limit=limit, descending=descending):
+            runs = _split_into_runs(sorted(indexes))
             for run in reversed(runs) if descending else runs:
-                batches = self._of_run(run, wanted)
+                batches = self._read_run(run, event_filter)
                 if descending:
-                    events = [each async for batch in batches for each in batch.events]
+                    events = [event async for batch in batches for event in batch.events]
                     yield EventsBatch(run[0], events[::-1], len(run))
                     continue
                 async for batch in batches:
                     yield batch
             after, limit = indexes[-1], min(2 * limit, BATCH_ENTRIES)
 
-    async def _of_run(self, run: Sequence[int], wanted: EventFilter) -> AsyncIterator[EventsBatch]:
+    async def _read_run(self, run: Sequence[int], event_filter: EventFilter) -> AsyncIterator[EventsBatch]:
         """Yield the events of entries that are near each other, given by their ascending indexes."""
-        reached, inside = run[0] - 1, frozenset(run)
+        reached, run_indexes = run[0] - 1, frozenset(run)
         while reached < run[-1]:
             entries = await self._services.log.read(reached, run[-1] - reached)
-            held = [entry for entry in entries if entry.index in inside]
+            selected = [entry for entry in entries if entry.index in run_indexes]
             reached = entries[-1].index if entries else run[-1]
-            yield EventsBatch(reached, await self._happened(wanted, held), len(held))
+            yield EventsBatch(reached, await self._decode_events(event_filter, selected), len(selected))
 
-    async def _happened(self, wanted: EventFilter, entries: Sequence[LogEntry]) -> list[LoggedEvent]:
-        named = None if wanted.session_id is None else wanted.session_id.encode()
-        read = [decoded(entry) for entry in entries if has_events(entry) and (named is None or named in entry.data)]
-        read = [entry for entry in read if self._is_wanted(entry, wanted)]
+    async def _decode_events(self, event_filter: EventFilter, entries: Sequence[LogEntry]) -> list[LoggedEvent]:
+        session_id_bytes = None if event_filter.session_id is None else event_filter.session_id.encode()
+        matching = [
+            decode_entry(entry)
+            for entry in entries
+            if has_events(entry) and (session_id_bytes is None or session_id_bytes in entry.data)
+        ]
+        matching = [entry for entry in matching if self._matches_filter(entry, event_filter)]
         if self._access.is_limited:
-            read = await self._seen(read)
-        if not read:
+            matching = await self._filter_visible(matching)
+        if not matching:
             return []
-        users = await self._users(read)
+        users = await self._home_users(matching)
         return [
-            LoggedEvent(Place(entry.log_index, position, len(entry.events)), event, counts, users.get(event.session_id))
-            for entry, verdicts in zip(read, await self._services.reads.effective(read), strict=True)
-            for position, (event, counts) in enumerate(zip(entry.events, verdicts, strict=True))
-            if (counts or wanted.with_refused) and (wanted.types is None or type(event).__name__ in wanted.types)
+            LoggedEvent(
+                EventPosition(entry.log_index, position, len(entry.events)),
+                event,
+                is_effective,
+                users.get(event.session_id),
+            )
+            for entry, verdicts in zip(
+                matching, await self._services.reads.effective_event_flags(matching), strict=True
+            )
+            for position, (event, is_effective) in enumerate(zip(entry.events, verdicts, strict=True))
+            if (is_effective or event_filter.with_refused)
+            and (event_filter.types is None or type(event).__name__ in event_filter.types)
         ]
 
-    async def _users(self, entries: Sequence[Decoded]) -> Mapping[str, str | None]:
+    async def _home_users(self, entries: Sequence[DecodedEntry]) -> Mapping[str, str | None]:
         """Return the users of the homes that entries are about, by session id."""
         homes = {entry.events[0].session_id for entry in entries if is_home(entry.events[0].session_id)}
         rows = [await self._services.reads.session(home, self._access.tenant) for home in sorted(homes)]
         return {row.session_id: row.user_id for row in rows if row is not None}
 
-    async def _seen(self, entries: Sequence[Decoded]) -> list[Decoded]:
+    async def _filter_visible(self, entries: Sequence[DecodedEntry]) -> list[DecodedEntry]:
         """Return the entries about sessions that the key may see; not those of deleted sessions, whose owner is no longer known."""
         reads, tenant = self._services.reads, self._access.tenant
         names = {entry.events[0].session_id for entry in entries}
         sessions = [await reads.session(name, tenant) for name in sorted(names)]
-        seen = {
+        visible_ids = {
             row.session_id
             for row in sessions
-            if row is not None and self._access.sees(row.session_id, row.user_id, row.agent_id)
+            if row is not None and self._access.can_see_session(row.session_id, row.user_id, row.agent_id)
         }
-        return [entry for entry in entries if entry.events[0].session_id in seen]
+        return [entry for entry in entries if entry.events[0].session_id in visible_ids]
 
-    def _is_wanted(self, entry: Decoded, wanted: EventFilter) -> bool:
+    def _matches_filter(self, entry: DecodedEntry, event_filter: EventFilter) -> bool:
         first = entry.events[0]
-        if wanted.types is not None and not any(type(event).__name__ in wanted.types for event in entry.events):
+        if event_filter.types is not None and not any(
+            type(event).__name__ in event_filter.types for event in entry.events
+        ):
             return False
         # Keys and tenants have routes of their own.
         is_memory = bool(first.session_id) or isinstance(first, UserForgotten)
-        return is_memory and first.tenant == self._access.tenant and wanted.session_id in {None, first.session_id}
+        return is_memory and first.tenant == self._access.tenant and event_filter.session_id in {None, first.session_id}
 
 
-def _runs(indexes: Sequence[int]) -> list[list[int]]:
+def _split_into_runs(indexes: Sequence[int]) -> list[list[int]]:
     """Split ascending indexes at gaps wider than GAP_ENTRIES_MAX."""
     runs: list[list[int]] = []
     for index in indexes:

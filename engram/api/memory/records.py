@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from engram import commands
-from engram.api.memory.writes import Writes
+from engram.api.memory.writes import MemoryWriter
 from engram.api.schemas.resources import SessionIfNew
 from engram.commands import RecordDraft
 from engram.errors import ConflictError
@@ -12,13 +12,13 @@ from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recorder import Receipt
 
 
-class Records(Writes):
+class TenantRecords(MemoryWriter):
     """Reads and writes records."""
 
     async def get(self, session: SessionRow, collection: str, key: str) -> RecordRow | None:
         """Return a record of a session; None if there is none, or if it has expired."""
         row = await self._reads.record_row(session.session_key, record_name(collection, key))
-        return None if row is None or row.is_over(await self.now_ms()) else row
+        return None if row is None or row.is_expired(await self.now_ms()) else row
 
     async def list(
         self, session: SessionRow, *, after: int = 0, limit: int, descending: bool = False
@@ -41,9 +41,9 @@ class Records(Writes):
         The same entry forgets the records `deleted`, as `delete` does. The receipt has a verdict for each draft, then for each name:
         CONFLICT where another version was there than expected, and then nothing was written.
         """
-        self._check_level()
+        self._check_cluster_version()
         tenant, names = self.tenant, deleted or {}
-        receipt, _ = await self._write_in(
+        receipt, _ = await self._write_creating_session(
             session_id,
             owner,
             lambda at_ms: [
@@ -55,18 +55,18 @@ class Records(Writes):
 
     async def delete(self, session_id: str, names: Mapping[str, int | None]) -> Receipt:
         """Forget records by name, in one entry; the numbers are the versions that must be there, None: any."""
-        self._check_level()
-        await self._check_seen(session_id)
+        self._check_cluster_version()
+        await self._check_session_visible(session_id)
         return await self._write(
             lambda at_ms: commands.delete_records(tenant=self.tenant, session_id=session_id, names=names, at_ms=at_ms)
         )
 
-    def _check_level(self) -> None:
+    def _check_cluster_version(self) -> None:
         cluster = self._services.cluster
-        older = () if cluster is None else cluster.below_level(RECORDS_LEVEL)
-        if older:
+        outdated_nodes = () if cluster is None else cluster.find_members_below_level(RECORDS_LEVEL)
+        if outdated_nodes:
             raise ConflictError(
-                f"node {', '.join(map(str, older))} has not confirmed that it can read this: run this version on all members, and have "
+                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
                 "them connected, before you write documents",
                 code="nodes_too_old",
             )

@@ -4,45 +4,45 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram.api.auth.rights import Access
-from engram.api.services import Services
+from engram.api.services import NodeServices
 from engram.errors import ConflictError, UnauthenticatedError
 from engram.events import KEYS_LEVEL, Event
 from engram.projections.state_machine.state import Outcome
 from engram.recorder import Receipt, signed
 
-SPREAD_S: Final = 2.0
+REPLICATION_WAIT_S: Final = 2.0
 """How long the creation or change of a key or tenant waits for the other nodes to apply it."""
 
 
 class ReplicatedWriter:
     """Records what a request changes about keys or tenants."""
 
-    def __init__(self, services: Services, access: Access) -> None:
+    def __init__(self, services: NodeServices, access: Access) -> None:
         self._services = services
         self._access = access
 
-    async def _record(self, events: Sequence[Event]) -> Receipt:
-        """Record events, and wait up to SPREAD_S until the other nodes have applied them: the next request may reach any node."""
+    async def _write_and_replicate(self, events: Sequence[Event]) -> Receipt:
+        """Record events, and wait up to REPLICATION_WAIT_S until the other nodes have applied them: the next request may reach any node."""
         receipt = await self._write(events)
-        await self._behind(receipt.log_index, SPREAD_S)
+        await self._find_lagging_nodes(receipt.log_index, REPLICATION_WAIT_S)
         return receipt
 
     async def _write(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(signed(events, self._access.by))
+        receipt = await self._services.recorder.record(signed(events, self._access.key_id))
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
         return receipt
 
-    async def _behind(self, log_index: int, timeout_s: float) -> Sequence[int]:
+    async def _find_lagging_nodes(self, log_index: int, timeout_s: float) -> Sequence[int]:
         cluster = self._services.cluster
-        return () if cluster is None else await cluster.behind(log_index, timeout_s)
+        return () if cluster is None else await cluster.find_lagging_members(log_index, timeout_s)
 
-    def _check_level(self, level: int = KEYS_LEVEL) -> None:
+    def _check_cluster_version(self, level: int = KEYS_LEVEL) -> None:
         cluster = self._services.cluster
-        older = () if cluster is None else cluster.below_level(level)
-        if older:
+        outdated_nodes = () if cluster is None else cluster.find_members_below_level(level)
+        if outdated_nodes:
             raise ConflictError(
-                f"node {', '.join(map(str, older))} has not confirmed that it can read this: run this version on all members, and have "
+                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
                 "them connected, before you create, limit or delete keys and tenants",
                 code="nodes_too_old",
             )

@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, InvalidError, NotFoundError
 from engram.events import KEYS_LEVEL, LIMITS_LEVEL, TENANT_DEFAULT, TenantDeleted, TenantLimits, TenantSet
-from engram.projections.primary.keyring import NOTHING, find_held, find_unfinished
+from engram.projections.primary.keyring import NO_USAGE, find_tenants_with_data, find_usage
 from engram.projections.state_machine.key_state import Tenant, TenantUsage
 from engram.projections.state_machine.state import Outcome
 
-_DEFAULT: Final = Tenant(TENANT_DEFAULT, 0, 0)
+_DEFAULT_TENANT: Final = Tenant(TENANT_DEFAULT, 0, 0)
 """The default tenant. It exists from the start, so it is the first in lists."""
 
 
@@ -20,12 +20,12 @@ class TenantWithUsage(NamedTuple):
     """A tenant and its usage."""
 
     tenant: Tenant
-    held: TenantUsage
+    usage: TenantUsage
     keys: int
     """The number of its valid keys."""
 
 
-class Tenants(ReplicatedWriter):
+class TenantManager(ReplicatedWriter):
     """Looks up, creates, changes and deletes tenants."""
 
     async def find(self, name: str) -> TenantWithUsage:
@@ -34,36 +34,36 @@ class Tenants(ReplicatedWriter):
         Raises:
             NotFoundError: There is none with this name, or it is completely deleted.
         """
-        tenant = self._known().get(name)
-        there = [] if tenant is None else await self._there([tenant])
-        if not there:
+        tenant = self._tenants_by_name().get(name)
+        existing = [] if tenant is None else await self._load_usage([tenant])
+        if not existing:
             raise NotFoundError("tenant", name)
-        return there[0]
+        return existing[0]
 
-    async def page(self, after: int | None, limit: int) -> Sequence[TenantWithUsage]:
+    async def list_page(self, after: int | None, limit: int) -> Sequence[TenantWithUsage]:
         """Return tenants in order of creation, after the log index `after`."""
-        ordered = sorted(self._known().values(), key=lambda tenant: tenant.made_index)
-        later = [tenant for tenant in ordered if after is None or tenant.made_index > after]
-        found: list[TenantWithUsage] = []
-        while later and len(found) < limit:  # completely deleted ones are left out
-            found += await self._there(later[:limit])
-            later = later[limit:]
-        return found[:limit]
+        ordered = sorted(self._tenants_by_name().values(), key=lambda tenant: tenant.made_index)
+        remaining = [tenant for tenant in ordered if after is None or tenant.made_index > after]
+        page: list[TenantWithUsage] = []
+        while remaining and len(page) < limit:  # completely deleted ones are left out
+            page += await self._load_usage(remaining[:limit])
+            remaining = remaining[limit:]
+        return page[:limit]
 
-    async def set(self, name: str, limits: TenantLimits | None) -> None:
+    async def create_or_update(self, name: str, limits: TenantLimits | None) -> None:
         """Create a tenant, or change the limits of one; None: they stay as they are.
 
         Raises:
             ConflictError: A member of the cluster could not read it (`nodes_too_old`), or one of that name is being deleted.
         """
-        self._check_level(KEYS_LEVEL if limits is None else LIMITS_LEVEL)
-        tenant = self._known().get(name)
-        is_left = tenant is not None and tenant.deleted_index > 0 and bool(await self._there([tenant]))
-        if not is_left:
+        self._check_cluster_version(KEYS_LEVEL if limits is None else LIMITS_LEVEL)
+        tenant = self._tenants_by_name().get(name)
+        is_being_deleted = tenant is not None and tenant.deleted_index > 0 and bool(await self._load_usage([tenant]))
+        if not is_being_deleted:
             event = TenantSet(session_id="", tenant=name, at_ms=self._services.recorder.stamp_ms(), limits=limits)
-            receipt = await self._record([event])
-            is_left = receipt.verdicts[0].outcome is Outcome.CONFLICT
-        if is_left:
+            receipt = await self._write_and_replicate([event])
+            is_being_deleted = receipt.verdicts[0].outcome is Outcome.CONFLICT
+        if is_being_deleted:
             raise ConflictError(
                 f"the tenant {name!r} is being deleted: it can be created again when all of its data is deleted",
                 code="tenant_deleted",
@@ -79,26 +79,28 @@ class Tenants(ReplicatedWriter):
         """
         if name == TENANT_DEFAULT:
             raise InvalidError(f"the tenant {name!r} is built in and cannot be deleted: delete its sessions")
-        there = await self.find(name)
-        if there.tenant.deleted_index:
-            return there
-        self._check_level(LIMITS_LEVEL)
+        existing = await self.find(name)
+        if existing.tenant.deleted_index:
+            return existing
+        self._check_cluster_version(LIMITS_LEVEL)
         event = TenantDeleted(session_id="", tenant=name, at_ms=self._services.recorder.stamp_ms())
-        receipt = await self._record([event])
-        return there._replace(tenant=there.tenant._replace(deleted_index=receipt.log_index), keys=0)
+        receipt = await self._write_and_replicate([event])
+        return existing._replace(tenant=existing.tenant._replace(deleted_index=receipt.log_index), keys=0)
 
-    def _known(self) -> dict[str, Tenant]:
-        tenants = self._services.entrance.keyring.tenants
-        default = tenants.get(TENANT_DEFAULT, _DEFAULT)
+    def _tenants_by_name(self) -> dict[str, Tenant]:
+        tenants = self._services.authenticator.keyring.tenants
+        default = tenants.get(TENANT_DEFAULT, _DEFAULT_TENANT)
         return {**tenants, TENANT_DEFAULT: default._replace(made_index=0)}
 
-    async def _there(self, tenants: Sequence[Tenant]) -> list[TenantWithUsage]:
+    async def _load_usage(self, tenants: Sequence[Tenant]) -> list[TenantWithUsage]:
         """Return the usage of those of `tenants` that are not deleted, or that still have data."""
         reads, now_ms = self._services.reads, self._services.clock.now_ms()
         unfinished = {tenant.tenant for tenant in tenants if tenant.deleted_index}
         if unfinished:
-            unfinished = await reads.ask(partial(find_unfinished, tenants=sorted(unfinished)))
-        there = [tenant for tenant in tenants if not tenant.deleted_index or tenant.tenant in unfinished]
-        held = await reads.ask(partial(find_held, tenants=[tenant.tenant for tenant in there]))
-        keys = Counter(key.tenant for key in self._services.entrance.keyring.keys.values() if key.is_good(now_ms))
-        return [TenantWithUsage(tenant, held.get(tenant.tenant, NOTHING), keys[tenant.tenant]) for tenant in there]
+            unfinished = await reads.run_query(partial(find_tenants_with_data, tenants=sorted(unfinished)))
+        existing = [tenant for tenant in tenants if not tenant.deleted_index or tenant.tenant in unfinished]
+        usage = await reads.run_query(partial(find_usage, tenants=[tenant.tenant for tenant in existing]))
+        keys = Counter(
+            key.tenant for key in self._services.authenticator.keyring.keys.values() if key.is_valid_at(now_ms)
+        )
+        return [TenantWithUsage(tenant, usage.get(tenant.tenant, NO_USAGE), keys[tenant.tenant]) for tenant in existing]

@@ -4,26 +4,26 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from engram.api.memory.replicated_writes import SPREAD_S
-from engram.api.memory.writes import Writes
+from engram.api.memory.replicated_writes import REPLICATION_WAIT_S
+from engram.api.memory.writes import MemoryWriter
 from engram.errors import ConflictError, ForbiddenError, NotFoundError
 from engram.events import RECORDS_LEVEL, UserForgotten, owner_hash, user_digest
 from engram.projections.primary import deleted_sessions, users
 from engram.projections.primary.rows import SessionRow
-from engram.projections.primary.users import FIRST, Listed
+from engram.projections.primary.users import USER_HASH_MIN, ListedUser
 from engram.projections.state_machine.erasures import ErasureKind
-from engram.projections.state_machine.state import Subject
-from engram.projections.state_machine.users import grave_of
+from engram.projections.state_machine.state import TombstoneSubject
+from engram.projections.state_machine.users import hash_tombstone_subject
 from engram.recorder import Receipt
 from engram.session_ids import home_id
 
-GRAVES_MAX: Final = 200_000
+TOMBSTONES_MAX: Final = 200_000
 """Sessions named in an event: 2 MB of the 4 that an entry may have. Of more, those with the latest changes."""
 
-_PENDING_MAX: Final = 256
+_PENDING_ERASURES_MAX: Final = 256
 
 
-class Forgotten(NamedTuple):
+class ForgottenUser(NamedTuple):
     """A user who was forgotten."""
 
     log_index: int
@@ -33,70 +33,72 @@ class Forgotten(NamedTuple):
     """Keys that this revoked."""
 
 
-class Users(Writes):
+class TenantUsers(MemoryWriter):
     """Lists, looks up and forgets the users of the request's tenant."""
 
-    async def page(self, after: int | None, limit: int) -> Sequence[Listed]:
+    async def list_page(self, after: int | None, limit: int) -> Sequence[ListedUser]:
         """Return users in the order of their hashes, after the hash `after`.
 
         Raises:
             ForbiddenError: The key sees only some sessions of each user.
         """
-        self._check_whole_users()
-        only = self._access.reach.user_id
-        if only is None:
-            after = FIRST if after is None else after
-            return await self._services.reads.ask(partial(users.users, tenant=self.tenant, after=after, limit=limit))
-        is_there = after is None and bool(await self.scope(user_id=only))
-        return [Listed(owner_hash(self.tenant, only), only)] if is_there else []
+        self._check_user_level_access()
+        only_user_id = self._access.reach.user_id
+        if only_user_id is None:
+            after = USER_HASH_MIN if after is None else after
+            return await self._services.reads.run_query(
+                partial(users.list_users, tenant=self.tenant, after=after, limit=limit)
+            )
+        exists = after is None and bool(await self.owner_sessions(user_id=only_user_id))
+        return [ListedUser(owner_hash(self.tenant, only_user_id), only_user_id)] if exists else []
 
-    async def find(self, user_id: str) -> Sequence[SessionRow]:
+    async def find_sessions(self, user_id: str) -> Sequence[SessionRow]:
         """Return the sessions of a user that the key sees, namespaces and the home among them.
 
         Raises:
             NotFoundError: There are none.
         """
-        sessions = await self.scope(user_id=user_id)
+        sessions = await self.owner_sessions(user_id=user_id)
         if not sessions:
             raise NotFoundError("user", user_id)
         return sessions
 
-    def home(self, user_id: str) -> str:
+    def home_session_id(self, user_id: str) -> str:
         """Return the id of the user's home: the session for data that belongs to no conversation. It need not exist.
 
         Raises:
             ForbiddenError: The key is restricted to an agent or to a prefix of session ids.
             NotFoundError: It is restricted to another user.
         """
-        self._check_whole_users()
+        self._check_user_level_access()
         if self._access.reach.user_id not in {None, user_id}:
             raise NotFoundError("user", user_id)
         return home_id(user_id)
 
-    def check_level(self) -> None:
+    def check_cluster_version(self) -> None:
         """Raise ConflictError where a member of the cluster could not read what is recorded about users: `nodes_too_old`."""
         cluster = self._services.cluster
-        older = () if cluster is None else cluster.below_level(RECORDS_LEVEL)
-        if older:
+        outdated_nodes = () if cluster is None else cluster.find_members_below_level(RECORDS_LEVEL)
+        if outdated_nodes:
             raise ConflictError(
-                f"node {', '.join(map(str, older))} has not confirmed that it can read this: run this version on all members, and have "
+                f"node {', '.join(map(str, outdated_nodes))} has not confirmed that it can read this: run this version on all members, and have "
                 "them connected, before you keep facts of a user or forget one",
                 code="nodes_too_old",
             )
 
-    async def forget(self, user_id: str) -> Forgotten:
+    async def forget(self, user_id: str) -> ForgottenUser:
         """Forget a user: all sessions, and the keys for this user alone. Also where nothing is there, so that no import adds anything.
 
         Raises:
-            ConflictError, ForbiddenError, NotFoundError: As `home` and `check_level` do.
+            ConflictError, ForbiddenError, NotFoundError: As `home_session_id` and `check_cluster_version` do.
         """
-        self.home(user_id)
-        self.check_level()
-        sessions = await self._services.reads.scope(self.tenant, user_id=user_id)
-        latest = sorted(sessions, key=lambda session: session.updated_index)[-GRAVES_MAX:]
+        self.home_session_id(user_id)
+        self.check_cluster_version()
+        sessions = await self._services.reads.owner_sessions(self.tenant, user_id=user_id)
+        latest = sorted(sessions, key=lambda session: session.updated_index)[-TOMBSTONES_MAX:]
         digest = user_digest(self.tenant, user_id)
-        deleted = await self._services.reads.ask(
-            partial(deleted_sessions.session_hashes, user_digest=digest, limit=GRAVES_MAX - len(latest))
+        deleted = await self._services.reads.run_query(
+            partial(deleted_sessions.session_hashes, user_digest=digest, limit=TOMBSTONES_MAX - len(latest))
         )
         event = UserForgotten(
             session_id="",
@@ -104,37 +106,40 @@ class Users(Writes):
             at_ms=self._services.recorder.stamp_ms(),
             user_hash=owner_hash(self.tenant, user_id),
             user_digest=digest,
-            graves=[*(grave_of(Subject(self.tenant, session.session_id)) for session in latest), *deleted],
+            graves=[
+                *(hash_tombstone_subject(TombstoneSubject(self.tenant, session.session_id)) for session in latest),
+                *deleted,
+            ],
         )
         receipt = await self._record([event])
         key_ids = [
             key.key_id
-            for key in self._services.entrance.keyring.keys.values()
+            for key in self._services.authenticator.keyring.keys.values()
             if key.tenant == self.tenant and key.revoked_index == receipt.log_index
         ]
         if key_ids and self._services.cluster is not None:
-            await self._services.cluster.behind(receipt.log_index, SPREAD_S)
-        return Forgotten(receipt.log_index, await self._ended(sessions, receipt), sorted(key_ids))
+            await self._services.cluster.find_lagging_members(receipt.log_index, REPLICATION_WAIT_S)
+        return ForgottenUser(receipt.log_index, await self._deleted_session_ids(sessions, receipt), sorted(key_ids))
 
-    async def pending(self, up_to: int) -> Sequence[int]:
+    async def pending_erasures(self, up_to: int) -> Sequence[int]:
         """Return the log indexes, up to `up_to`, of deletions that are not erased from disk yet."""
-        erasures = await self._services.reads.erasures(limit=_PENDING_MAX, log_is_clean=False)
+        erasures = await self._services.reads.pending_erasures(limit=_PENDING_ERASURES_MAX, log_is_clean=False)
         return sorted({erasure.log_index for erasure in erasures if erasure.log_index <= up_to})
 
-    async def _ended(self, sessions: Sequence[SessionRow], receipt: Receipt) -> Sequence[str]:
+    async def _deleted_session_ids(self, sessions: Sequence[SessionRow], receipt: Receipt) -> Sequence[str]:
         """Return the ids of the sessions that were ended, with those that were created just before."""
-        ended = dict.fromkeys(session.session_id for session in sessions)
-        erasures = await self._services.reads.erasures(
-            after=receipt.log_index - 1, limit=len(ended) + _PENDING_MAX, log_is_clean=False
+        session_ids = dict.fromkeys(session.session_id for session in sessions)
+        erasures = await self._services.reads.pending_erasures(
+            after=receipt.log_index - 1, limit=len(session_ids) + _PENDING_ERASURES_MAX, log_is_clean=False
         )
-        ended |= dict.fromkeys(
+        session_ids |= dict.fromkeys(
             erasure.session_id
             for erasure in erasures
             if erasure.log_index == receipt.log_index and erasure.kind is ErasureKind.SESSION
         )
-        return list(ended)
+        return list(session_ids)
 
-    def _check_whole_users(self) -> None:
+    def _check_user_level_access(self) -> None:
         reach = self._access.reach
         if reach.agent_id is not None or reach.session_prefix is not None:
             raise ForbiddenError(

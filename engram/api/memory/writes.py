@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from engram import commands
-from engram.api.memory.reads import Reads
+from engram.api.memory.reads import MemoryReader
 from engram.api.owner_check import format_owner
 from engram.api.schemas.resources import SessionIfNew
 from engram.errors import (
@@ -19,122 +19,131 @@ from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt, signed
 
-TRIES_MAX: Final = 5
+WRITE_ATTEMPTS_MAX: Final = 5
 """Attempts of a write whose session other requests create and delete at the same time."""
 
-Make = Callable[[int], Sequence[Event]]
+EventBuilder = Callable[[int], Sequence[Event]]
 """Returns the events of a write for the time that they get."""
 
 
-class Writes(Reads):
+class MemoryWriter(MemoryReader):
     """Records events for one tenant. Every write raises what `Recorder.record` does."""
 
-    async def _write(self, make: Make) -> Receipt:
-        return await self._record(make(self._services.recorder.stamp_ms()))
+    async def _write(self, build_events: EventBuilder) -> Receipt:
+        return await self._record(build_events(self._services.recorder.stamp_ms()))
 
     async def _record(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(signed(events, self._access.by, self._access.narrowed))
+        receipt = await self._services.recorder.record(signed(events, self._access.key_id, self._access.narrowed_reach))
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
-            if self._services.entrance.keyring.is_deleted(self.tenant):
+            if self._services.authenticator.keyring.is_deleted(self.tenant):
                 raise NotFoundError("tenant", self.tenant)
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
         return receipt
 
-    async def _write_in(
-        self, session_id: str, wanted: SessionIfNew | None, make: Make
+    async def _write_creating_session(
+        self, session_id: str, if_new: SessionIfNew | None, build_events: EventBuilder
     ) -> tuple[Receipt, Sequence[Event]]:
-        """Record the events of a write to a session; if there is none, the same entry creates it as `wanted`.
+        """Record the events of a write to a session; if there is none, the same entry creates it as `if_new`.
 
         So the session never has the events without its owner. For an existing session, the entry repeats how that was created: this
         has no effect, unless the session is deleted before the entry is applied.
         """
-        wanted = self._owned(wanted)
+        if_new = self._with_key_owner(if_new)
         recorder = self._services.recorder
-        if wanted is None:
-            self._access.check_name(session_id)
-            events = make(recorder.stamp_ms())
+        if if_new is None:
+            self._access.check_session_prefix(session_id)
+            events = build_events(recorder.stamp_ms())
             return await self._record(events), events
-        self._made(session_id, wanted, 0)  # invalid values are refused even if the session exists
-        for _ in range(TRIES_MAX):
+        self._build_creation_events(session_id, if_new, 0)  # invalid values are refused even if the session exists
+        for _ in range(WRITE_ATTEMPTS_MAX):
             session = await self.session(session_id)
             at_ms = recorder.stamp_ms()
-            events = make(at_ms)
-            made_as = wanted
+            events = build_events(at_ms)
+            attributes = if_new
             if session is not None:
-                self._check_owner(session, wanted)
-                if session.metadata and session.metadata != wanted.metadata:
+                self._check_owner(session, if_new)
+                if session.metadata and session.metadata != if_new.metadata:
                     return await self._record(events), events  # labels that were deleted must not come back by this
-                made_as = SessionIfNew(
+                attributes = SessionIfNew(
                     user_id=session.user_id, agent_id=session.agent_id, metadata=dict(session.metadata)
                 )
             else:
-                await self._check_free(session_id)
-            receipt = await self._record([*self._made(session_id, made_as, at_ms), *events])
-            made, *verdicts = receipt.verdicts
-            if made.outcome is not Outcome.CONFLICT:
+                await self._check_session_id_usable(session_id)
+            receipt = await self._record([*self._build_creation_events(session_id, attributes, at_ms), *events])
+            creation_verdict, *verdicts = receipt.verdicts
+            if creation_verdict.outcome is not Outcome.CONFLICT:
                 return receipt._replace(verdicts=verdicts), events
-        raise OverloadedError(f"session {session_id!r} was created and deleted by others {TRIES_MAX} times meanwhile")
+        raise OverloadedError(
+            f"session {session_id!r} was created and deleted by others {WRITE_ATTEMPTS_MAX} times meanwhile"
+        )
 
-    def _check_repeated(self, session: SessionRow, wanted: SessionIfNew | None) -> None:
+    def _check_repeated_write(self, session: SessionRow, if_new: SessionIfNew | None) -> None:
         """Validate `if_new` as `_write_creating_session` does, for a write that has nothing new to record."""
-        wanted = self._owned(wanted)
-        if wanted is not None:
-            self._made(session.session_id, wanted, 0)
-            self._check_owner(session, wanted)
+        if_new = self._with_key_owner(if_new)
+        if if_new is not None:
+            self._build_creation_events(session.session_id, if_new, 0)
+            self._check_owner(session, if_new)
 
     def _check_owner(self, session: SessionRow, expected: SessionIfNew) -> None:
         """Refuse another owner than the session has; fields that `expected` leaves out are not compared."""
         for name in ("user_id", "agent_id"):
             value, actual = getattr(expected, name), getattr(session, name)
             if value not in {None, actual}:
-                owner = format_owner(actual, may_read=self._access.may("read"))
+                owner = format_owner(actual, may_read=self._access.has_right("read"))
                 raise ConflictError(
                     f"session.{name} is {value!r}, and session {session.session_id!r} has {owner}",
                     code="session_conflict",
                 )
 
-    def _owned(self, wanted: SessionIfNew | None) -> SessionIfNew | None:
+    def _with_key_owner(self, if_new: SessionIfNew | None) -> SessionIfNew | None:
         """Return `if_new` with the owner that the key is limited to: such a key cannot create sessions of others.
 
         Raises:
             ForbiddenError: `if_new` names another owner.
         """
-        own = self._access.reach
-        if own.user_id is own.agent_id is None:
-            return wanted
-        wanted = wanted or SessionIfNew()
-        for name, asked, only in (("user", wanted.user_id, own.user_id), ("agent", wanted.agent_id, own.agent_id)):
-            if asked is not None and only is not None and asked != only:
-                raise ForbiddenError(f"the key can create sessions of the {name} {only!r} only, not of {asked!r}")
+        reach = self._access.reach
+        if reach.user_id is reach.agent_id is None:
+            return if_new
+        if_new = if_new or SessionIfNew()
+        for name, requested, allowed in (
+            ("user", if_new.user_id, reach.user_id),
+            ("agent", if_new.agent_id, reach.agent_id),
+        ):
+            if requested is not None and allowed is not None and requested != allowed:
+                raise ForbiddenError(
+                    f"the key can create sessions of the {name} {allowed!r} only, not of {requested!r}"
+                )
         return SessionIfNew(
-            user_id=own.user_id or wanted.user_id, agent_id=own.agent_id or wanted.agent_id, metadata=wanted.metadata
+            user_id=reach.user_id or if_new.user_id,
+            agent_id=reach.agent_id or if_new.agent_id,
+            metadata=if_new.metadata,
         )
 
-    async def _check_seen(self, session_id: str) -> None:
+    async def _check_session_visible(self, session_id: str) -> None:
         """Raise NotFoundError where the key sees only some sessions, and not this one."""
         if self._access.is_limited and await self.session(session_id) is None:
             raise NotFoundError("session", session_id)
 
-    async def _check_free(self, session_id: str) -> None:
+    async def _check_session_id_usable(self, session_id: str) -> None:
         """Raise NotFoundError where the key does not see the session that has this name already."""
-        self._access.check_name(session_id)
+        self._access.check_session_prefix(session_id)
         if self._access.is_limited:
-            there = await self._services.reads.session(session_id, self.tenant)
-            if there is not None and not self._sees(there):
+            existing = await self._services.reads.session(session_id, self.tenant)
+            if existing is not None and not self._is_visible(existing):
                 raise NotFoundError("session", session_id)
 
-    def _made(self, session_id: str, wanted: SessionIfNew, at_ms: int) -> Sequence[Event]:
+    def _build_creation_events(self, session_id: str, if_new: SessionIfNew, at_ms: int) -> Sequence[Event]:
         return commands.create_session(
             tenant=self.tenant,
             session_id=session_id,
-            agent_id=wanted.agent_id,
-            user_id=wanted.user_id,
-            metadata=wanted.metadata or {},
+            agent_id=if_new.agent_id,
+            user_id=if_new.user_id,
+            metadata=if_new.metadata or {},
             at_ms=at_ms,
         )
 
 
-def first_index(kind: str, identifier: str, verdict: Verdict) -> int:
+def index_or_raise(kind: str, identifier: str, verdict: Verdict) -> int:
     """Return the log index at which a write of `kind` (session, message, fact) first took effect.
 
     Raises:
@@ -156,8 +165,8 @@ def first_index(kind: str, identifier: str, verdict: Verdict) -> int:
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
 
 
-def refuse_rejected(kind: str, written: Iterable[tuple[str, Verdict]]) -> None:
+def raise_first_rejection(kind: str, verdicts: Iterable[tuple[str, Verdict]]) -> None:
     """Raise the error of the first write that was rejected by itself, if any."""
-    for identifier, verdict in written:
+    for identifier, verdict in verdicts:
         if verdict.outcome not in {Outcome.ACCEPTED, Outcome.DUPLICATE}:
-            first_index(kind, identifier, verdict)
+            index_or_raise(kind, identifier, verdict)

@@ -10,15 +10,15 @@ fields of all.
 
 from typing import Any, Final
 
-TYPES: Final = ("string", "integer", "number", "boolean", "null", "array", "object")
-PLAIN: Final = tuple({"type": name} for name in TYPES[:5])
-NULL: Final = {"type": "null"}
+JSON_TYPES: Final = ("string", "integer", "number", "boolean", "null", "array", "object")
+SCALAR_SCHEMAS: Final = tuple({"type": name} for name in JSON_TYPES[:5])
+NULL_SCHEMA: Final = {"type": "null"}
 
-WIDTHS: Final = {"integer": "int64", "number": "double"}
+NUMBER_FORMATS: Final = {"integer": "int64", "number": "double"}
 """Formats of numbers. Without one, languages that know several sizes take 32 bits."""
 
 
-def tell_apart(schemas: dict[str, Any]) -> None:
+def disambiguate_schemas(schemas: dict[str, Any]) -> None:
     """Change schemas that are similar, so that each body matches exactly one.
 
     Generated clients choose the first schema, by name, whose required fields are present. So that one gets all fields of the other.
@@ -32,30 +32,30 @@ def tell_apart(schemas: dict[str, Any]) -> None:
         schemas["NewMessages"]["properties"]["messages"]["items"] = {"oneOf": [plain, chat]}
 
 
-def with_types(schema: Any) -> Any:
+def add_explicit_types(schema: Any) -> Any:
     """Return a schema, or a part of a document, with a type added to enums and to items, and a `format` to numbers."""
     if isinstance(schema, list):
-        return [with_types(part) for part in schema]
+        return [add_explicit_types(part) for part in schema]
     if not isinstance(schema, dict):
         return schema
     kind = schema.get("type")
-    more: dict[str, Any] = {}
+    additions: dict[str, Any] = {}
     if isinstance(schema.get("enum"), list) and kind is None:
-        more = {"type": "boolean" if schema["enum"] == [False] else "string"}
+        additions = {"type": "boolean" if schema["enum"] == [False] else "string"}
     elif kind == "array" and not schema.keys() & {"items", "prefixItems"}:
-        more = {"items": {}}
-    elif isinstance(kind, str) and kind in WIDTHS:
-        more = {"format": WIDTHS[kind]}
-    return {key: with_types(part) for key, part in schema.items()} | more
+        additions = {"items": {}}
+    elif isinstance(kind, str) and kind in NUMBER_FORMATS:
+        additions = {"format": NUMBER_FORMATS[kind]}
+    return {key: add_explicit_types(part) for key, part in schema.items()} | additions
 
 
-def for_generators(schema: Any, *, is_item: bool = False) -> Any:
+def rewrite_unions(schema: Any, *, is_item: bool = False) -> Any:
     """Return a schema, or a part of a document, with its unions rewritten for generators. It accepts the same values."""
     if isinstance(schema, list):
-        return [for_generators(part) for part in schema]
+        return [rewrite_unions(part) for part in schema]
     if not isinstance(schema, dict):
         return schema
-    rest = {key: for_generators(part, is_item=key == "items") for key, part in schema.items()}
+    rest = {key: rewrite_unions(part, is_item=key == "items") for key, part in schema.items()}
     options = rest.pop("anyOf", None)
     if options is None:
         return rest
@@ -63,16 +63,16 @@ def for_generators(schema: Any, *, is_item: bool = False) -> Any:
         # Otherwise the generator for Go treats every enum with the same words as nullable.
         case [{"enum": words, **about}, {"type": "null"}] if rest.get("default") is None:
             return {**rest, **about, "type": ["string", "null"], "enum": [*words, None]}
-    return {**rest, **_union(options, is_item=is_item)}
+    return {**rest, **_rewrite_union(options, is_item=is_item)}
 
 
-def _union(options: list[Any], *, is_item: bool) -> dict[str, Any]:
-    others = [option for option in options if option != NULL]
+def _rewrite_union(options: list[Any], *, is_item: bool) -> dict[str, Any]:
+    others = [option for option in options if option != NULL_SCHEMA]
     if all(option.keys() == {"enum"} for option in options):
         return {"enum": [word for option in options for word in option["enum"]]}
-    if len(others) > 1 and all(option in PLAIN for option in options):
+    if len(others) > 1 and all(option in SCALAR_SCHEMAS for option in options):
         types = [option["type"] for option in options]
         if is_item and "number" in types:  # else whole numbers could not be told from others
-            return {"not": {"type": [name for name in TYPES if name not in {*types, "integer"}]}}
+            return {"not": {"type": [name for name in JSON_TYPES if name not in {*types, "integer"}]}}
         return {"type": types}
-    return {"anyOf": [{"anyOf": others}, NULL] if len(others) > 1 and NULL in options else options}
+    return {"anyOf": [{"anyOf": others}, NULL_SCHEMA] if len(others) > 1 and NULL_SCHEMA in options else options}

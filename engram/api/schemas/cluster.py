@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from engram.api.schemas.resources import INDEX_MAX, Count, Index
+from engram.api.schemas.resources import INDEX_MAX, Count, LogIndex
 from engram.log.status import RoleName
 
 ADDRESS_PATTERN = r"^([A-Za-z0-9._\-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\]):[0-9]{1,5}$"
@@ -45,7 +45,7 @@ class Transferred(Struct, kw_only=True):
 class SnapshotTaken(Struct, kw_only=True):
     """Where the log begins for a new follower."""
 
-    base_index: Index
+    base_index: LogIndex
 
 
 class ClusterMember(Struct, kw_only=True):
@@ -55,12 +55,13 @@ class ClusterMember(Struct, kw_only=True):
     addr: str
     http_addr: str | None
     voter: Annotated[bool, Meta(description="else a learner")]
-    last_log_index: Annotated[Index, Meta(description="up to here its log is the leader's, on its disk")] | None
+    last_log_index: Annotated[LogIndex, Meta(description="up to here its log is the leader's, on its disk")] | None
     active: Annotated[bool, Meta(description="the leader heard from it recently")] | None
     state: Annotated[str, Meta(description="how the leader replicates to it: probe, replicate or snapshot")] | None
     away: Annotated[str, Meta(description="why this node has no connection to it; null: it has one")] | None = None
     digest_index: (
-        Annotated[Index, Meta(description="where it last took digests of its read models; null: not known here")] | None
+        Annotated[LogIndex, Meta(description="where it last took digests of its read models; null: not known here")]
+        | None
     ) = None
     agrees: (
         Annotated[
@@ -91,7 +92,7 @@ class ElectionView(Struct, kw_only=True):
 class DigestsView(Struct, kw_only=True):
     """What this node's read models were at one index: equal on every node whose digests are of the same index."""
 
-    index: Index
+    index: LogIndex
     models: Annotated[dict[str, str], Meta(description="SHA-256 by the name of the read model")]
 
 
@@ -103,10 +104,10 @@ class ClusterView(Struct, kw_only=True):
     role: RoleName
     leader_id: Annotated[NodeId, Meta(description="null while none is known")] | None
     term: Count
-    commit_index: Index
-    last_log_index: Index
-    last_applied_index: Annotated[Index, Meta(description="what reads here see")]
-    base_index: Annotated[Index, Meta(description="a follower that lacks entries up to this one gets a snapshot")]
+    commit_index: LogIndex
+    last_log_index: LogIndex
+    last_applied_index: Annotated[LogIndex, Meta(description="what reads here see")]
+    base_index: Annotated[LogIndex, Meta(description="a follower that lacks entries up to this one gets a snapshot")]
     is_joint: Annotated[bool, Meta(description="a change of the membership is under way")]
     members: list[ClusterMember]
     refusals: list[Refused]

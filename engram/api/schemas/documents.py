@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType, field
 
 from engram.api.http.common_schemas import Id
-from engram.api.schemas.resources import INDEX_MAX, Index, Text
+from engram.api.schemas.resources import INDEX_MAX, LogIndex, NonBlankText
 from engram.limits import LABELS_MAX
 
 LIMIT_MAX = 1000
@@ -15,26 +15,30 @@ OPS_MAX = 500
 EXPIRES_S_MAX = 100 * 366 * 86_400
 CONDITIONS_MAX = 64
 
-Value = Annotated[dict[str, Any], Meta(description="a JSON object of at most 256 KiB")]
-Labels = Annotated[list[Id], Meta(min_length=1, max_length=LABELS_MAX, description="1 to 16 labels without dots")]
-Prefix = Annotated[list[Id], Meta(max_length=LABELS_MAX, description="the first labels; none: every namespace")]
-Paths = Annotated[
+DocumentValue = Annotated[dict[str, Any], Meta(description="a JSON object of at most 256 KiB")]
+NamespaceLabels = Annotated[
+    list[Id], Meta(min_length=1, max_length=LABELS_MAX, description="1 to 16 labels without dots")
+]
+NamespacePrefix = Annotated[
+    list[Id], Meta(max_length=LABELS_MAX, description="the first labels; none: every namespace")
+]
+IndexPaths = Annotated[
     list[str] | Literal[False],
     Meta(
         description="the parts that a search finds it by, as `a.b`, `a[0]`, `a[*].b`; false: none; else all its texts"
     ),
 ]
-Lasts = Annotated[float, Meta(ge=0.001, le=EXPIRES_S_MAX, description="seconds after which it is forgotten")]
-Owner = Annotated[Id, Meta(description="refused with `session_conflict` if the namespace has another owner")]
-OwnerBelow = Annotated[Id, Meta(description="leaves out namespaces that have another owner")]
+TtlSeconds = Annotated[float, Meta(ge=0.001, le=EXPIRES_S_MAX, description="seconds after which it is forgotten")]
+ExpectedOwnerId = Annotated[Id, Meta(description="refused with `session_conflict` if the namespace has another owner")]
+OwnerFilterId = Annotated[Id, Meta(description="leaves out namespaces that have another owner")]
 
 
 class NewDocument(Struct, kw_only=True):
     """The new state of a document."""
 
-    value: Value
-    index: Paths | None = None
-    expires_in_s: Lasts | None = None
+    value: DocumentValue
+    index: IndexPaths | None = None
+    expires_in_s: TtlSeconds | None = None
     user_id: Annotated[Id, Meta(description="the owner of the namespace, if this write creates it")] | None = None
     agent_id: Id | None = None
 
@@ -45,7 +49,7 @@ class DocumentView(Struct, kw_only=True, omit_defaults=True):
     namespace: Sequence[str]
     key: str
     value: Annotated[Raw, Meta(extra_json_schema={"type": "object"})]
-    index: Annotated[Index, Meta(description="its version: the log index of its last change")]
+    index: Annotated[LogIndex, Meta(description="its version: the log index of its last change")]
     created_at: str
     updated_at: str
     expires_at: str | UnsetType = UNSET
@@ -87,13 +91,13 @@ class DocumentFilter(Struct, kw_only=True, forbid_unknown_fields=True):
 class DocumentsQuery(Struct, kw_only=True):
     """Which documents to find."""
 
-    prefix: Prefix = []
-    query: Annotated[Text, Meta(description="a question; without one those that changed last")] | None = None
+    prefix: NamespacePrefix = []
+    query: Annotated[NonBlankText, Meta(description="a question; without one those that changed last")] | None = None
     filter: DocumentFilter | None = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 10
     offset: Annotated[int, Meta(ge=0, le=OFFSET_MAX)] = 0
-    user_id: OwnerBelow | None = None
-    agent_id: OwnerBelow | None = None
+    user_id: OwnerFilterId | None = None
+    agent_id: OwnerFilterId | None = None
 
 
 class DocumentResults(Struct, kw_only=True, omit_defaults=True):
@@ -111,8 +115,8 @@ class NamespacesQuery(Struct, kw_only=True):
     max_depth: Annotated[int, Meta(ge=1, le=LABELS_MAX, description="cut to so many labels, each once")] | None = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 100
     offset: Annotated[int, Meta(ge=0, le=INDEX_MAX)] = 0
-    user_id: OwnerBelow | None = None
-    agent_id: OwnerBelow | None = None
+    user_id: OwnerFilterId | None = None
+    agent_id: OwnerFilterId | None = None
 
 
 class NamespaceList(Struct, kw_only=True):
@@ -122,36 +126,36 @@ class NamespaceList(Struct, kw_only=True):
     next_cursor: str | None
 
 
-IfIndex = Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the required version; 0: it must not exist")]
+ExpectedVersion = Annotated[int, Meta(ge=0, le=INDEX_MAX, description="the required version; 0: it must not exist")]
 
 
 class DocumentName(Struct, kw_only=True):
     """Identifies a document."""
 
-    namespace: Labels
+    namespace: NamespaceLabels
     key: Id
-    user_id: Owner | None = None
-    agent_id: Owner | None = None
+    user_id: ExpectedOwnerId | None = None
+    agent_id: ExpectedOwnerId | None = None
 
 
 class PutOp(NewDocument, kw_only=True):
     """Give a document a value."""
 
-    namespace: Labels
+    namespace: NamespaceLabels
     key: Id
-    if_index: IfIndex | None = None
+    if_index: ExpectedVersion | None = None
 
 
 class DeleteOp(DocumentName, kw_only=True, forbid_unknown_fields=True):
     """Forget a document with all its versions."""
 
-    if_index: IfIndex | None = None
+    if_index: ExpectedVersion | None = None
 
 
 class TouchOp(DocumentName, kw_only=True):
     """Give a document that expires a new expiry; its version and `updated_at` stay."""
 
-    expires_in_s: Lasts
+    expires_in_s: TtlSeconds
 
 
 class DocumentOp(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -181,9 +185,9 @@ class OpProblem(Struct, kw_only=True):
 class OpResult(Struct, kw_only=True, omit_defaults=True):
     """The result of one operation."""
 
-    index: Annotated[Index, Meta(description="of put and touch: the version; of delete: the log index")] | UnsetType = (
-        UNSET
-    )
+    index: (
+        Annotated[LogIndex, Meta(description="of put and touch: the version; of delete: the log index")] | UnsetType
+    ) = UNSET
     document: Annotated[DocumentView | None, Meta(description="of get; null: there is none")] | UnsetType = UNSET
     results: Annotated[list[DocumentHitView], Meta(description="of search")] | UnsetType = UNSET
     namespaces: list[Sequence[str]] | UnsetType = UNSET

@@ -26,10 +26,10 @@ NESTED_MAX: Final = 512
 TEXT_CHARACTERS_MAX: Final = METADATA_BYTES_MAX
 """Of a value: metadata cannot hold a longer one."""
 
-FIELDS: Final = ("role", "name", "timestamp", *SESSION_FIELDS)
+FILTER_FIELDS: Final = ("role", "name", "timestamp", *SESSION_FIELDS)
 
-_TEXT: Final = {"type": "string", "maxLength": TEXT_CHARACTERS_MAX}
-_TIME: Final = {
+_TEXT_SCHEMA: Final = {"type": "string", "maxLength": TEXT_CHARACTERS_MAX}
+_TIME_SCHEMA: Final = {
     "anyOf": [
         {"type": "string", "format": "date-time", "pattern": RFC3339},
         {"type": "integer", "minimum": TIME_MS_MIN, "maximum": TIME_MS_MAX, "description": "milliseconds since 1970"},
@@ -38,7 +38,7 @@ _TIME: Final = {
 _METADATA_PATTERN: Final = r"^metadata\.[\s\S]+$"
 
 
-class FilterSize:
+class FilterSizeLimiter:
     """Counts the parts of one filter while it is read; raises InvalidError at the first that is over a limit."""
 
     def __init__(self, depth_max: int) -> None:
@@ -60,19 +60,19 @@ class FilterSize:
             raise InvalidError(f"{location} has one comparison too many; the limit of a filter is {COMPARISONS_MAX}")
 
 
-def _fields(*types: str, is_part: bool = False, is_list: bool = False) -> Meta:
+def _comparison_schema(*types: str, is_contains: bool = False, is_list: bool = False) -> Meta:
     """Return the JSON schema of a comparison, in which `types` are allowed for the values of metadata."""
-    text: Mapping[str, object] = {**_TEXT, "type": ["string", "null"]} if "null" in types else _TEXT
+    text: Mapping[str, object] = {**_TEXT_SCHEMA, "type": ["string", "null"]} if "null" in types else _TEXT_SCHEMA
     values: dict[str, object] = {
-        "role": _TEXT if is_part else {"enum": list(get_args(Role))},
-        "session_id": _TEXT,
+        "role": _TEXT_SCHEMA if is_contains else {"enum": list(get_args(Role))},
+        "session_id": _TEXT_SCHEMA,
         **dict.fromkeys(("name", "agent_id", "user_id"), text),
-        **({} if is_part else {"timestamp": _TIME}),
+        **({} if is_contains else {"timestamp": _TIME_SCHEMA}),
     }
-    metadata: object = {**_TEXT, "type": [*types, "number", "boolean"] if is_part else list(types)}
+    metadata: object = {**_TEXT_SCHEMA, "type": [*types, "number", "boolean"] if is_contains else list(types)}
     if is_list:
-        values = {name: _listed(schema) for name, schema in values.items()}
-        metadata = _listed(metadata)
+        values = {name: _array_schema(schema) for name, schema in values.items()}
+        metadata = _array_schema(metadata)
     return Meta(
         extra_json_schema={
             "properties": values,
@@ -82,22 +82,22 @@ def _fields(*types: str, is_part: bool = False, is_list: bool = False) -> Meta:
     )
 
 
-def _listed(schema: object) -> object:
+def _array_schema(schema: object) -> object:
     return {"type": "array", "items": schema, "minItems": 1, "maxItems": VALUES_MAX}
 
 
-When = Annotated[
+Rfc3339Time = Annotated[
     str,
     Meta(extra_json_schema={"format": "date-time", "pattern": RFC3339}, description="RFC 3339, with an offset"),
 ]
-Parts = Annotated[list["Filter"], Meta(min_length=1, max_length=COMPARISONS_MAX)]
-Values = Annotated[dict[str, Scalar], _fields("string", "number", "boolean", "null")]
-Bounds = Annotated[dict[str, str | int | float], _fields("string", "number")]
-Lists = Annotated[
+NestedFilters = Annotated[list["Filter"], Meta(min_length=1, max_length=COMPARISONS_MAX)]
+EqualityOperands = Annotated[dict[str, Scalar], _comparison_schema("string", "number", "boolean", "null")]
+RangeOperands = Annotated[dict[str, str | int | float], _comparison_schema("string", "number")]
+InOperands = Annotated[
     dict[str, Annotated[list[Scalar], Meta(min_length=1, max_length=VALUES_MAX)]],
-    _fields("string", "number", "boolean", "null", is_list=True),
+    _comparison_schema("string", "number", "boolean", "null", is_list=True),
 ]
-Texts = Annotated[dict[str, str | int | float | bool], _fields("string", is_part=True)]
+ContainsOperands = Annotated[dict[str, str | int | float | bool], _comparison_schema("string", is_contains=True)]
 
 
 class Filter(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -107,25 +107,26 @@ class Filter(Struct, kw_only=True, forbid_unknown_fields=True):
     `session_id`, or `metadata.` and a key.
     """
 
-    all_of: Parts | None = field(name="and", default=None)
-    any_of: Parts | None = field(name="or", default=None)
+    all_of: NestedFilters | None = field(name="and", default=None)
+    any_of: NestedFilters | None = field(name="or", default=None)
     none_of: Annotated["Filter", Meta(description="this must not hold")] | None = field(name="not", default=None)
-    eq: Annotated[Values, Meta(description="equal, and of the same type")] | None = None
-    ne: Annotated[Values, Meta(description="not equal; holds also where there is no such key")] | None = None
-    gt: Annotated[Bounds, Meta(description="greater: numbers among numbers, texts among texts")] | None = None
-    gte: Bounds | None = None
-    lt: Bounds | None = None
-    lte: Bounds | None = None
-    is_in: Lists | None = field(name="in", default=None)
+    eq: Annotated[EqualityOperands, Meta(description="equal, and of the same type")] | None = None
+    ne: Annotated[EqualityOperands, Meta(description="not equal; holds also where there is no such key")] | None = None
+    gt: Annotated[RangeOperands, Meta(description="greater: numbers among numbers, texts among texts")] | None = None
+    gte: RangeOperands | None = None
+    lt: RangeOperands | None = None
+    lte: RangeOperands | None = None
+    is_in: InOperands | None = field(name="in", default=None)
     contains: (
         Annotated[
-            Texts, Meta(description="a text that has this one in it, case included, or a list that has this item")
+            ContainsOperands,
+            Meta(description="a text that has this one in it, case included, or a list that has this item"),
         ]
         | None
     ) = None
-    after: Annotated[When, Meta(description="later than this")] | None = None
-    before: Annotated[When, Meta(description="earlier than this")] | None = None
+    after: Annotated[Rfc3339Time, Meta(description="later than this")] | None = None
+    before: Annotated[Rfc3339Time, Meta(description="earlier than this")] | None = None
     roles: Annotated[list[Role], Meta(min_length=1)] | None = None
-    since: Annotated[When, Meta(description="at this time or later")] | None = None
-    until: Annotated[When, Meta(description="the same as `before`")] | None = None
+    since: Annotated[Rfc3339Time, Meta(description="at this time or later")] | None = None
+    until: Annotated[Rfc3339Time, Meta(description="the same as `before`")] | None = None
     metadata: Annotated[dict[str, Scalar], Meta(description="labels that must have these values")] | None = None

@@ -6,10 +6,10 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct, field
 
 from engram.api.http.common_schemas import NOT_BLANK, Id
-from engram.api.schemas.filters import When
-from engram.api.schemas.resources import Index, SessionIfNew
+from engram.api.schemas.filters import Rfc3339Time
+from engram.api.schemas.resources import LogIndex, SessionIfNew
 from engram.knowledge.graph import Direction, EntityType
-from engram.knowledge.statements import By
+from engram.knowledge.statements import StatementOrigin
 
 STATEMENTS_MAX: Final = 100
 """Statements of one request."""
@@ -17,7 +17,9 @@ STATEMENTS_MAX: Final = 100
 NAME_CHARACTERS_MAX: Final = 1_000
 RELATION_CHARACTERS_MAX: Final = 64
 
-Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX, extra_json_schema={"pattern": NOT_BLANK})]
+EntityName = Annotated[
+    str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX, extra_json_schema={"pattern": NOT_BLANK})
+]
 
 
 class NewStatement(Struct, kw_only=True):
@@ -28,7 +30,7 @@ class NewStatement(Struct, kw_only=True):
         str,
         Meta(min_length=1, max_length=RELATION_CHARACTERS_MAX, examples=["lives_in"], extra_json_schema={"pattern": NOT_BLANK}),
     ]  # fmt: skip
-    object: Name
+    object: EntityName
     replaces: (
         Annotated[
             bool,
@@ -40,8 +42,8 @@ class NewStatement(Struct, kw_only=True):
         ]
         | None
     ) = None
-    valid_from: Annotated[When, Meta(description="left out: when its message was said, else now")] | None = None
-    valid_to: Annotated[When, Meta(description="the first moment at which it is no longer true")] | None = None
+    valid_from: Annotated[Rfc3339Time, Meta(description="left out: when its message was said, else now")] | None = None
+    valid_to: Annotated[Rfc3339Time, Meta(description="the first moment at which it is no longer true")] | None = None
     id: Annotated[Id, Meta(description="a later statement with the same id corrects this one")] | None = None
     message_id: Annotated[Id, Meta(description="its source message")] | None = None
     session_id: Annotated[Id, Meta(description="of a statement about a user: the session of that message")] | None = (
@@ -66,7 +68,7 @@ class StatementDone(Struct, kw_only=True, omit_defaults=True):
     """The result of recording a statement."""
 
     id: Id
-    index: Index
+    index: LogIndex
     status: Literal["created", "changed", "duplicate"]
     ended: Annotated[list[str], Meta(description="objects that are no longer current")]
     beside: Annotated[
@@ -89,7 +91,7 @@ class Source(Struct, kw_only=True):
     )
     session_id: Annotated[Id, Meta(description="null: of all conversations of the user")] | None
     message_id: Id | None
-    index: Index
+    index: LogIndex
     timestamp: Annotated[str, Meta(description="when the message was said, else when it was stated")]
     quote: Annotated[str, Meta(description="the beginning of the message, or its words that say it")]
 
@@ -104,7 +106,7 @@ class EdgeView(Struct, kw_only=True):
     valid_from: str
     valid_to: str | None
     current: Annotated[bool, Meta(description="whether it holds at `valid_at`")]
-    by: Annotated[By, Meta(description="`client`: it was stated; `rules`: found in a message")]
+    by: Annotated[StatementOrigin, Meta(description="`client`: it was stated; `rules`: found in a message")]
     sources: list[Source]
 
 
@@ -135,7 +137,7 @@ class UserKnowledgeView(Struct, kw_only=True):
 
 
 class SharedKnowledgeView(Struct, kw_only=True, omit_defaults=True):
-    """The combined knowledge of all `Shared` sessions."""
+    """The combined knowledge of all `SharedKnowledge` sessions."""
 
     entities: list[EntityView]
     edges: list[EdgeView]

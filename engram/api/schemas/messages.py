@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from engram.api.http.common_schemas import Id
-from engram.api.schemas.resources import Count, Index
+from engram.api.schemas.resources import Count, LogIndex
 from engram.events import Label, Role
 from engram.projections.primary.rows import EmbeddingStatus
 
@@ -27,7 +27,7 @@ class MessageDone(Struct, kw_only=True):
     """The result for one message of a batch."""
 
     id: Id
-    index: Index
+    index: LogIndex
     status: Literal["created", "duplicate"]
 
 
@@ -47,7 +47,7 @@ class MessageView(Struct, kw_only=True):
     timestamp: Annotated[str, Meta(description="the client's time, else `created_at`")]
     created_at: str
     tokens: Count
-    index: Index
+    index: LogIndex
     embedding: EmbeddingStatus
     metadata: Mapping[str, Label]
     data: Annotated[Raw, Meta(description="JSON that the client attached")] | UnsetType = UNSET

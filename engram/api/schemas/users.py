@@ -5,13 +5,13 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from engram.api.http.common_schemas import Id
-from engram.api.schemas.resources import Count, Text
+from engram.api.schemas.resources import Count, NonBlankText
 
 
 class UserFact(Struct, kw_only=True):
     """A fact to keep about a user."""
 
-    fact: Text
+    fact: NonBlankText
     id: Id | None = None
     replaces: (
         Annotated[Id, Meta(description="id of the fact that is taken out in the same step; may be that of `id`")] | None

@@ -10,11 +10,11 @@ from engram.api.http.times import format_time
 from engram.api.schemas.knowledge import EdgeView, EntityView, Source
 from engram.api.schemas.messages import MessageView
 from engram.api.schemas.resources import Counts, FactView, FoundFact, GivenUp, LastSaid, SessionView, SummaryView, Work
-from engram.api.session_titles import LAST_CHARACTERS_MAX, last_said, shortened, title_of
-from engram.chat_formats.render import restore
-from engram.knowledge.graph import entities, name_of
+from engram.api.session_titles import PREVIEW_CHARACTERS_MAX, build_session_title, last_text_message, shorten_text
+from engram.chat_formats.render import restore_original
+from engram.knowledge.graph import list_entities, subject_display_name
 from engram.knowledge.statements import SourcedStatement, ValidityPeriod
-from engram.projections.primary.recent_activity import Ends, OwnedFact
+from engram.projections.primary.recent_activity import FirstAndLastMessages, OwnedFact
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
 from engram.session_ids import is_home, is_of_client
 
@@ -42,13 +42,13 @@ def view_session(row: SessionRow) -> SessionView:
     )
 
 
-def view_previewed(row: SessionRow, ends: Ends) -> SessionView:
+def view_session_with_preview(row: SessionRow, ends: FirstAndLastMessages) -> SessionView:
     """Return a session with its title and its latest message."""
-    view, last = view_session(row), last_said(ends)
-    view.title = title_of(row, ends)
+    view, last = view_session(row), last_text_message(ends)
+    view.title = build_session_title(row, ends)
     view.last = None
     if last is not None:
-        text = shortened(last.text, LAST_CHARACTERS_MAX)
+        text = shorten_text(last.text, PREVIEW_CHARACTERS_MAX)
         view.last = LastSaid(role=last.role, name=last.name, text=text, timestamp=format_time(last.when_ms))
     return view
 
@@ -73,7 +73,7 @@ def view_message(row: MessageRow) -> MessageView:
 
 def view_original(original: str, text: str) -> Raw:
     """Return a message as it was sent."""
-    return Raw(msgspec.json.encode(restore(original, text)))
+    return Raw(msgspec.json.encode(restore_original(original, text)))
 
 
 def view_fact(row: FactRow) -> FactView:
@@ -87,12 +87,12 @@ def view_fact(row: FactRow) -> FactView:
     )
 
 
-def view_found_fact(found: OwnedFact) -> FoundFact:
+def view_owned_fact(owned: OwnedFact) -> FoundFact:
     """Return a fact as clients see it, with its owner."""
-    fact = found.fact
+    fact = owned.fact
     return FoundFact(
         id=fact.fact_id, fact=fact.text, tokens=fact.tokens, index=fact.log_index, pinned_at=format_time(fact.at_ms),
-        session_id=found.session_id if is_of_client(found.session_id) else None, user_id=found.user_id, agent_id=found.agent_id,
+        session_id=owned.session_id if is_of_client(owned.session_id) else None, user_id=owned.user_id, agent_id=owned.agent_id,
     )  # fmt: skip
 
 
@@ -117,39 +117,39 @@ QUOTE_CHARACTERS: Final = 300
 """Length of the beginning of a message that a source shows."""
 
 
-def view_entities(held: Iterable[ValidityPeriod]) -> list[EntityView]:
+def view_entities(periods: Iterable[ValidityPeriod]) -> list[EntityView]:
     """Return the entities that the periods mention."""
-    return [EntityView(name=entity.name, entity_type=entity.type) for entity in entities(held)]
+    return [EntityView(name=entity.name, entity_type=entity.type) for entity in list_entities(periods)]
 
 
-def view_edge(held: ValidityPeriod, at_ms: int, messages: Mapping[tuple[str, str], MessageRow]) -> EdgeView:
+def view_edge(period: ValidityPeriod, at_ms: int, messages: Mapping[tuple[str, str], MessageRow]) -> EdgeView:
     """Return a validity period as an edge; `messages` are its source messages that still exist."""
-    first = held.sources[0]
-    stated = {(said.session_id, said.message_id) for said in held.sources if said.by == "client"}
+    first = period.sources[0]
+    stated_message_refs = {(source.session_id, source.message_id) for source in period.sources if source.by == "client"}
     return EdgeView(
-        from_name=name_of(held.subject),
-        relationship_type=held.relation,
-        to=held.object,
+        from_name=subject_display_name(period.subject),
+        relationship_type=period.relation,
+        to=period.object,
         id=first.statement_id or None,
-        valid_from=format_time(held.from_ms),
-        valid_to=None if held.to_ms is None else format_time(held.to_ms),
-        current=held.holds_at(at_ms),
+        valid_from=format_time(period.from_ms),
+        valid_to=None if period.to_ms is None else format_time(period.to_ms),
+        current=period.holds_at(at_ms),
         by=first.by,
         sources=[
-            _view_source(said, messages.get((said.session_id, said.message_id or "")))
-            for said in held.sources
-            if said.by == "client" or (said.session_id, said.message_id) not in stated
+            _view_source(source, messages.get((source.session_id, source.message_id or "")))
+            for source in period.sources
+            if source.by == "client" or (source.session_id, source.message_id) not in stated_message_refs
         ],
     )
 
 
-def _view_source(said: SourcedStatement, message: MessageRow | None) -> Source:
-    is_gone = said.message_id is not None and message is None
+def _view_source(source: SourcedStatement, message: MessageRow | None) -> Source:
+    is_message_deleted = source.message_id is not None and message is None
     return Source(
-        statement_id=said.statement_id or None,
-        session_id=None if is_gone or is_home(said.session_id) else said.session_id,
+        statement_id=source.statement_id or None,
+        session_id=None if is_message_deleted or is_home(source.session_id) else source.session_id,
         message_id=None if message is None else message.message_id,
-        index=said.log_index,
-        timestamp=format_time(said.at_ms if message is None else message.when_ms),
-        quote=said.quote or ("" if message is None else message.text[:QUOTE_CHARACTERS]),
+        index=source.log_index,
+        timestamp=format_time(source.at_ms if message is None else message.when_ms),
+        quote=source.quote or ("" if message is None else message.text[:QUOTE_CHARACTERS]),
     )

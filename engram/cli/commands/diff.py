@@ -11,13 +11,13 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from engram import __version__
-from engram.api.as_of import index_among
-from engram.api.handlers.diff import DifferenceView, Shown, check_order, compare
+from engram.api.as_of import resolve_moment_up_to
+from engram.api.handlers.diff import DifferenceView, Shown, check_moment_order, compare_session
 from engram.api.handlers.document_history import DocumentsDifferenceView, compare_documents
-from engram.api.memory.diff import MomentsCompared
-from engram.cli.node_client import decoded, stream_from
-from engram.cli.offline import StoppedLog, committed, open_folded, open_log
-from engram.cli.progress import ShownProgress
+from engram.api.memory.diff import MemoryComparison
+from engram.cli.node_client import decode_response, stream_get
+from engram.cli.offline import OfflineLog, committed_prefix, open_caught_up_store, open_log
+from engram.cli.progress import ProgressReporter
 from engram.errors import InvalidError
 from engram.events import TENANT_DEFAULT
 from engram.inference.tokens import TokenCounter
@@ -34,7 +34,7 @@ TEXT_CHARACTERS_MAX = 100
 """How much of a text a line shows; --json shows all of it."""
 
 
-AnyView = DifferenceView | DocumentsDifferenceView
+AnyDiffView = DifferenceView | DocumentsDifferenceView
 
 
 class DiffOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,7 +50,7 @@ class DiffOptions(msgspec.Struct, frozen=True, kw_only=True):
     is_json: bool
 
 
-async def run(config: Config, wanted: DiffOptions, out: TextIO, progress: ShownProgress) -> int:
+async def run(config: Config, options: DiffOptions, out: TextIO, progress: ProgressReporter) -> int:
     """Print what changed to `out`.
 
     Raises:
@@ -59,38 +59,46 @@ async def run(config: Config, wanted: DiffOptions, out: TextIO, progress: ShownP
         RemoteError: The node does not answer, or refuses.
         StorageError, CorruptionError: A node runs, or the disk failed.
     """
-    if wanted.query is not None and labels_of(wanted.session) is not None:
+    if options.query is not None and labels_of(options.session) is not None:
         raise InvalidError("--query compares contexts, which only sessions have; omit it with --namespace")
-    view = await (_stopped(config, wanted, progress) if wanted.url is None else _running(wanted.url, wanted))
-    out.write(msgspec.json.encode(view).decode() + "\n" if wanted.is_json else "".join(_told(view)))
+    view = await (
+        _compute_offline_diff(config, options, progress) if options.url is None else _fetch_diff(options.url, options)
+    )
+    out.write(msgspec.json.encode(view).decode() + "\n" if options.is_json else "".join(_format_diff(view)))
     return 0
 
 
-async def _running(url: str, wanted: DiffOptions) -> AnyView:
-    query = {"from": wanted.first, "to": wanted.last, "query": wanted.query}
-    asked = urlencode({name: value for name, value in query.items() if value is not None})
-    labels = labels_of(wanted.session)
-    place = f"sessions/{quote(wanted.session, safe='')}" if labels is None else f"namespaces/{quote('.'.join(labels))}"
-    async with stream_from(url, f"/{place}/diff?{asked}") as parts:
+async def _fetch_diff(url: str, options: DiffOptions) -> AnyDiffView:
+    query = {"from": options.first, "to": options.last, "query": options.query}
+    query_string = urlencode({name: value for name, value in query.items() if value is not None})
+    labels = labels_of(options.session)
+    resource_path = (
+        f"sessions/{quote(options.session, safe='')}" if labels is None else f"namespaces/{quote('.'.join(labels))}"
+    )
+    async with stream_get(url, f"/{resource_path}/diff?{query_string}") as parts:
         data = b"".join([part async for part in parts])
-    return decoded(url, data, DifferenceView) if labels is None else decoded(url, data, DocumentsDifferenceView)
+    return (
+        decode_response(url, data, DifferenceView)
+        if labels is None
+        else decode_response(url, data, DocumentsDifferenceView)
+    )
 
 
-async def _stopped(config: Config, wanted: DiffOptions, progress: ShownProgress) -> AnyView:
+async def _compute_offline_diff(config: Config, options: DiffOptions, progress: ProgressReporter) -> AnyDiffView:
     async with open_log(config, read_only=False) as log:
-        stopped = committed(log)
-        async with open_folded(config, stopped, progress) as store:
-            return await _compare(config, wanted, stopped, store)
+        offline_log = committed_prefix(log)
+        async with open_caught_up_store(config, offline_log, progress) as store:
+            return await _compare_indexes(config, options, offline_log, store)
 
 
-async def _compare(config: Config, wanted: DiffOptions, log: StoppedLog, store: PrimaryStore) -> AnyView:
+async def _compare_indexes(config: Config, options: DiffOptions, log: OfflineLog, store: PrimaryStore) -> AnyDiffView:
     embedder = await asyncio.to_thread(make_embedder, config, SystemClock(), await store.embedding_space())
     tokens = await asyncio.to_thread(TokenCounter)
     await check_embedding_space(store, embedder)
     searcher = Searcher(
         store, embedder, cache_bytes_max=config.recall_cache_bytes_max, metrics=Metrics(version=__version__)
     )
-    lookback = AsOfReader(
+    as_of_reader = AsOfReader(
         store,
         log,
         searcher,
@@ -100,80 +108,80 @@ async def _compare(config: Config, wanted: DiffOptions, log: StoppedLog, store: 
     )
     applied_index = store.applied_index
     try:
-        first = await index_among(lookback.index_at, applied_index, "--from", wanted.first)
+        first = await resolve_moment_up_to(as_of_reader.log_index_at, applied_index, "--from", options.first)
         last = (
             applied_index
-            if wanted.last is None
-            else await index_among(lookback.index_at, applied_index, "--to", wanted.last)
+            if options.last is None
+            else await resolve_moment_up_to(as_of_reader.log_index_at, applied_index, "--to", options.last)
         )
-        check_order(("--from", first), ("--to", last))
-        moments = MomentsCompared.of(lookback, TENANT_DEFAULT, first, last)
-        if labels_of(wanted.session) is not None:
-            return await compare_documents(moments, wanted.session)
-        return await compare(moments, wanted.session, wanted.query)
+        check_moment_order(("--from", first), ("--to", last))
+        moments = MemoryComparison.between(as_of_reader, TENANT_DEFAULT, first, last)
+        if labels_of(options.session) is not None:
+            return await compare_documents(moments, options.session)
+        return await compare_session(moments, options.session, options.query)
     finally:
         searcher.close()
 
 
-def _told(view: AnyView) -> Iterator[str]:
-    return _lines(view) if isinstance(view, DifferenceView) else _documents(view)
+def _format_diff(view: AnyDiffView) -> Iterator[str]:
+    return _format_session_diff(view) if isinstance(view, DifferenceView) else _format_documents_diff(view)
 
 
-def _documents(view: DocumentsDifferenceView) -> Iterator[str]:
-    first, last = _moment(view.from_index, view.from_at), _moment(view.to_index, view.to_at)
+def _format_documents_diff(view: DocumentsDifferenceView) -> Iterator[str]:
+    first, last = _format_log_position(view.from_index, view.from_at), _format_log_position(view.to_index, view.to_at)
     yield f"namespace {'.'.join(view.namespace)}, from {first} to {last}\n"
     for changed in view.changed:
         if changed.index_before is not None:
-            yield f"- {changed.index_before:>8} document {changed.key}: {_value(changed.value_before)}\n"
-        yield f"+ {changed.index:>8} document {changed.key}: {_value(changed.value)}\n"
-    for gone in view.deleted:
-        yield f"- {gone.index:>8} document with the hash {gone.record}\n"
+            yield f"- {changed.index_before:>8} document {changed.key}: {_format_document_value(changed.value_before)}\n"
+        yield f"+ {changed.index:>8} document {changed.key}: {_format_document_value(changed.value)}\n"
+    for deleted in view.deleted:
+        yield f"- {deleted.index:>8} document with the hash {deleted.record}\n"
     if not (view.changed or view.deleted):
         yield "nothing changed\n"
 
 
-def _value(value: dict[str, Any] | None) -> str:
-    return "(not kept any more)" if value is None else _short(msgspec.json.encode(value).decode())
+def _format_document_value(value: dict[str, Any] | None) -> str:
+    return "(not kept any more)" if value is None else _truncate_line(msgspec.json.encode(value).decode())
 
 
-def _lines(view: DifferenceView) -> Iterator[str]:
-    first, last = _moment(view.from_index, view.from_at), _moment(view.to_index, view.to_at)
+def _format_session_diff(view: DifferenceView) -> Iterator[str]:
+    first, last = _format_log_position(view.from_index, view.from_at), _format_log_position(view.to_index, view.to_at)
     yield f"session {view.session_id}, from {first} to {last}\n"
-    yield from _changes(view)
+    yield from _format_changes(view)
     if view.visibility_before != view.visibility_after:
         yield f"visibility: {view.visibility_before or 'not there'} -> {view.visibility_after}\n"
-    was, there = view.counts_before, view.counts_after
+    before, after = view.counts_before, view.counts_after
     for name in ("messages", "facts", "tokens"):
-        yield f"{name}: {0 if was is None else getattr(was, name)} -> {getattr(there, name)}\n"
+        yield f"{name}: {0 if before is None else getattr(before, name)} -> {getattr(after, name)}\n"
     if view.context is not None:
         yield f"context for {view.context.query!r}:\n"
-        yield from (_shown("+", piece) for piece in view.context.added)
-        yield from (_shown("-", piece) for piece in view.context.removed)
+        yield from (_format_context_item("+", piece) for piece in view.context.added)
+        yield from (_format_context_item("-", piece) for piece in view.context.removed)
 
 
-def _changes(view: DifferenceView) -> Iterator[str]:
+def _format_changes(view: DifferenceView) -> Iterator[str]:
     for message in view.added:
-        yield f"+ {message.index:>8} message {message.id} {message.role}: {_short(message.content)}\n"
-    for gone in view.deleted:
-        yield f"- {gone.index:>8} message {gone.id}\n"
-    for got in view.embedded:
-        yield f"~ {got.index:>8} vectors of message {got.id} by {got.model}\n"
-    for made in view.summarized:
-        yield f"+ {made.index:>8} summary of {len(made.consumed_message_ids)} messages: {_short(made.text)}\n"
+        yield f"+ {message.index:>8} message {message.id} {message.role}: {_truncate_line(message.content)}\n"
+    for deleted in view.deleted:
+        yield f"- {deleted.index:>8} message {deleted.id}\n"
+    for embedding in view.embedded:
+        yield f"~ {embedding.index:>8} vectors of message {embedding.id} by {embedding.model}\n"
+    for summary in view.summarized:
+        yield f"+ {summary.index:>8} summary of {len(summary.consumed_message_ids)} messages: {_truncate_line(summary.text)}\n"
     for fact in view.pinned:
-        yield f"+ {fact.index:>8} fact {fact.id}: {_short(fact.fact)}\n"
-    for gone in view.unpinned:
-        yield f"- {gone.index:>8} fact {gone.id}\n"
+        yield f"+ {fact.index:>8} fact {fact.id}: {_truncate_line(fact.fact)}\n"
+    for deleted in view.unpinned:
+        yield f"- {deleted.index:>8} fact {deleted.id}\n"
 
 
-def _moment(index: int, at: str | None) -> str:
+def _format_log_position(index: int, at: str | None) -> str:
     return f"entry {index}" if at is None else f"entry {index} ({at})"
 
 
-def _shown(sign: str, piece: Shown) -> str:
+def _format_context_item(sign: str, piece: Shown) -> str:
     return f"{sign} {piece.index:>8} {piece.section}: {piece.id} of session {piece.session_id}\n"
 
 
-def _short(text: str) -> str:
+def _truncate_line(text: str) -> str:
     line = " ".join(text.split())
     return line if len(line) <= TEXT_CHARACTERS_MAX else f"{line[:TEXT_CHARACTERS_MAX]}..."

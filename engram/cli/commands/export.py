@@ -8,13 +8,13 @@ from urllib.parse import urlencode
 import msgspec
 
 from engram import __version__
-from engram.cli.files import checked, output
-from engram.cli.node_client import stream_from
-from engram.cli.offline import open_clean_log
-from engram.cli.progress import ShownProgress
+from engram.cli.files import open_output, validate_stream
+from engram.cli.node_client import stream_get
+from engram.cli.offline import open_log_after_erasure
+from engram.cli.progress import ProgressReporter
 from engram.events import TENANT_DEFAULT
-from engram.import_export.dump import export
-from engram.import_export.export_format import ExportHead, ExportReader
+from engram.import_export.dump import stream_export
+from engram.import_export.export_format import ExportHeader, ExportReader
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
@@ -35,20 +35,20 @@ class ExportOptions(msgspec.Struct, frozen=True, kw_only=True):
     is_stale: bool = False
     """Whether to copy the node's current state, even if other nodes may have acknowledged later writes."""
 
-    def query(self) -> str:
+    def to_query_string(self) -> str:
         """Return the query string for GET /export."""
         stale = "true" if self.is_stale else None
-        named = {
+        parameters = {
             "after": self.after,
             "session_id": self.session_id,
             "user_id": self.user_id,
             "only": self.only,
             "stale": stale,
         }
-        return urlencode({name: value for name, value in named.items() if value is not None})
+        return urlencode({name: value for name, value in parameters.items() if value is not None})
 
 
-async def run(config: Config, wanted: ExportOptions, progress: ShownProgress) -> int:
+async def run(config: Config, options: ExportOptions, progress: ProgressReporter) -> int:
     """Write an export and check it while it is written.
 
     Raises:
@@ -58,32 +58,32 @@ async def run(config: Config, wanted: ExportOptions, progress: ShownProgress) ->
         RemoteError: The node at `--url` is unreachable, or rejects the request.
     """
     reader = ExportReader()
-    async with _source(config, wanted, progress) as parts, output(wanted.file) as file:
-        async for part in checked(parts, reader):
+    async with _open_export_stream(config, options, progress) as parts, open_output(options.file) as file:
+        async for part in validate_stream(parts, reader):
             await file.write(part)
         end = reader.finish()
-    progress.say(f"{end.events} events in {end.entries} entries, up to log entry {end.index}")
+    progress.report(f"{end.events} events in {end.entries} entries, up to log entry {end.index}")
     return 0
 
 
 @asynccontextmanager
-async def _source(
-    config: Config, wanted: ExportOptions, progress: ShownProgress
+async def _open_export_stream(
+    config: Config, options: ExportOptions, progress: ProgressReporter
 ) -> AsyncIterator[AsyncGenerator[bytes]]:
-    if wanted.url is not None:
-        async with stream_from(wanted.url, f"/export?{wanted.query()}") as parts:
+    if options.url is not None:
+        async with stream_get(options.url, f"/export?{options.to_query_string()}") as parts:
             yield parts
         return
-    async with open_clean_log(config, progress) as (log, stopped, store):
-        head = ExportHead(
+    async with open_log_after_erasure(config, progress) as (log, offline_log, store):
+        head = ExportHeader(
             engram=__version__,
             created_at_ms=SystemClock().now_ms(),
             store_id=log.state.store_id,
             cluster_id=log.state.cluster_id,
-            after=wanted.after,
-            session_id=wanted.session_id,
-            user_id=wanted.user_id,
+            after=options.after,
+            session_id=options.session_id,
+            user_id=options.user_id,
         )
-        tenant, only_deletions = wanted.tenant or TENANT_DEFAULT, wanted.only == "deletions"
-        async with aclosing(export(stopped, store, head, tenant, only_deletions=only_deletions)) as lines:
+        tenant, only_deletions = options.tenant or TENANT_DEFAULT, options.only == "deletions"
+        async with aclosing(stream_export(offline_log, store, head, tenant, only_deletions=only_deletions)) as lines:
             yield lines

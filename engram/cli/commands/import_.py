@@ -4,14 +4,14 @@ import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
-from engram.cli.files import chunks
-from engram.cli.import_online import ImportPolicy, import_into
-from engram.cli.offline import check_empty, prepare
-from engram.cli.progress import ShownProgress
+from engram.cli.files import read_file_chunks
+from engram.cli.import_online import ImportPolicy, import_into_node
+from engram.cli.offline import check_data_dir_empty, prepare_data_dir
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError
-from engram.import_export.import_offline import Importer
+from engram.import_export.import_offline import OfflineImporter
 from engram.log.consensus.types import Entry
-from engram.log.disk.restore import make_log
+from engram.log.disk.restore import create_log_file
 from engram.node.storage import STANDALONE_ID
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
@@ -21,7 +21,7 @@ BATCH_BYTES = 4 * 1024 * 1024
 """Rows written at a time: one flush for them all, and a few MiB of memory."""
 
 
-INTO_A_NODE = ", or start the node that has the data and name it with --url http://HOST:PORT"
+RUNNING_NODE_HINT = ", or start the node that has the data and name it with --url http://HOST:PORT"
 
 
 class ImportOptions(ImportPolicy, frozen=True, kw_only=True):
@@ -32,7 +32,7 @@ class ImportOptions(ImportPolicy, frozen=True, kw_only=True):
     """None: into the data folder in the settings, which has to be empty."""
 
 
-async def run(config: Config, wanted: ImportOptions, progress: ShownProgress) -> int:
+async def run(config: Config, options: ImportOptions, progress: ProgressReporter) -> int:
     """Send the exports to the node that is named, or make a log of them.
 
     After a crash, or when an export is damaged, the log is either absent or complete.
@@ -43,27 +43,27 @@ async def run(config: Config, wanted: ImportOptions, progress: ShownProgress) ->
         StorageError: A disk failed.
         RemoteError: The node at `--url` is unreachable, or rejects the request.
     """
-    if wanted.url is not None:
-        return await import_into(wanted.url, wanted.files, wanted, progress)
-    await asyncio.to_thread(check_empty, config, INTO_A_NODE)
-    await asyncio.to_thread(prepare, config)
-    importer = Importer(SystemClock().now_ms())
+    if options.url is not None:
+        return await import_into_node(options.url, options.files, options, progress)
+    await asyncio.to_thread(check_data_dir_empty, config, RUNNING_NODE_HINT)
+    await asyncio.to_thread(prepare_data_dir, config)
+    importer = OfflineImporter(SystemClock().now_ms())
     node_id = config.node_id or STANDALONE_ID
-    async with aclosing(_batches(importer, wanted.files, progress)) as entries:
-        state = await make_log(config.log_path, entries, node_id=node_id)
-    progress.say(
+    async with aclosing(_batch_entries(importer, options.files, progress)) as entries:
+        state = await create_log_file(config.log_path, entries, node_id=node_id)
+    progress.report(
         f"{config.log_path} has {importer.events} events, up to entry {state.last_index}, as store {state.store_id} of "
         f"node {node_id}, in no cluster; the next start builds the read models"
     )
     return 0
 
 
-async def _batches(
-    importer: Importer, files: Sequence[str], progress: ShownProgress
+async def _batch_entries(
+    importer: OfflineImporter, files: Sequence[str], progress: ProgressReporter
 ) -> AsyncGenerator[Sequence[Entry]]:
     batch: list[Entry] = []
     size_bytes = 0
-    async with aclosing(_rows(importer, files, progress)) as parts:
+    async with aclosing(_read_entries(importer, files, progress)) as parts:
         async for part in parts:
             batch += part
             size_bytes += sum(len(entry.data) for entry in part)
@@ -74,11 +74,13 @@ async def _batches(
         yield batch
 
 
-async def _rows(importer: Importer, files: Sequence[str], progress: ShownProgress) -> AsyncGenerator[Sequence[Entry]]:
+async def _read_entries(
+    importer: OfflineImporter, files: Sequence[str], progress: ProgressReporter
+) -> AsyncGenerator[Sequence[Entry]]:
     for file in files:
-        progress.say(f"importing {file}")
+        progress.report(f"importing {file}")
         try:
-            async with aclosing(chunks(file)) as parts:
+            async with aclosing(read_file_chunks(file)) as parts:
                 async for data in parts:
                     for rows in importer.feed(data):
                         yield rows

@@ -13,17 +13,17 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.cli.archives import ByteLimit, Found, files_in, size_of
+from engram.cli.archives import ByteLimit, InputFile, estimate_total_bytes, iter_input_files
 from engram.cli.commands import import_
-from engram.cli.files import CHUNK_BYTES, STANDARD, standard_input
-from engram.cli.import_target import open_target
+from engram.cli.files import CHUNK_BYTES, STDIO_NAME, standard_input
+from engram.cli.import_target import open_target_node
 from engram.cli.node_client import RemoteError
-from engram.cli.offline import check_empty
-from engram.cli.progress import ShownProgress
+from engram.cli.offline import check_data_dir_empty
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, CorruptionError, InvalidError, StorageError
-from engram.import_export.importers.conversion import Conversion, ConversionOptions
-from engram.import_export.importers.formats import FORMATS, kind_of
-from engram.import_export.importers.json_stream import Record, is_json, is_list, records
+from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
+from engram.import_export.importers.formats import FORMATS, detect_format
+from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
 from engram.import_export.importers.sessions import TargetNode
 from engram.import_export.line_reader import describe_file_type
 from engram.inference.tokens import TokenCounter
@@ -31,7 +31,7 @@ from engram.limits import check_id
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
-RECORDS_TRIED: Final = 20
+DETECTION_RECORDS_MAX: Final = 20
 """How many records are tried to detect the format of a file: the first ones may be damaged or empty."""
 
 REASONS_MAX: Final = 20
@@ -40,7 +40,9 @@ REASONS_MAX: Final = 20
 _FORMAT_BYTES: Final = 64
 """An export of engram names its format this early."""
 
-_PLAIN: Final = 'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
+_PLAIN_MESSAGES_HINT: Final = (
+    'your own messages can be imported as {"role": "user", "content": "..."}, in a list or one per line'
+)
 
 
 class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
@@ -54,13 +56,13 @@ class ForeignImportOptions(import_.ImportOptions, frozen=True, kw_only=True):
     """Pairs of a user's id in the files, and the id here."""
 
 
-class _Step(NamedTuple):
+class _ConvertedChunk(NamedTuple):
     data: bytes
     """Lines of the export that is made."""
     read_bytes: int
 
 
-async def run(config: Config, wanted: ForeignImportOptions, progress: ShownProgress) -> int:
+async def run(config: Config, options: ForeignImportOptions, progress: ProgressReporter) -> int:
     """Import exports of engram, or of another program.
 
     Raises:
@@ -68,43 +70,43 @@ async def run(config: Config, wanted: ForeignImportOptions, progress: ShownProgr
         CorruptionError: A file is damaged; nothing of it is imported.
         StorageError, RemoteError: As `import_.run`.
     """
-    if wanted.kind is None and not await asyncio.to_thread(_are_foreign, wanted.files):
-        if wanted.user_id is not None or wanted.renamed_users or wanted.is_dry_run:
+    if options.kind is None and not await asyncio.to_thread(_has_foreign_export, options.files):
+        if options.user_id is not None or options.renamed_users or options.is_dry_run:
             raise ConfigError(
-                f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(wanted.files)} "
+                f"--user, --rename-user and --dry-run are for exports of other programs, and {', '.join(options.files)} "
                 f"is none of {', '.join(FORMATS)}; use --from to see why"
             )
-        return await import_.run(config, wanted, progress)
-    if wanted.user_id is not None:
-        _check_user("--user", wanted.user_id)
-    for _, user_id in wanted.renamed_users:
-        _check_user("--rename-user", user_id)
-    if wanted.url is None and not wanted.is_dry_run:
-        await asyncio.to_thread(check_empty, config, import_.INTO_A_NODE)
+        return await import_.run(config, options, progress)
+    if options.user_id is not None:
+        _check_user_id("--user", options.user_id)
+    for _, user_id in options.renamed_users:
+        _check_user_id("--rename-user", user_id)
+    if options.url is None and not options.is_dry_run:
+        await asyncio.to_thread(check_data_dir_empty, config, import_.RUNNING_NODE_HINT)
     async with (
-        open_target(None if wanted.is_dry_run else wanted.url) as node,
-        _converted(wanted, node, progress) as file,
+        open_target_node(None if options.is_dry_run else options.url) as node,
+        _convert_to_temp_export(options, node, progress) as file,
     ):
-        if wanted.is_dry_run:
-            progress.say("nothing was imported: this was a dry run")
+        if options.is_dry_run:
+            progress.report("nothing was imported: this was a dry run")
             return 0
-        name = f"the export made of {', '.join(wanted.files)}"
+        name = f"the export made of {', '.join(options.files)}"
         try:
             return await import_.run(
-                config, msgspec.structs.replace(wanted, files=[str(file)]), _Renaming(str(file), name)
+                config, msgspec.structs.replace(options, files=[str(file)]), _FileRenamingProgress(str(file), name)
             )
         except (RemoteError, CorruptionError) as error:
             raise type(error)(str(error).replace(str(file), name)) from None
 
 
-def _check_user(option: str, user_id: str) -> None:
+def _check_user_id(option: str, user_id: str) -> None:
     try:
         check_id(option, user_id)
     except InvalidError as error:
         raise ConfigError(str(error)) from None
 
 
-class _Renaming(ShownProgress):
+class _FileRenamingProgress(ProgressReporter):
     """Shows the names of the user's files instead of that of the temporary export."""
 
     def __init__(self, file: str, name: str) -> None:
@@ -112,153 +114,161 @@ class _Renaming(ShownProgress):
         self._file = file
         self._name = name
 
-    def say(self, text: str) -> None:
-        super().say(text.replace(self._file, self._name))
+    def report(self, text: str) -> None:
+        super().report(text.replace(self._file, self._name))
 
 
-def _are_foreign(names: Sequence[str]) -> bool:
+def _has_foreign_export(names: Sequence[str]) -> bool:
     """Return whether one of the files is an export of another program, or a JSON array, as most of them are.
 
     Files that cannot be read are left to the import of engram's own exports, which reports the error.
     """
-    if any(_is_other_json(standard_input().peek()) if name == STANDARD else Path(name).is_dir() for name in names):
+    if any(_is_foreign_json(standard_input().peek()) if name == STDIO_NAME else Path(name).is_dir() for name in names):
         return True
-    room = ByteLimit()
+    byte_limit = ByteLimit()
     try:
-        files = files_in([name for name in names if name != STANDARD and Path(name).is_file()], room)
-        return any(is_list(found.beginning) or _is_foreign(found, room) for found in files)
+        files = iter_input_files([name for name in names if name != STDIO_NAME and Path(name).is_file()], byte_limit)
+        return any(looks_like_json_array(file.first_bytes) or _is_foreign_export(file, byte_limit) for file in files)
     except (ConfigError, CorruptionError):
         return False
 
 
-def _is_foreign(found: Found, room: ByteLimit) -> bool:
+def _is_foreign_export(file: InputFile, byte_limit: ByteLimit) -> bool:
     try:
-        return _opened(found, room, None) is not None
+        return _detect_and_open(file, byte_limit, None) is not None
     except CorruptionError:  # the conversion reports it, unless the file is a damaged export of engram
-        return _is_other_json(found.beginning)
+        return _is_foreign_json(file.first_bytes)
 
 
-def _is_other_json(beginning: bytes) -> bool:
+def _is_foreign_json(first_bytes: bytes) -> bool:
     """Return whether a file with this beginning is JSON, and certainly no export of engram."""
-    text = beginning.replace(b"\0", b"")[:_FORMAT_BYTES]
+    text = first_bytes.replace(b"\0", b"")[:_FORMAT_BYTES]
     is_enough = len(text) == _FORMAT_BYTES or b"}" in text  # a pipe may have delivered only a few bytes yet
-    return is_list(beginning) or (
-        is_json(beginning) and is_enough and b'"format"' not in text and b'"index"' not in text
+    return looks_like_json_array(first_bytes) or (
+        looks_like_json(first_bytes) and is_enough and b'"format"' not in text and b'"index"' not in text
     )
 
 
 @asynccontextmanager
-async def _converted(
-    wanted: ForeignImportOptions, node: TargetNode | None, progress: ShownProgress
+async def _convert_to_temp_export(
+    options: ForeignImportOptions, node: TargetNode | None, progress: ProgressReporter
 ) -> AsyncIterator[Path]:
     """Convert the input files to an engram export in a temporary file, and yield its path. The file is deleted on exit."""
-    counter = None if wanted.url or wanted.is_dry_run else await asyncio.to_thread(TokenCounter)
+    counter = None if options.url or options.is_dry_run else await asyncio.to_thread(TokenCounter)
     count = (lambda _: 0) if counter is None else counter.count  # a running node counts tokens itself
-    made = ConversionOptions(
+    conversion_options = ConversionOptions(
         SystemClock().now_ms(),
-        wanted.user_id,
+        options.user_id,
         count,
         node,
-        wanted.on_conflict == "skip",
-        dict(wanted.renamed_users),
+        options.on_conflict == "skip",
+        dict(options.renamed_users),
     )
-    conversion = Conversion(made)
+    conversion = ExportConverter(conversion_options)
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="engram-import-")
     try:
         file = Path(folder.name) / "export.jsonl"
-        steps = _steps(wanted, conversion, progress)
-        with progress.step("reading (bytes)", await asyncio.to_thread(size_of, wanted.files)) as advance:
-            while (step := await asyncio.to_thread(_write_next, steps, file)) is not None:
-                advance(step.read_bytes)
-        for line in _summary(conversion):
-            progress.say(line)
+        chunks = _convert_in_chunks(options, conversion, progress)
+        with progress.step("reading (bytes)", await asyncio.to_thread(estimate_total_bytes, options.files)) as advance:
+            while (chunk := await asyncio.to_thread(_write_next_chunk, chunks, file)) is not None:
+                advance(chunk.read_bytes)
+        for line in _format_summary(conversion):
+            progress.report(line)
         yield file
     finally:
         await asyncio.to_thread(folder.cleanup)
 
 
-def _write_next(steps: Iterator[_Step], file: Path) -> _Step | None:
-    step = next(steps, None)
-    if step is not None:
+def _write_next_chunk(chunks: Iterator[_ConvertedChunk], file: Path) -> _ConvertedChunk | None:
+    chunk = next(chunks, None)
+    if chunk is not None:
         try:
             with file.open("ab") as stream:
-                stream.write(step.data)
+                stream.write(chunk.data)
         except OSError as error:
             raise StorageError(f"{file}: {error.strerror}; set TMPDIR to a folder with more free space") from error
-    return step
+    return chunk
 
 
-def _steps(wanted: ForeignImportOptions, conversion: Conversion, progress: ShownProgress) -> Iterator[_Step]:
+def _convert_in_chunks(
+    options: ForeignImportOptions, conversion: ExportConverter, progress: ProgressReporter
+) -> Iterator[_ConvertedChunk]:
     """Yield the export in parts of a MiB or so."""
-    room = ByteLimit()
-    held, read_bytes = bytearray(conversion.begin()), 0
-    for lines in _lines(wanted, conversion, room, progress):
-        held += lines
-        if len(held) >= CHUNK_BYTES or room.read_bytes - read_bytes >= CHUNK_BYTES:
-            yield _Step(bytes(held), room.read_bytes - read_bytes)
-            held.clear()
-            read_bytes = room.read_bytes
-    yield _Step(bytes(held) + conversion.end(), room.read_bytes - read_bytes)
+    byte_limit = ByteLimit()
+    buffer, read_bytes = bytearray(conversion.encode_header()), 0
+    for lines in _convert_files(options, conversion, byte_limit, progress):
+        buffer += lines
+        if len(buffer) >= CHUNK_BYTES or byte_limit.read_bytes - read_bytes >= CHUNK_BYTES:
+            yield _ConvertedChunk(bytes(buffer), byte_limit.read_bytes - read_bytes)
+            buffer.clear()
+            read_bytes = byte_limit.read_bytes
+    yield _ConvertedChunk(bytes(buffer) + conversion.finish(), byte_limit.read_bytes - read_bytes)
 
 
-def _lines(
-    wanted: ForeignImportOptions, conversion: Conversion, room: ByteLimit, progress: ShownProgress
+def _convert_files(
+    options: ForeignImportOptions, conversion: ExportConverter, byte_limit: ByteLimit, progress: ProgressReporter
 ) -> Iterator[bytes]:
-    others: list[str] = []
+    skipped_names: list[str] = []
     has_any = False
-    for found in files_in(wanted.files, room):
+    for file in iter_input_files(options.files, byte_limit):
         try:
-            opened = _opened(found, room, wanted.kind)
+            opened = _detect_and_open(file, byte_limit, options.kind)
             if opened is None:
-                if found.is_named:
-                    raise _stranger(found, wanted.kind)
-                others.append(found.name)
+                if file.is_named:
+                    raise _unknown_format_error(file, options.kind)
+                skipped_names.append(file.name)
                 continue
             kind, content = opened
-            progress.say(f"{found.name} is an export of {kind}")
+            progress.report(f"{file.name} is an export of {kind}")
             has_any = True
-            yield from conversion.add(kind, content, found.modified_ms, found.name)
+            yield from conversion.convert_records(kind, content, file.modified_ms, file.name)
         except CorruptionError as error:
-            raise CorruptionError(f"{found.name}: {str(error).removeprefix(f'{found.name}: ')}") from None
+            raise CorruptionError(f"{file.name}: {str(error).removeprefix(f'{file.name}: ')}") from None
     if not has_any:
-        raise ConfigError(f"{', '.join(wanted.files)}: no file in it is an export of {_kinds(wanted.kind)}")
-    if others:
-        progress.say(
-            f"left out: {_counted(len(others), 'other file')}, as {', '.join(name.split(': ')[-1] for name in others[:3])}"
+        raise ConfigError(
+            f"{', '.join(options.files)}: no file in it is an export of {_format_expected_formats(options.kind)}"
+        )
+    if skipped_names:
+        progress.report(
+            f"left out: {_pluralize(len(skipped_names), 'other file')}, as {', '.join(name.split(': ')[-1] for name in skipped_names[:3])}"
         )
 
 
-def _opened(found: Found, room: ByteLimit, wanted: str | None) -> tuple[str, Iterator[Record]] | None:
+def _detect_and_open(
+    file: InputFile, byte_limit: ByteLimit, expected_format: str | None
+) -> tuple[str, Iterator[Record]] | None:
     """Return the format of a file and its records; None if it is not an export, or not of the expected format."""
-    if not is_json(found.beginning):
+    if not looks_like_json(file.first_bytes):
         return None
-    content = records(room.pieces(found))
+    content = iter_records(byte_limit.read_chunks(file))
     tried: list[Record] = []
-    for record in islice(content, RECORDS_TRIED):
+    for record in islice(content, DETECTION_RECORDS_MAX):
         tried.append(record)
-        kind = kind_of(record)
+        kind = detect_format(record)
         if kind is not None:
-            return (kind, chain(tried, content)) if wanted in {None, kind} else None
+            return (kind, chain(tried, content)) if expected_format in {None, kind} else None
     return None
 
 
-def _stranger(found: Found, wanted: str | None) -> CorruptionError:
-    hint = f"; {_PLAIN}" if is_json(found.beginning) else ""
-    return CorruptionError(f"this is not an export of {_kinds(wanted)}: {describe_file_type(found.beginning)}{hint}")
+def _unknown_format_error(file: InputFile, expected_format: str | None) -> CorruptionError:
+    hint = f"; {_PLAIN_MESSAGES_HINT}" if looks_like_json(file.first_bytes) else ""
+    return CorruptionError(
+        f"this is not an export of {_format_expected_formats(expected_format)}: {describe_file_type(file.first_bytes)}{hint}"
+    )
 
 
-def _kinds(wanted: str | None) -> str:
-    return wanted or f"engram, {', '.join(FORMATS)}"
+def _format_expected_formats(expected_format: str | None) -> str:
+    return expected_format or f"engram, {', '.join(FORMATS)}"
 
 
-def _counted(number: int, what: str) -> str:
-    return f"{number} {what}" if number == 1 else f"{number} {what}s"
+def _pluralize(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
-def _summary(conversion: Conversion) -> Iterator[str]:
-    facts = f" and {_counted(conversion.facts, 'fact')}" if conversion.facts else ""
-    conversations = _counted(len(conversion.conversations), "conversation")
-    yield f"{conversations} with {_counted(conversion.messages, 'message')}{facts}"
+def _format_summary(conversion: ExportConverter) -> Iterator[str]:
+    facts = f" and {_pluralize(conversion.facts, 'fact')}" if conversion.facts else ""
+    conversations = _pluralize(len(conversion.conversations), "conversation")
+    yield f"{conversations} with {_pluralize(conversion.messages, 'message')}{facts}"
     reasons = (+conversion.left_out).most_common()
     for reason, count in reasons[:REASONS_MAX]:
         yield f"left out: {count} {reason}"

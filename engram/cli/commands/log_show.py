@@ -13,18 +13,18 @@ from engram.log.consensus.types import Entry, EntryKind
 from engram.session_ids import title_of
 from engram.settings.config import Config
 
-EMPTY = "(empty)"
+EMPTY_LABEL = "(empty)"
 """An entry without events: the first one of a term, or one whose events were erased."""
 
-MEMBERSHIP = "(membership)"
+MEMBERSHIP_LABEL = "(membership)"
 
-PRIVATE = frozenset({"text", "metadata", "lists", "data", "original", "key", "value"})
+PRIVATE_FIELDS = frozenset({"text", "metadata", "lists", "data", "original", "key", "value"})
 """Fields with user content: without `--text` only their size is shown."""
 
-UNSAID: Mapping[str, object] = {"clock_back": False, "lists": {}, "collection": ""}
+HIDDEN_DEFAULTS: Mapping[str, object] = {"clock_back": False, "lists": {}, "collection": ""}
 """Default values. A field is shown only if it differs from its default."""
 
-COMMON = frozenset({"session_id", "at_ms", "tenant"})
+COMMON_FIELDS = frozenset({"session_id", "at_ms", "tenant"})
 """Fields that have a column of their own in a table, or are not shown in it."""
 
 
@@ -39,7 +39,7 @@ class LogShowOptions(msgspec.Struct, frozen=True, kw_only=True):
     format: str
     with_text: bool
 
-    def has(self, line: "EventLine") -> bool:
+    def matches(self, line: "EventLine") -> bool:
         """Return whether a line passes the session and type filters."""
         if self.session is not None and line.fields.get("session_id") != self.session:
             return False
@@ -55,7 +55,7 @@ class EventLine(NamedTuple):
     fields: Mapping[str, object]
 
 
-async def run(config: Config, wanted: LogShowOptions, out: TextIO) -> int:
+async def run(config: Config, options: LogShowOptions, out: TextIO) -> int:
     """Print the selected events to `out`.
 
     Raises:
@@ -68,37 +68,37 @@ async def run(config: Config, wanted: LogShowOptions, out: TextIO) -> int:
         if log.state.last_index == 0:  # a node writes an entry first, so something is wrong with the file
             for problem in await log.verify():
                 raise CorruptionError(f"{config.log_path}: {problem}")
-        async for batch in log.history(wanted.first - 1):
+        async for batch in log.iter_history(options.first - 1):
             for entry in batch:
-                if wanted.last is not None and entry.index > wanted.last:
+                if options.last is not None and entry.index > options.last:
                     return 0
-                for line in filter(wanted.has, _lines(entry, with_text=wanted.with_text)):
-                    if printed == wanted.limit:
+                for line in filter(options.matches, _entry_to_lines(entry, with_text=options.with_text)):
+                    if printed == options.limit:
                         return 0
-                    out.write(_json(line) if wanted.format == "json" else _row(line))
+                    out.write(_format_json_line(line) if options.format == "json" else _format_table_row(line))
                     printed += 1
     return 0
 
 
-def _lines(entry: Entry, *, with_text: bool) -> Iterator[EventLine]:
+def _entry_to_lines(entry: Entry, *, with_text: bool) -> Iterator[EventLine]:
     if entry.kind != EntryKind.NORMAL:
-        yield EventLine(entry.index, entry.term, MEMBERSHIP, {})
+        yield EventLine(entry.index, entry.term, MEMBERSHIP_LABEL, {})
     elif not entry.data:
-        yield EventLine(entry.index, entry.term, EMPTY, {})
+        yield EventLine(entry.index, entry.term, EMPTY_LABEL, {})
     else:
         for event in decode(entry.data):
-            yield EventLine(entry.index, entry.term, type(event).__name__, _fields(event, with_text=with_text))
+            yield EventLine(entry.index, entry.term, type(event).__name__, _visible_fields(event, with_text=with_text))
 
 
-def _fields(event: Event, *, with_text: bool) -> dict[str, object]:
+def _visible_fields(event: Event, *, with_text: bool) -> dict[str, object]:
     fields: dict[str, object] = {"name": event.name} if isinstance(event, RecordPut) else {}  # as its deletion has it
     for name in event.__struct_fields__:
         value = getattr(event, name)
-        if value is None or (name in UNSAID and value == UNSAID[name]):
+        if value is None or (name in HIDDEN_DEFAULTS and value == HIDDEN_DEFAULTS[name]):
             continue
         if name == "chunks":
-            fields[name] = [_span(chunk) for chunk in value]
-        elif name not in PRIVATE or with_text:
+            fields[name] = [_chunk_span(chunk) for chunk in value]
+        elif name not in PRIVATE_FIELDS or with_text:
             fields[name] = value
         elif isinstance(value, str):
             fields[f"{name}_characters"] = len(value)
@@ -107,26 +107,26 @@ def _fields(event: Event, *, with_text: bool) -> dict[str, object]:
     return fields
 
 
-def _span(chunk: Chunk) -> tuple[int, int]:
+def _chunk_span(chunk: Chunk) -> tuple[int, int]:
     return chunk.start, chunk.end
 
 
-def _json(line: EventLine) -> str:
+def _format_json_line(line: EventLine) -> str:
     head = {"index": line.log_index, "term": line.term, "type": line.type}
     return msgspec.json.encode({**head, **line.fields}).decode() + "\n"
 
 
-def _row(line: EventLine) -> str:
+def _format_table_row(line: EventLine) -> str:
     at_ms = line.fields.get("at_ms")
-    time = _time(at_ms) if isinstance(at_ms, int) else ""
-    rest = " ".join(f"{name}={_quoted(value)}" for name, value in line.fields.items() if name not in COMMON)
+    time = _format_timestamp(at_ms) if isinstance(at_ms, int) else ""
+    rest = " ".join(f"{name}={_to_json(value)}" for name, value in line.fields.items() if name not in COMMON_FIELDS)
     session = title_of(str(line.fields.get("session_id", "")))
     return f"{line.log_index:>8} {line.term:>4} {time:<24} {line.type:<17} {session:<24} {rest}".rstrip() + "\n"
 
 
-def _time(at_ms: int) -> str:
+def _format_timestamp(at_ms: int) -> str:
     return datetime.fromtimestamp(at_ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def _quoted(value: object) -> str:
+def _to_json(value: object) -> str:
     return msgspec.json.encode(value).decode()

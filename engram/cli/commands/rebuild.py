@@ -7,24 +7,24 @@ in favour of requests, and wait for a store that is unavailable. Here nothing el
 import asyncio
 from pathlib import Path
 
-from engram.cli.offline import committed, open_folded, open_log, sqlite_files
-from engram.cli.progress import ShownProgress
+from engram.cli.offline import committed_prefix, open_caught_up_store, open_log, sqlite_files
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, StorageError
 from engram.log.disk.sqlite import SqliteLog
-from engram.node.storage import open_redis_of, stored_space
+from engram.node.storage import open_configured_redis, stored_vector_space
 from engram.projections.lance import document_feed
 from engram.projections.lance import feed as lance_feed
 from engram.projections.lance.store import LanceError
-from engram.projections.lance.table_name import lance_of
+from engram.projections.lance.table_name import create_lance_store
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis import backfill as redis_filling
 from engram.projections.redis.client import RedisChangedError, RedisFailedError
-from engram.recall.documents.lance_fields import describe
+from engram.recall.documents.lance_fields import build_search_fields
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
 
-async def run(config: Config, target: str, progress: ShownProgress) -> int:
+async def run(config: Config, target: str, progress: ProgressReporter) -> int:
     """Rebuild `target`: projections, lancedb, redis or all. After an interruption, a node or another run continues.
 
     Raises:
@@ -36,10 +36,10 @@ async def run(config: Config, target: str, progress: ShownProgress) -> int:
         raise ConfigError("REDIS_URL is not set: there is no Redis to rebuild")
     async with open_log(config, read_only=False) as log:
         if target in {"projections", "all"}:
-            await asyncio.to_thread(_delete, config.projections_path)
-        async with open_folded(config, committed(log), progress) as store:
+            await asyncio.to_thread(_delete_sqlite_files, config.projections_path)
+        async with open_caught_up_store(config, committed_prefix(log), progress) as store:
             counts = await store.counts()
-            progress.say(
+            progress.report(
                 f"the read models are at entry {store.applied_index}: "
                 f"{counts.sessions} sessions, {counts.messages} messages, {counts.facts} facts, {counts.records} records"
             )
@@ -50,35 +50,37 @@ async def run(config: Config, target: str, progress: ShownProgress) -> int:
     return 0
 
 
-async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, progress: ShownProgress) -> None:
+async def rebuild_lancedb(config: Config, log: SqliteLog, store: PrimaryStore, progress: ProgressReporter) -> None:
     """Write the long-term store again from the primary store.
 
     Raises:
         StorageError: LanceDB failed.
     """
-    space = await stored_space(config, store)
+    space = await stored_vector_space(config, store)
     counts = await store.counts()
-    lance = lance_of(config.lance_uri, config.data_dir, log.state.store_id, space)
+    lance = create_lance_store(config.lance_uri, config.data_dir, log.state.store_id, space)
     try:
         with progress.step("writing vectors to LanceDB", counts.messages - counts.pending_embeddings) as advance:
             rows = await lance_feed.rebuild(lance, store, advance)
         with progress.step("writing documents to LanceDB", counts.records) as advance:
-            documents = await document_feed.rebuild(lance, store, advance, clock=SystemClock(), describe=describe)
+            documents = await document_feed.rebuild(
+                lance, store, advance, clock=SystemClock(), describe=build_search_fields
+            )
     except LanceError as error:
         raise StorageError(f"LanceDB at {config.lance_uri}: {error}") from error
     finally:
         await lance.stop()
     and_documents = f", and {documents} documents" if documents else ""
-    progress.say(f"LanceDB at {config.lance_uri} holds {rows} vectors of {space.model}{and_documents}")
+    progress.report(f"LanceDB at {config.lance_uri} holds {rows} vectors of {space.model}{and_documents}")
 
 
-async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, progress: ShownProgress) -> None:
+async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, progress: ProgressReporter) -> None:
     """Write short-term and core memory again from the primary store, where a Redis is set.
 
     Raises:
         StorageError: Redis failed.
     """
-    redis = open_redis_of(config)
+    redis = open_configured_redis(config)
     if redis is None:
         return
     try:
@@ -88,10 +90,10 @@ async def rebuild_redis(config: Config, log: SqliteLog, store: PrimaryStore, pro
         raise StorageError(f"Redis: {error}") from error
     finally:
         await redis.close()
-    progress.say(f"Redis holds the latest {messages} messages")
+    progress.report(f"Redis holds the latest {messages} messages")
 
 
-def _delete(path: Path) -> None:
+def _delete_sqlite_files(path: Path) -> None:
     for file in sqlite_files(path):
         try:
             file.unlink(missing_ok=True)

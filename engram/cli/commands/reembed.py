@@ -9,28 +9,28 @@ import msgspec
 from engram import __version__
 from engram.api.handlers.admin import REEMBED_PATH, MoveView
 from engram.cli.commands.rebuild import rebuild_lancedb
-from engram.cli.maintenance import POLL_S, watched
-from engram.cli.node_client import CONNECT_S, ask, open_client, refusal, silence
+from engram.cli.maintenance import POLL_S, watch_job
+from engram.cli.node_client import CONNECT_TIMEOUT_S, error_from_response, open_client, request_json, unreachable_error
 from engram.cli.offline import open_log
-from engram.cli.progress import ShownProgress
+from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError
 from engram.inference.builtin import BuiltinEmbedder
-from engram.inference.factory import OWN, stored
+from engram.inference.factory import IN_PROCESS_MODELS, spec_from_stored_vectors
 from engram.node.storage import NodeStorage, make_embedder, open_node_storage
 from engram.observability.metrics import Metrics
-from engram.recall.ranking.query_vectors import space_of
+from engram.recall.ranking.query_vectors import embedder_space
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
-from engram.workers.embedding.model_switch import embeds
-from engram.workers.embedding.reembedding import Reembedded, census, reembed
+from engram.workers.embedding.model_switch import as_remote_embedder
+from engram.workers.embedding.reembedding import ReembedResult, count_messages_by_space, reembed
 
-COUNT_MESSAGES = 20_000
+COUNT_BATCH_SIZE = 20_000
 """Messages that are counted at a time."""
 
-ANSWER_S: Final = 60.0
+RESPONSE_TIMEOUT_S: Final = 60.0
 """The node tests the embedder before it answers."""
 
-AWAY_S: Final = 30.0
+RESTART_WAIT_S: Final = 30.0
 """How long to wait for a node that restarts: it resumes the migration."""
 
 
@@ -43,19 +43,24 @@ class ReembedOptions(msgspec.Struct, frozen=True, kw_only=True):
     dimension: int | None
     base_url: str | None
 
-    def means(self, move: MoveView) -> bool:
+    def matches_migration(self, migration: MoveView) -> bool:
         """Return whether the running migration is the one that these options request."""
-        if self.embedder in OWN:
-            return stored(move.model, move.dimension).kind == self.embedder
-        return self.model == move.model and self.dimension in {None, move.dimension}
+        if self.embedder in IN_PROCESS_MODELS:
+            return spec_from_stored_vectors(migration.model, migration.dimension).kind == self.embedder
+        return self.model == migration.model and self.dimension in {None, migration.dimension}
 
-    def body(self) -> dict[str, str | int]:
+    def to_request_body(self) -> dict[str, str | int]:
         """Return the body of the request."""
-        named = {"embedder": self.embedder, "model": self.model, "dimension": self.dimension, "base_url": self.base_url}
-        return {name: value for name, value in named.items() if value is not None}
+        fields = {
+            "embedder": self.embedder,
+            "model": self.model,
+            "dimension": self.dimension,
+            "base_url": self.base_url,
+        }
+        return {name: value for name, value in fields.items() if value is not None}
 
 
-async def run(config: Config, wanted: ReembedOptions, progress: ShownProgress) -> int:
+async def run(config: Config, options: ReembedOptions, progress: ProgressReporter) -> int:
     """Embed a stopped node's messages, or let a running one do it; return 1 if the embedder refused some messages.
 
     Raises:
@@ -64,92 +69,100 @@ async def run(config: Config, wanted: ReembedOptions, progress: ShownProgress) -
         RemoteError: No node answers, or it refuses.
         StorageError: A node runs, or a disk failed.
     """
-    if wanted.url is not None:
-        return await _move(wanted, wanted.url, progress)
-    if wanted.body():
+    if options.url is not None:
+        return await _reembed_online(options, options.url, progress)
+    if options.to_request_body():
         raise ConfigError(
             "--embedder, --model, --dimension and --base-url need --url: without it the embedder in the settings is used"
         )
-    return await _reembed(config, progress)
+    return await _reembed_offline(config, progress)
 
 
-async def _reembed(config: Config, progress: ShownProgress) -> int:
+async def _reembed_offline(config: Config, progress: ProgressReporter) -> int:
     """Embed messages without vectors of the model in the settings, then rebuild LanceDB. May be stopped and repeated."""
     if config.node_id is not None:
         raise ConfigError("NODE_ID is set: a node of a cluster cannot write alone, so its vectors stay as they are")
     async with open_log(config, read_only=True):
         pass  # there is a log, and no node has it open
     metrics = Metrics(version=__version__)
-    async with open_node_storage(config, clock=SystemClock(), metrics=metrics) as foundation:
-        progress.say("folding the log")
-        await foundation.wait_caught_up()
-        result = await _embed(config, foundation, progress, metrics)
-        await foundation.wait_caught_up()
-        progress.say(f"{result.embedded} messages embedded, {result.refused} refused by the embedder")
-        await rebuild_lancedb(config, foundation.log, foundation.store, progress)
+    async with open_node_storage(config, clock=SystemClock(), metrics=metrics) as storage:
+        progress.report("folding the log")
+        await storage.wait_caught_up()
+        result = await _embed_messages(config, storage, progress, metrics)
+        await storage.wait_caught_up()
+        progress.report(f"{result.embedded} messages embedded, {result.refused} refused by the embedder")
+        await rebuild_lancedb(config, storage.log, storage.store, progress)
     return 1 if result.refused else 0
 
 
-async def _embed(config: Config, foundation: NodeStorage, progress: ShownProgress, metrics: Metrics) -> Reembedded:
+async def _embed_messages(
+    config: Config, storage: NodeStorage, progress: ProgressReporter, metrics: Metrics
+) -> ReembedResult:
     clock = SystemClock()
     embedder = await asyncio.to_thread(make_embedder, config, clock)
-    store = foundation.store
+    store = storage.store
     counts = await store.counts()
     unembedded = counts.pending_embeddings + counts.abandoned_embeddings
-    counted = await census(store, COUNT_MESSAGES)
-    total = unembedded + sum(number for space, number in counted.items() if space != space_of(embedder))
+    counts_by_space = await count_messages_by_space(store, COUNT_BATCH_SIZE)
+    total = unembedded + sum(number for space, number in counts_by_space.items() if space != embedder_space(embedder))
     with progress.step(f"embedding with {embedder.model}", total) as advance:
         try:
-            return await reembed(store, foundation.recorder, embeds(embedder), advance, clock=clock, metrics=metrics)
+            return await reembed(
+                store, storage.recorder, as_remote_embedder(embedder), advance, clock=clock, metrics=metrics
+            )
         finally:
             if not isinstance(embedder, BuiltinEmbedder):
                 await embedder.close()
 
 
-async def _move(wanted: ReembedOptions, url: str, progress: ShownProgress) -> int:
+async def _reembed_online(options: ReembedOptions, url: str, progress: ProgressReporter) -> int:
     """Start migrating a node to another embedder, unless that has begun, and show the progress. It continues if the command is stopped."""
-    timeout = aiohttp.ClientTimeout(total=ANSWER_S, connect=CONNECT_S)
+    timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, connect=CONNECT_TIMEOUT_S)
     async with open_client(url, timeout) as client:
         try:
-            if wanted.embedder is not None:
-                url = await _begin(client, wanted, progress)
-            move = await ask(client, "GET", url, REEMBED_PATH, MoveView)
+            if options.embedder is not None:
+                url = await _start_migration(client, options, progress)
+            migration = await request_json(client, "GET", url, REEMBED_PATH, MoveView)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise silence(url + REEMBED_PATH, error) from None
-        if move.state == "none" and wanted.embedder is None:
-            progress.say(f"nothing is being moved: {move.model} is in use")
+            raise unreachable_error(url + REEMBED_PATH, error) from None
+        if migration.state == "none" and options.embedder is None:
+            progress.report(f"nothing is being moved: {migration.model} is in use")
             return 0
-        if move.state == "running":
-            title = f"moving to {move.model}"
-            move = await watched(move, lambda: _patiently(client, url), lambda _: title, progress)
-    progress.say(f"{move.done} of {move.total} messages have vectors of {move.model}, {move.refused} were refused")
-    return 1 if move.refused else 0
+        if migration.state == "running":
+            title = f"moving to {migration.model}"
+            migration = await watch_job(
+                migration, lambda: _fetch_status_with_retry(client, url), lambda _: title, progress
+            )
+    progress.report(
+        f"{migration.done} of {migration.total} messages have vectors of {migration.model}, {migration.refused} were refused"
+    )
+    return 1 if migration.refused else 0
 
 
-async def _begin(client: aiohttp.ClientSession, wanted: ReembedOptions, progress: ShownProgress) -> str:
+async def _start_migration(client: aiohttp.ClientSession, options: ReembedOptions, progress: ProgressReporter) -> str:
     """Start the migration, and return the URL of the leader, which runs it."""
-    async with client.post(f"{wanted.url}{REEMBED_PATH}", json=wanted.body()) as answer:
-        data = await answer.read()
-        leader = str(answer.url.origin())
-        if answer.ok:
+    async with client.post(f"{options.url}{REEMBED_PATH}", json=options.to_request_body()) as response:
+        data = await response.read()
+        leader = str(response.url.origin())
+        if response.ok:
             return leader
-        refused = refusal(leader, answer.status, data)
-    if "(reembedding_running)" not in str(refused):
-        raise refused
-    move = await ask(client, "GET", leader, REEMBED_PATH, MoveView)
-    if not wanted.means(move):
-        raise refused
-    progress.say("that move is under way")
+        error = error_from_response(leader, response.status, data)
+    if "(reembedding_running)" not in str(error):
+        raise error
+    migration = await request_json(client, "GET", leader, REEMBED_PATH, MoveView)
+    if not options.matches_migration(migration):
+        raise error
+    progress.report("that move is under way")
     return leader
 
 
-async def _patiently(client: aiohttp.ClientSession, url: str) -> MoveView:
+async def _fetch_status_with_retry(client: aiohttp.ClientSession, url: str) -> MoveView:
     loop = asyncio.get_running_loop()
-    until_s = loop.time() + AWAY_S
+    deadline_s = loop.time() + RESTART_WAIT_S
     while True:
         try:
-            return await ask(client, "GET", url, REEMBED_PATH, MoveView)
+            return await request_json(client, "GET", url, REEMBED_PATH, MoveView)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            if loop.time() >= until_s:
-                raise silence(url + REEMBED_PATH, error) from None
+            if loop.time() >= deadline_s:
+                raise unreachable_error(url + REEMBED_PATH, error) from None
         await asyncio.sleep(POLL_S)

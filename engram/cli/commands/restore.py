@@ -7,14 +7,14 @@ from pathlib import Path
 
 import msgspec
 
-from engram.cli.files import STANDARD, chunks
-from engram.cli.offline import check_empty, open_clean_log, prepare
-from engram.cli.progress import ShownProgress
-from engram.cli.reapply_deletions import LaterDeletions
+from engram.cli.files import STDIO_NAME, read_file_chunks
+from engram.cli.offline import check_data_dir_empty, open_log_after_erasure, prepare_data_dir
+from engram.cli.progress import ProgressReporter
+from engram.cli.reapply_deletions import PostBackupDeletions
 from engram.errors import ConfigError
-from engram.import_export.backup_format import BackupReader, Head, Tail
+from engram.import_export.backup_format import BackupHeader, BackupReader, BackupTrailer
 from engram.log.consensus.types import Entry
-from engram.log.disk.restore import make_log
+from engram.log.disk.restore import create_log_file
 from engram.node.storage import STANDALONE_ID
 from engram.settings.config import Config
 
@@ -29,7 +29,7 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Exports with deletions that are later than the backup."""
 
 
-async def run(config: Config, wanted: RestoreOptions, progress: ShownProgress) -> int:
+async def run(config: Config, options: RestoreOptions, progress: ProgressReporter) -> int:
     """Check the whole backup, then make the log from it; after a crash the log is either absent or complete.
 
     Raises:
@@ -37,24 +37,24 @@ async def run(config: Config, wanted: RestoreOptions, progress: ShownProgress) -
         CorruptionError: The backup is damaged; nothing was written.
         StorageError: A disk failed.
     """
-    if STANDARD in {wanted.file, *wanted.forgotten}:
+    if STDIO_NAME in {options.file, *options.forgotten}:
         raise ConfigError("a backup is read twice, the first time to check it: name a file, not '-'")
-    await asyncio.to_thread(check_empty, config)
-    head, tail = await verified(wanted.file, wanted.decrypt_with, progress)
-    forgotten = LaterDeletions(wanted.forgotten, wanted.decrypt_with, head, tail)
-    await forgotten.check(progress)
-    await asyncio.to_thread(prepare, config)
+    await asyncio.to_thread(check_data_dir_empty, config)
+    head, tail = await verify_backup(options.file, options.decrypt_with, progress)
+    later_deletions = PostBackupDeletions(options.forgotten, options.decrypt_with, head, tail)
+    await later_deletions.check_files(progress)
+    await asyncio.to_thread(prepare_data_dir, config)
     node_id = config.node_id or STANDALONE_ID
     with progress.step("restoring the log", tail.rows) as advance:
         async with (
-            aclosing(entries_of(wanted.file, wanted.decrypt_with, advance)) as backed_up,
-            aclosing(forgotten.behind(backed_up)) as entries,
+            aclosing(read_backup_entries(options.file, options.decrypt_with, advance)) as backup_entries,
+            aclosing(later_deletions.append_to_entries(backup_entries)) as entries,
         ):
-            state = await make_log(config.log_path, entries, node_id=node_id)
-    if wanted.forgotten:
-        async with open_clean_log(config, progress):  # this erases; after a crash the first start does it
-            progress.say("the reapplied deletions are erased from all files of the node")
-    progress.say(
+            state = await create_log_file(config.log_path, entries, node_id=node_id)
+    if options.forgotten:
+        async with open_log_after_erasure(config, progress):  # this erases; after a crash the first start does it
+            progress.report("the reapplied deletions are erased from all files of the node")
+    progress.report(
         f"{config.log_path} is the log of store {head.store_id} up to entry {tail.index}, as store {state.store_id} of node "
         f"{node_id}, in no cluster; the next start builds the read models. To make a cluster of it, start the other nodes with "
         "empty data folders, and ask this one: `engram cluster init`"
@@ -62,32 +62,34 @@ async def run(config: Config, wanted: RestoreOptions, progress: ShownProgress) -
     return 0
 
 
-async def verified(file: str, private_key: Path | None, progress: ShownProgress) -> tuple[Head, Tail]:
+async def verify_backup(
+    file: str, private_key: Path | None, progress: ProgressReporter
+) -> tuple[BackupHeader, BackupTrailer]:
     """Read and check a whole backup, and return its head and tail.
 
     Raises:
         ConfigError: There is no such file, or it is encrypted, and its key is not that in the file `private_key`.
         CorruptionError: It is damaged.
     """
-    progress.say(f"checking {file}")
+    progress.report(f"checking {file}")
     reader = BackupReader()
-    async with aclosing(chunks(file, private_key=private_key)) as parts:
+    async with aclosing(read_file_chunks(file, private_key=private_key)) as parts:
         async for data in parts:
             for rows in reader.feed(data):
-                rows.entries()
+                rows.to_entries()
     tail = reader.finish()
     assert reader.head is not None
     return reader.head, tail
 
 
-async def entries_of(
+async def read_backup_entries(
     file: str, private_key: Path | None, advance: Callable[[int], None]
 ) -> AsyncGenerator[Sequence[Entry]]:
     """Yield the entries of a verified backup; `advance` gets their number."""
     reader = BackupReader()
-    async with aclosing(chunks(file, private_key=private_key)) as parts:
+    async with aclosing(read_file_chunks(file, private_key=private_key)) as parts:
         async for data in parts:
             for rows in reader.feed(data):
-                yield rows.entries()
+                yield rows.to_entries()
                 advance(len(rows.rows))
     reader.finish()

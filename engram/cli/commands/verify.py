@@ -11,111 +11,115 @@ from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Final
 
-from engram.cli.offline import StoppedLog, committed, open_log, sqlite_files
-from engram.cli.progress import ShownProgress
+from engram.cli.offline import OfflineLog, committed_prefix, open_log, sqlite_files
+from engram.cli.progress import ProgressReporter
 from engram.errors import CorruptionError
 from engram.log.disk.sqlite import SqliteLog
-from engram.node.storage import open_redis_of, stored_space
+from engram.node.storage import open_configured_redis, stored_vector_space
 from engram.projections.lance.store import LanceError
-from engram.projections.lance.table_name import lance_of
+from engram.projections.lance.table_name import create_lance_store
 from engram.projections.maintenance.comparison import StoreDifference
 from engram.projections.maintenance.integrity_check import check_file
-from engram.projections.maintenance.job import Job
-from engram.projections.maintenance.replay import fold
-from engram.projections.maintenance.scratch_folders import VERIFY, scratch
-from engram.projections.maintenance.verify import Verification
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.replay import replay_up_to
+from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
+from engram.projections.maintenance.verify import StoreVerifier
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.documents.lance_fields import describe
+from engram.recall.documents.lance_fields import build_search_fields
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
-TARGETS: Final[Mapping[str, str]] = {"primary": "projections", "lancedb": "lancedb", "redis": "redis"}
+REBUILD_TARGETS: Final[Mapping[str, str]] = {"primary": "projections", "lancedb": "lancedb", "redis": "redis"}
 """The names of the projections in `engram rebuild`."""
 
 
-class ShownJob(Job):
+class ConsoleJob(MaintenanceJob):
     """A job that runs in the command itself, with its progress shown."""
 
-    def __init__(self, progress: ShownProgress) -> None:
+    def __init__(self, progress: ProgressReporter) -> None:
         super().__init__("verify", SystemClock().now_ms())
         self._progress = progress
 
     @contextmanager
-    def begin(self, step: str, total: int) -> Iterator[Callable[[int], None]]:
+    def begin_step(self, step: str, total: int) -> Iterator[Callable[[int], None]]:
         with self._progress.step(step, total) as advance:
             yield advance
 
-    def note(self, text: str) -> None:
-        self._progress.say(text)
+    def add_note(self, text: str) -> None:
+        self._progress.report(text)
 
 
-async def run(config: Config, progress: ShownProgress) -> int:
+async def run(config: Config, progress: ProgressReporter) -> int:
     """Check the log, then the projections; print every problem, and return 1 if there is any.
 
     Raises:
         ConfigError, StorageError: It cannot be checked.
     """
-    job = ShownJob(progress)
+    job = ConsoleJob(progress)
     async with open_log(config, read_only=True) as log:
-        progress.say(f"checking {config.log_path}")
+        progress.report(f"checking {config.log_path}")
         problems = [str(problem) for problem in await log.verify()]
         if not problems:
             state = log.state
-            progress.say(f"the log is sound: last index {state.last_index}, base {state.base_index}, term {state.term}")
-            async with _copied(config.projections_path) as (stored, fresh):
+            progress.report(
+                f"the log is sound: last index {state.last_index}, base {state.base_index}, term {state.term}"
+            )
+            async with _open_scratch_stores(config.projections_path) as (stored, fresh):
                 problems.extend(await _verify_projections(config, log, stored, fresh, job))
     problems.extend(map(str, job.findings))
     for problem in problems:
-        progress.say(problem)
-    for target in dict.fromkeys(TARGETS[each.projection] for each in job.findings):
-        progress.say(f"run `engram rebuild {target}`")
+        progress.report(problem)
+    for target in dict.fromkeys(REBUILD_TARGETS[each.projection] for each in job.findings):
+        progress.report(f"run `engram rebuild {target}`")
     count = "1 problem" if len(problems) == 1 else f"{len(problems)} problems"
-    progress.say(count if problems else "everything is as it was written")
+    progress.report(count if problems else "everything is as it was written")
     return 1 if problems else 0
 
 
 async def _verify_projections(
-    config: Config, log: SqliteLog, stored: PrimaryStore, fresh: PrimaryStore, job: ShownJob
+    config: Config, log: SqliteLog, stored: PrimaryStore, fresh: PrimaryStore, job: ConsoleJob
 ) -> Sequence[str]:
     """Compare the projections with the log; return why that is impossible, if it is."""
     if stored.applied_index == 0:
-        job.note("there are no read models to compare: the next start builds them from the log")
+        job.add_note("there are no read models to compare: the next start builds them from the log")
         return []
-    at = f"the read models have folded entry {stored.applied_index}"
+    prefix = f"the read models have folded entry {stored.applied_index}"
     if stored.applied_index > log.state.last_index:
-        return [f"{at}, but the log ends at {log.state.last_index}: another log's"]
-    if (waiting := committed(log).applied_index - stored.applied_index) > 0:
-        job.note(f"{waiting} entries are not folded yet: the next start does it")
-    entries = StoppedLog(log, stored.applied_index)
+        return [f"{prefix}, but the log ends at {log.state.last_index}: another log's"]
+    if (unapplied := committed_prefix(log).applied_index - stored.applied_index) > 0:
+        job.add_note(f"{unapplied} entries are not folded yet: the next start does it")
+    entries = OfflineLog(log, stored.applied_index)
     try:
-        with job.begin("folding the log again", stored.applied_index) as advance:
-            await fold(entries.read, fresh, stored.applied_index, advance)
+        with job.begin_step("folding the log again", stored.applied_index) as advance:
+            await replay_up_to(entries.read, fresh, stored.applied_index, advance)
     except CorruptionError as error:
         return [str(error)]
     if fresh.applied_term != stored.applied_term:
-        return [f"{at} of term {stored.applied_term}, the log has term {fresh.applied_term} there: another log's"]
-    verification = Verification(job, entries.read, stored, clock=SystemClock(), sleep=_go_on)
+        return [f"{prefix} of term {stored.applied_term}, the log has term {fresh.applied_term} there: another log's"]
+    verification = StoreVerifier(job, entries.read, stored, clock=SystemClock(), sleep=_no_sleep)
     try:
         job.findings.extend(await check_file(stored))
         await verification.compare_primary(fresh)
     except CorruptionError as error:
         job.findings.append(StoreDifference("primary", "projections.db", None, "", 0, str(error)))
     if not job.findings:
-        await _verify_copies(config, log, stored, verification, job)
+        await _verify_lancedb_and_redis(config, log, stored, verification, job)
     return []
 
 
-async def _verify_copies(
-    config: Config, log: SqliteLog, stored: PrimaryStore, verification: Verification, job: ShownJob
+async def _verify_lancedb_and_redis(
+    config: Config, log: SqliteLog, stored: PrimaryStore, verification: StoreVerifier, job: ConsoleJob
 ) -> None:
     """Compare LanceDB and Redis with the read models, which were found intact."""
-    lance = lance_of(config.lance_uri, config.data_dir, log.state.store_id, await stored_space(config, stored))
+    lance = create_lance_store(
+        config.lance_uri, config.data_dir, log.state.store_id, await stored_vector_space(config, stored)
+    )
     try:
-        await verification.compare_lancedb(lance, describe)
+        await verification.compare_lancedb(lance, build_search_fields)
     except LanceError as error:
-        what = f"{config.lance_uri} cannot be read: {error}"
-        job.findings.append(StoreDifference("lancedb", "memories", None, "", 0, what))
-    redis = open_redis_of(config)
+        description = f"{config.lance_uri} cannot be read: {error}"
+        job.findings.append(StoreDifference("lancedb", "memories", None, "", 0, description))
+    redis = open_configured_redis(config)
     if redis is not None:
         try:
             await verification.compare_redis(redis, log_store=log.state.store_id)
@@ -123,15 +127,15 @@ async def _verify_copies(
             await redis.close()
 
 
-async def _go_on(_: float) -> None:
+async def _no_sleep(_: float) -> None:
     """Return at once: a stopped node has no requests to yield to."""
 
 
 @asynccontextmanager
-async def _copied(path: Path) -> AsyncIterator[tuple[PrimaryStore, PrimaryStore]]:
+async def _open_scratch_stores(path: Path) -> AsyncIterator[tuple[PrimaryStore, PrimaryStore]]:
     """Open a copy of the read models at `path`, and an empty store to apply the log to; both are deleted afterwards."""
-    async with scratch(path.parent, VERIFY) as folder:
-        stored = await PrimaryStore.open(await asyncio.to_thread(_copy, path, folder))
+    async with scratch_folder(path.parent, VERIFY_PREFIX) as folder:
+        stored = await PrimaryStore.open(await asyncio.to_thread(_copy_sqlite_files, path, folder))
         try:
             fresh = await PrimaryStore.open(folder / "fresh.db")
             try:
@@ -142,7 +146,7 @@ async def _copied(path: Path) -> AsyncIterator[tuple[PrimaryStore, PrimaryStore]
             await stored.close()
 
 
-def _copy(path: Path, folder: Path) -> Path:
+def _copy_sqlite_files(path: Path, folder: Path) -> Path:
     for source in sqlite_files(path):
         if source.exists():
             shutil.copyfile(source, folder / source.name)

@@ -16,14 +16,14 @@ class MessageBranch(NamedTuple):
     """Number of gaps, where messages are missing from the export."""
 
 
-def branch_to(last: str | None, parents: Mapping[str, str | None], said: Sequence[str]) -> MessageBranch:
+def trace_branch(last: str | None, parents: Mapping[str, str | None], chronological: Sequence[str]) -> MessageBranch:
     """Return the branch that ends with `last`.
 
     `parents` has the parent of each message, and `chronological` lists the messages by time, as far as that is known.
     The root is None, or the parent of the first message.
     """
-    root = parents[said[0]] if said else None
-    before: Mapping[str, str] | None = None
+    root = parents[chronological[0]] if chronological else None
+    gap_predecessors: Mapping[str, str] | None = None
     names: dict[str, None] = {}
     gaps = 0
     while last is not None and last not in names:
@@ -33,17 +33,19 @@ def branch_to(last: str | None, parents: Mapping[str, str | None], said: Sequenc
             continue
         if last == root:
             break
-        before = _before_gaps(parents, said) if before is None else before
-        last = before.get(last)
+        gap_predecessors = (
+            _find_gap_predecessors(parents, chronological) if gap_predecessors is None else gap_predecessors
+        )
+        last = gap_predecessors.get(last)
         gaps += last is not None
     return MessageBranch([*reversed(names)], gaps)
 
 
-def _before_gaps(parents: Mapping[str, str | None], said: Sequence[str]) -> Mapping[str, str]:
+def _find_gap_predecessors(parents: Mapping[str, str | None], chronological: Sequence[str]) -> Mapping[str, str]:
     """Return, for each missing parent, the message just before its first child."""
-    found: dict[str, str] = {}
-    for before, name in pairwise(said):
+    predecessors: dict[str, str] = {}
+    for before, name in pairwise(chronological):
         parent = parents[name]
         if parent is not None and parent not in parents:
-            found.setdefault(parent, before)
-    return found
+            predecessors.setdefault(parent, before)
+    return predecessors

@@ -12,17 +12,17 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from engram.import_export.importers.conversation import fields, items, sound
+from engram.import_export.importers.conversation import as_dict, as_list, sanitize_text
 
-_OPEN: Final = "\ue200"
+_MARK_START: Final = "\ue200"
 _MARK: Final = re.compile("( ?)\ue200([a-z_]*)\ue202?([^\ue200\ue201]*)(?:\ue201|$|(?=\ue200))")
-_BETWEEN: Final = "\ue202"
-_LEFT: Final = re.compile("[\ue200-\ue206]")
+_MARK_SEPARATOR: Final = "\ue202"
+_LEFTOVER_MARKS: Final = re.compile("[\ue200-\ue206]")
 
-_LABELLED: Final = frozenset({"url", "link_title", "navlist"})
+_LABELLED_KINDS: Final = frozenset({"url", "link_title", "navlist"})
 """Kinds of marks that begin with the text that was shown."""
 
-_PLAIN: Final = re.compile(
+_PLAIN_CITATION: Final = re.compile(
     r" ?(?:file|mem)?cite(?:turn\d+[a-z]+\d+)+"
     r"| ?【\d+(?::\d+)?†[^【】\n]{0,200}】"
     r"| ?:contentReference\[oaicite:\d+\](?:\{index=\d+\})?"
@@ -32,53 +32,53 @@ _PLAIN: Final = re.compile(
 _PLAIN_ENTITY: Final = re.compile(r'entity(\["[a-z_]+","(?:[^"\\\n]|\\.)+",[^][\n]*\])')
 
 
-def unmarked(text: str, metadata: Mapping[str, Any]) -> str:
+def strip_markup(text: str, metadata: Mapping[str, Any]) -> str:
     """Return an answer as its reader saw it; `metadata` is that of the message."""
-    if _OPEN in text:
-        shown = _shown(metadata)
-        text = _MARK.sub(lambda mark: _word(mark, shown), text)
-    text = _LEFT.sub("", text)
+    if _MARK_START in text:
+        display_texts = _display_texts_by_mark(metadata)
+        text = _MARK.sub(lambda mark: _render_mark(mark, display_texts), text)
+    text = _LEFTOVER_MARKS.sub("", text)
     if "†" in text or "cite" in text:
-        text = _PLAIN.sub("", text)
-    return _PLAIN_ENTITY.sub(lambda entity: _name(entity[1]), text) if 'entity["' in text else text
+        text = _PLAIN_CITATION.sub("", text)
+    return _PLAIN_ENTITY.sub(lambda entity: _extract_entity_name(entity[1]), text) if 'entity["' in text else text
 
 
-def _shown(metadata: Mapping[str, Any]) -> Mapping[str, str]:
+def _display_texts_by_mark(metadata: Mapping[str, Any]) -> Mapping[str, str]:
     """Return the text that was displayed for each mark, as far as the metadata has it."""
-    references = map(fields, items(metadata.get("content_references")))
-    return {sound(each.get("matched_text")): sound(each.get("alt")).strip() for each in references}
+    references = map(as_dict, as_list(metadata.get("content_references")))
+    return {sanitize_text(each.get("matched_text")): sanitize_text(each.get("alt")).strip() for each in references}
 
 
-def _word(mark: re.Match[str], shown: Mapping[str, str]) -> str:
+def _render_mark(mark: re.Match[str], display_texts: Mapping[str, str]) -> str:
     before, kind, content = mark.groups()
-    parts = content.split(_BETWEEN)
+    parts = content.split(_MARK_SEPARATOR)
     if kind == "entity" or kind.endswith("_entity"):
-        word = _name(content)
-    elif kind in _LABELLED:
+        word = _extract_entity_name(content)
+    elif kind in _LABELLED_KINDS:
         word = parts[0].strip()
     elif kind == "genui":
-        word = _formula(_value(content))
+        word = _extract_formula(_try_parse_json(content))
     else:
-        word = shown.get(mark[0].removeprefix(" "), "")
+        word = display_texts.get(mark[0].removeprefix(" "), "")
     return before + word if word else ""
 
 
-def _name(content: str) -> str:
+def _extract_entity_name(content: str) -> str:
     """Return the name in `["people","Ann",0]`."""
-    value = _value(content)
+    value = _try_parse_json(content)
     if isinstance(value, list):
         names = [each for each in value if isinstance(each, str)]
         return names[1] if len(names) > 1 else "".join(names)
     return "" if value is not None else content
 
 
-def _formula(value: object) -> str:
+def _extract_formula(value: object) -> str:
     """Return the text called `content` in what describes a formula."""
-    inner = map(fields, [value, *fields(value).values()])
-    return next(filter(None, (sound(each.get("content")) for each in inner)), "")
+    inner = map(as_dict, [value, *as_dict(value).values()])
+    return next(filter(None, (sanitize_text(each.get("content")) for each in inner)), "")
 
 
-def _value(content: str) -> object:
+def _try_parse_json(content: str) -> object:
     try:
         return json.loads(content)
     except (ValueError, RecursionError):

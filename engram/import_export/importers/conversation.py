@@ -13,8 +13,8 @@ from engram.errors import InvalidError
 from engram.events import Label, Role
 from engram.limits import ID_CHARACTERS_MAX, check_id
 
-PICTURE: Final = "[image]"
-_PICTURES: Final = frozenset({".png", ".jpg", ".jpeg", ".gif", ".webp", ".heic"})
+IMAGE_PLACEHOLDER: Final = "[image]"
+_IMAGE_SUFFIXES: Final = frozenset({".png", ".jpg", ".jpeg", ".gif", ".webp", ".heic"})
 
 _HEADING: Final = re.compile(r"#+ .*|\*\*[^*\n]+\*\*:?")
 
@@ -35,7 +35,7 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     """Its id in earlier versions, if it was another."""
 
 
-class Fact(msgspec.Struct, frozen=True, kw_only=True):
+class ForeignFact(msgspec.Struct, frozen=True, kw_only=True):
     """A statement that becomes a pinned fact."""
 
     fact_id: str
@@ -65,14 +65,14 @@ class ForeignConversation(msgspec.Struct, frozen=True, kw_only=True):
     previous: "ForeignConversation | None" = None
     """The conversation as earlier versions read it, if they gave it other owners or another session."""
     messages: Sequence[ForeignMessage] = ()
-    facts: Sequence[Fact] = ()
+    facts: Sequence[ForeignFact] = ()
     left_out: Mapping[str, int] = Counter()
     """How many parts were left out, by reason."""
     hint: str = ""
     """Advice to print for the user."""
 
 
-def is_id(text: str) -> bool:
+def is_valid_id(text: str) -> bool:
     """Return whether the API takes a text as an id or a name."""
     try:
         check_id("id", text)
@@ -81,7 +81,7 @@ def is_id(text: str) -> bool:
     return True
 
 
-def named(value: object, *instead: object) -> str:
+def id_or_hash(value: object, *hash_inputs: object) -> str:
     """Return `value` if it is a printable id; else a hash of it and `instead`.
 
     The same arguments give the same id, so that an import can be repeated.
@@ -89,33 +89,33 @@ def named(value: object, *instead: object) -> str:
     name = str(value) if isinstance(value, str | int) else ""
     if 1 <= len(name) <= ID_CHARACTERS_MAX and name.isprintable():
         return name
-    return hashlib.sha256(repr((name, *instead)).encode(errors="surrogatepass")).hexdigest()[:32]
+    return hashlib.sha256(repr((name, *hash_inputs)).encode(errors="surrogatepass")).hexdigest()[:32]
 
 
-def facts_in(text: object) -> Sequence[Fact]:
+def split_into_facts(text: object) -> Sequence[ForeignFact]:
     """Return the paragraphs of a text as facts, each with the heading before it.
 
     Ids are hashes of the texts: programs often rewrite their notes, and an unchanged paragraph stays the same fact.
     """
-    facts: list[Fact] = []
+    facts: list[ForeignFact] = []
     heading = ""
-    for paragraph in filter(None, map(str.strip, re.split(r"\n\s*\n", sound(text)))):
+    for paragraph in filter(None, map(str.strip, re.split(r"\n\s*\n", sanitize_text(text)))):
         if _HEADING.fullmatch(paragraph):
             heading = f"{paragraph}\n"
         else:
-            facts.append(Fact(fact_id=named("", heading, paragraph), text=heading + paragraph))
+            facts.append(ForeignFact(fact_id=id_or_hash("", heading, paragraph), text=heading + paragraph))
             heading = ""
     if heading:  # it heads nothing: a note in bold
-        facts.append(Fact(fact_id=named("", heading), text=heading.strip()))
+        facts.append(ForeignFact(fact_id=id_or_hash("", heading), text=heading.strip()))
     return facts
 
 
-def is_picture(name: str) -> bool:
+def is_image_file(name: str) -> bool:
     """Return whether a file with this name is a picture."""
-    return PurePath(name).suffix.lower() in _PICTURES
+    return PurePath(name).suffix.lower() in _IMAGE_SUFFIXES
 
 
-def sound(text: object) -> str:
+def sanitize_text(text: object) -> str:
     """Return a text that can be stored, with unpaired surrogates (from programs that truncate texts) replaced; '' for a non-string."""
     if not isinstance(text, str):
         return ""
@@ -126,11 +126,11 @@ def sound(text: object) -> str:
     return text
 
 
-def fields(value: object) -> Mapping[str, Any]:
+def as_dict(value: object) -> Mapping[str, Any]:
     """Return `value` if it is a JSON object, else an empty one."""
     return value if isinstance(value, dict) else {}
 
 
-def items(value: object) -> Sequence[Any]:
+def as_list(value: object) -> Sequence[Any]:
     """Return `value` if it is a JSON array, else an empty one."""
     return value if isinstance(value, list) else ()

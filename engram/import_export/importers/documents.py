@@ -5,12 +5,14 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from engram.import_export.importers.conversation import ForeignMessage, named
+from engram.import_export.importers.conversation import ForeignMessage, id_or_hash
 
-CHANGES_LOST: Final = "changes of documents that do not fit their text"
+FAILED_EDITS_REASON: Final = "changes of documents that do not fit their text"
 
-_WHOLE: Final = frozenset({".*", ".+", r"[\s\S]*", r"[\s\S]+", r"(.|\n)*", "^.*$", r"^[\s\S]*$", "(?s).*", "(?s)^.*$"})
-_ANY: Final = re.compile(r"((?:\.|\[\\s\\S\]|\[\\S\\s\]|\(\.\|\\n\))[*+]\??)")
+_MATCH_ALL_PATTERNS: Final = frozenset(
+    {".*", ".+", r"[\s\S]*", r"[\s\S]+", r"(.|\n)*", "^.*$", r"^[\s\S]*$", "(?s).*", "(?s)^.*$"}
+)
+_WILDCARD: Final = re.compile(r"((?:\.|\[\\s\\S\]|\[\\S\\s\]|\(\.\|\\n\))[*+]\??)")
 """Wildcards in a pattern."""
 
 _FLAGS: Final = re.compile(r"^\(\?[a-z]+\)")
@@ -19,93 +21,99 @@ _SPECIAL: Final = re.compile(r"[][(){}*+?|^$\\]")
 _LINE_ENDS: Final = {r"\n": "\n", r"\t": "\t"}
 
 
-class Document:
+class AssistantDocument:
     """A document as it is at some point of the conversation."""
 
     def __init__(self, title: str, text: str) -> None:
         self.title = title
         self.text = text
-        self.place = 0
+        self.position = 0
         """Number of messages before its last change."""
         self.at_ms: int | None = None
-        self.lost = 0
+        self.failed_edits = 0
         """Changes that could not be made."""
 
 
-class Documents:
+class DocumentTracker:
     """The documents of one conversation."""
 
     def __init__(self) -> None:
-        self._held: dict[str, Document] = {}
-        self._lost = 0
+        self._documents: dict[str, AssistantDocument] = {}
+        self._unknown_document_edits = 0
         """Changes of unknown documents."""
 
     @property
-    def lost(self) -> int:
+    def failed_edits(self) -> int:
         """Changes that could not be made."""
-        return self._lost + sum(document.lost for document in self._held.values())
+        return self._unknown_document_edits + sum(document.failed_edits for document in self._documents.values())
 
-    def write(self, key: str, title: str, text: str, place: int, at_ms: int | None) -> None:
+    def set_text(self, key: str, title: str, text: str, position: int, at_ms: int | None) -> None:
         """Set the whole text of a document."""
-        known = self._held.pop(key, None)
-        document = self._held[key] = Document(title or (known.title if known else ""), text)
-        document.place, document.at_ms, document.lost = place, at_ms, known.lost if known else 0
+        existing = self._documents.pop(key, None)
+        document = self._documents[key] = AssistantDocument(title or (existing.title if existing else ""), text)
+        document.position, document.at_ms, document.failed_edits = (
+            position,
+            at_ms,
+            existing.failed_edits if existing else 0,
+        )
 
-    def change(self, key: str, old: str, new: str, place: int, at_ms: int | None, *, everywhere: bool = False) -> None:
+    def replace_text(
+        self, key: str, old: str, new: str, position: int, at_ms: int | None, *, everywhere: bool = False
+    ) -> None:
         """Replace `old` by `new`."""
-        document = self._held.get(key)
+        document = self._documents.get(key)
         if document is None:
-            self._lost += 1
+            self._unknown_document_edits += 1
         elif not old or old not in document.text:
-            document.lost += 1
+            document.failed_edits += 1
         else:
             text = document.text.replace(old, new, -1 if everywhere else 1)
-            self.write(key, document.title, text, place, at_ms)
+            self.set_text(key, document.title, text, position, at_ms)
 
-    def newest(self) -> str:
+    def newest_key(self) -> str:
         """Return the key of the document that was changed last; nothing when there is none."""
-        return next(reversed(self._held), "")
+        return next(reversed(self._documents), "")
 
-    def text_of(self, key: str) -> str:
+    def get_text(self, key: str) -> str:
         """Return the text of a document as it is now."""
-        document = self._held.get(key)
+        document = self._documents.get(key)
         return "" if document is None else document.text
 
     def drop(self, key: str) -> None:
         """Forget a document that nobody was shown."""
-        self._held.pop(key, None)
+        self._documents.pop(key, None)
 
-    def among(self, messages: Sequence[ForeignMessage]) -> Sequence[ForeignMessage]:
+    def merge_into_messages(self, messages: Sequence[ForeignMessage]) -> Sequence[ForeignMessage]:
         """Return the messages with the documents between them.
 
         Their ids depend on the text: a later export with a changed document adds another message.
         """
-        waiting = deque(sorted(self._held.items(), key=lambda each: each[1].place))
+        waiting = deque(sorted(self._documents.items(), key=lambda each: each[1].position))
         merged: list[ForeignMessage] = []
-        for place, message in enumerate(messages):
-            while waiting and waiting[0][1].place <= place:
-                merged += _said(*waiting.popleft())
+        for position, message in enumerate(messages):
+            while waiting and waiting[0][1].position <= position:
+                merged += _document_to_message(*waiting.popleft())
             merged.append(message)
-        return [*merged, *(message for each in waiting for message in _said(*each))]
+        return [*merged, *(message for each in waiting for message in _document_to_message(*each))]
 
 
-def _said(key: str, document: Document) -> Iterator[ForeignMessage]:
+def _document_to_message(key: str, document: AssistantDocument) -> Iterator[ForeignMessage]:
     text = "\n\n".join(filter(None, (document.title, document.text)))
     if document.text.strip():
         yield ForeignMessage(
-            message_id=named("", "document", key, text), role="assistant", text=text, at_ms=document.at_ms
+            message_id=id_or_hash("", "document", key, text), role="assistant", text=text, at_ms=document.at_ms
         )
 
 
-def found_by(pattern: str, text: str) -> str | None:
+def search_simple_pattern(pattern: str, text: str) -> str | None:
     """Return the first match of a regular expression; None if there is none, or if it has more than literal texts and wildcards.
 
     Assistants hardly write other patterns, and matching one from a file could take for ever.
     """
-    if pattern in _WHOLE:
+    if pattern in _MATCH_ALL_PATTERNS:
         return text
-    first, *others = _ANY.split(_FLAGS.sub("", pattern).removeprefix("^"))
-    pieces = [_literal(first), *map(_literal, others[1::2])]
+    first, *others = _WILDCARD.split(_FLAGS.sub("", pattern).removeprefix("^"))
+    pieces = [_unescape_literal(first), *map(_unescape_literal, others[1::2])]
     if None in pieces or not any(pieces):
         return None
     start = 0 if not first else text.find(pieces[0] or "")
@@ -116,7 +124,7 @@ def found_by(pattern: str, text: str) -> str | None:
     return text[start:end] if start >= 0 else None
 
 
-def _literal(piece: str) -> str | None:
+def _unescape_literal(piece: str) -> str | None:
     for escape, character in _LINE_ENDS.items():
         piece = piece.replace(escape, character)
     if _SPECIAL.search(_ESCAPED.sub("", piece)):

@@ -12,131 +12,145 @@ from engram.events import Role
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
-    facts_in,
-    fields,
-    is_id,
-    items,
-    named,
-    sound,
+    as_dict,
+    as_list,
+    id_or_hash,
+    is_valid_id,
+    sanitize_text,
+    split_into_facts,
 )
 from engram.import_export.importers.json_stream import Record
-from engram.import_export.importers.owners import json_object, owners_of, reassigned
-from engram.import_export.importers.times import time_ms
+from engram.import_export.importers.owners import as_json_object, assign_owners, find_owners
+from engram.import_export.importers.times import parse_time_ms
 
-_OTHERS: Final = "instructions, events, calls of tools, and what they answered"
-_THOUGHTS: Final = "thoughts: the file does not have what this agent said, as it spoke by a tool"
+_NON_CHAT_REASON: Final = "instructions, events, calls of tools, and what they answered"
+_THOUGHTS_REASON: Final = "thoughts: the file does not have what this agent said, as it spoke by a tool"
 
 
-def knows(record: Record) -> bool:
+def matches_format(record: Record) -> bool:
     """Return whether it is the content of an agent file."""
     return all(isinstance(record.get(name), list) for name in ("agents", "blocks")) or _is_agent(record)
 
 
-def read(record: Record) -> Iterator[ForeignConversation]:
+def read_record(record: Record) -> Iterator[ForeignConversation]:
     """Yield a session for each agent."""
     if _is_agent(record):
-        yield _owned(_conversation(record, record["core_memory"], record), record, record)
+        yield _assign_owners(_convert_agent(record, record["core_memory"], record), record, record)
         return
-    blocks = {sound(block.get("id")): block for block in map(fields, record["blocks"])}
-    agents = [fields(each) for each in record["agents"]]
+    blocks = {sanitize_text(block.get("id")): block for block in map(as_dict, record["blocks"])}
+    agents = [as_dict(each) for each in record["agents"]]
     used_blocks: set[str] = set()
     for agent in agents:
-        names = [name for name in items(agent.get("block_ids")) if isinstance(name, str) and name in blocks]
+        names = [name for name in as_list(agent.get("block_ids")) if isinstance(name, str) and name in blocks]
         used_blocks.update(names)
-        yield _owned(_conversation(agent, [blocks[name] for name in names], record), agent, record)
-    used_files = {file.message_id for agent in agents for file in _files(agent, record)}
+        yield _assign_owners(_convert_agent(agent, [blocks[name] for name in names], record), agent, record)
+    used_files = {file.message_id for agent in agents for file in _convert_agent_files(agent, record)}
     left_out = +Counter(
         {
             "blocks that no agent has": len(record["blocks"]) - len(used_blocks),
-            "files without text, or that no agent has": len(items(record.get("files"))) - len(used_files),
+            "files without text, or that no agent has": len(as_list(record.get("files"))) - len(used_files),
         }
     )
     if left_out:
         yield ForeignConversation(session_id="", left_out=left_out)
 
 
-def _owned(conversation: ForeignConversation, agent: Record, file: Record) -> ForeignConversation:
-    owners = owners_of(agent, file)
-    name = sound(agent.get("name"))
-    return reassigned(conversation, owners._replace(agent_id=owners.agent_id or (name if is_id(name) else None)))
+def _assign_owners(conversation: ForeignConversation, agent: Record, file: Record) -> ForeignConversation:
+    owners = find_owners(agent, file)
+    name = sanitize_text(agent.get("name"))
+    return assign_owners(
+        conversation, owners._replace(agent_id=owners.agent_id or (name if is_valid_id(name) else None))
+    )
 
 
 def _is_agent(record: Record) -> bool:
     return all(isinstance(record.get(name), list) for name in ("core_memory", "messages"))
 
 
-def _conversation(agent: Mapping[str, Any], blocks: Sequence[object], file: Record) -> ForeignConversation:
-    facts = {fact.fact_id: fact for block in map(fields, blocks) for fact in facts_in(block.get("value"))}
-    saved = [fields(each) for each in items(agent.get("messages"))]
+def _convert_agent(agent: Mapping[str, Any], blocks: Sequence[object], file: Record) -> ForeignConversation:
+    facts = {fact.fact_id: fact for block in map(as_dict, blocks) for fact in split_into_facts(block.get("value"))}
+    raw_messages = [as_dict(each) for each in as_list(agent.get("messages"))]
     # Files from some months lack the tool calls by which these agents answer: only their thoughts are left.
-    is_mute = str(agent.get("agent_type")).startswith("memgpt") and not any(said.get("tool_calls") for said in saved)
-    messages = _messages([said for said in saved if not (is_mute and said.get("role") == "assistant")])
-    thoughts = sum(1 for said in saved if said.get("role") == "assistant" and _text(said)) if is_mute else 0
-    files = _files(agent, file)
-    left_out = {_THOUGHTS: thoughts, _OTHERS: len(saved) - len(messages) - thoughts}
+    is_mute = str(agent.get("agent_type")).startswith("memgpt") and not any(
+        raw_message.get("tool_calls") for raw_message in raw_messages
+    )
+    messages = _convert_messages(
+        [raw_message for raw_message in raw_messages if not (is_mute and raw_message.get("role") == "assistant")]
+    )
+    thoughts = (
+        sum(1 for raw_message in raw_messages if raw_message.get("role") == "assistant" and _extract_text(raw_message))
+        if is_mute
+        else 0
+    )
+    files = _convert_agent_files(agent, file)
+    left_out = {_THOUGHTS_REASON: thoughts, _NON_CHAT_REASON: len(raw_messages) - len(messages) - thoughts}
     return ForeignConversation(
         session_id="letta",
         is_of_user=True,
-        owner=sound(agent.get("name")) or str(agent.get("id")),
-        at_ms=time_ms(file.get("created_at")),
+        owner=sanitize_text(agent.get("name")) or str(agent.get("id")),
+        at_ms=parse_time_ms(file.get("created_at")),
         messages=[*messages, *files],
         facts=[*facts.values()],
         left_out={reason: count for reason, count in left_out.items() if count},
     )
 
 
-def _messages(saved: Sequence[Mapping[str, Any]]) -> Sequence[ForeignMessage]:
+def _convert_messages(raw_messages: Sequence[Mapping[str, Any]]) -> Sequence[ForeignMessage]:
     messages = []
-    times: Counter[tuple[str, str]] = Counter()
-    for said in saved:
-        role = sound(said.get("role"))
-        text, sent_at = _of_user(_text(said)) if role == "user" else ("", None)
-        text = _of_agent(said) if role == "assistant" else text
+    occurrences: Counter[tuple[str, str]] = Counter()
+    for raw_message in raw_messages:
+        role = sanitize_text(raw_message.get("role"))
+        text, sent_at = _parse_user_message(_extract_text(raw_message)) if role == "user" else ("", None)
+        text = _extract_agent_reply(raw_message) if role == "assistant" else text
         if not text.strip():
             continue
-        times[role, text] += 1
+        occurrences[role, text] += 1
         speaker: Role = "assistant" if role == "assistant" else "user"
         messages.append(
             ForeignMessage(
-                message_id=named("", role, text, times[role, text]),
+                message_id=id_or_hash("", role, text, occurrences[role, text]),
                 role=speaker,
                 text=text,
-                at_ms=time_ms(said.get("created_at"), sent_at),
+                at_ms=parse_time_ms(raw_message.get("created_at"), sent_at),
             )
         )
     return messages
 
 
-def _files(agent: Mapping[str, Any], file: Record) -> Sequence[ForeignMessage]:
+def _convert_agent_files(agent: Mapping[str, Any], file: Record) -> Sequence[ForeignMessage]:
     """Return the documents that an agent could read, as far as their text is in the file."""
-    wanted = [fields(each).get("file_id") for each in items(agent.get("files_agents"))]
+    file_ids = [as_dict(each).get("file_id") for each in as_list(agent.get("files_agents"))]
     texts = [
-        f"[{sound(each.get('original_file_name') or each.get('file_name'))}]\n\n{sound(each['content'])}"
-        for each in map(fields, items(file.get("files")))
-        if each.get("id") in wanted and sound(each.get("content")).strip()
+        f"[{sanitize_text(each.get('original_file_name') or each.get('file_name'))}]\n\n{sanitize_text(each['content'])}"
+        for each in map(as_dict, as_list(file.get("files")))
+        if each.get("id") in file_ids and sanitize_text(each.get("content")).strip()
     ]
-    return [ForeignMessage(message_id=named("", "file", text), role="user", text=text) for text in dict.fromkeys(texts)]
+    return [
+        ForeignMessage(message_id=id_or_hash("", "file", text), role="user", text=text) for text in dict.fromkeys(texts)
+    ]
 
 
-def _text(said: Mapping[str, Any]) -> str:
-    content = said.get("content")
+def _extract_text(raw_message: Mapping[str, Any]) -> str:
+    content = raw_message.get("content")
     if isinstance(content, str):
-        return sound(content)
-    return "\n".join(filter(None, (sound(block.get("text")) for block in map(fields, items(content)))))
+        return sanitize_text(content)
+    return "\n".join(filter(None, (sanitize_text(block.get("text")) for block in map(as_dict, as_list(content)))))
 
 
-def _of_user(text: str) -> tuple[str, object]:
+def _parse_user_message(text: str) -> tuple[str, object]:
     """Return what the user said, and when: Letta wraps that in JSON, and its own events, too."""
-    wrapped = json_object(text)
+    wrapped = as_json_object(text)
     if "type" not in wrapped:
         return text, None
-    return sound(wrapped.get("message")) if wrapped["type"] == "user_message" else "", wrapped.get("time")
+    return sanitize_text(wrapped.get("message")) if wrapped["type"] == "user_message" else "", wrapped.get("time")
 
 
-def _of_agent(said: Mapping[str, Any]) -> str:
+def _extract_agent_reply(raw_message: Mapping[str, Any]) -> str:
     """Return what the agent said: many answer by a tool call, and the text beside it is their thoughts."""
-    calls = [fields(fields(call).get("function")) for call in items(said.get("tool_calls"))]
+    calls = [as_dict(as_dict(call).get("function")) for call in as_list(raw_message.get("tool_calls"))]
     if not calls:
-        return _text(said)
-    spoken = [json_object(call.get("arguments")).get("message") for call in calls if call.get("name") == "send_message"]
-    return "\n".join(filter(None, map(sound, spoken)))
+        return _extract_text(raw_message)
+    replies = [
+        as_json_object(call.get("arguments")).get("message") for call in calls if call.get("name") == "send_message"
+    ]
+    return "\n".join(filter(None, map(sanitize_text, replies)))

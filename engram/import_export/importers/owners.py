@@ -9,18 +9,18 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from engram.errors import CorruptionError, InvalidError
-from engram.import_export.importers.conversation import ForeignConversation, fields, is_id, named
+from engram.import_export.importers.conversation import ForeignConversation, as_dict, id_or_hash, is_valid_id
 from engram.limits import check_id
 
-ENVELOPE: Final = "\0envelope"
+ENVELOPE_KEY: Final = "\0envelope"
 """Key of a record under which the reader of JSON puts the other members of the object around its list."""
 
-_NESTED: Final = ("data", "metadata", "additional_kwargs", "session", "thread", ENVELOPE)
+_NESTED_FIELDS: Final = ("data", "metadata", "additional_kwargs", "session", "thread", ENVELOPE_KEY)
 """Members that may name the owner or session if the record itself does not."""
 
 _NESTED_DEPTH: Final = 3
-_SESSIONS: Final = ("session_id", "conversation_id", "thread_id", "chat_id")
-_OBJECT_IDS: Final = ("id", "user_id", "$oid", "$number_long", "username", "email")
+_SESSION_FIELDS: Final = ("session_id", "conversation_id", "thread_id", "chat_id")
+_OBJECT_ID_FIELDS: Final = ("id", "user_id", "$oid", "$number_long", "username", "email")
 """Members that identify a user or agent that is given as an object. Those with `$` are MongoDB's extended JSON."""
 
 _WORD_BREAK: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|[ -]")
@@ -28,7 +28,7 @@ _FIELD_CHARACTERS_MAX: Final = 40
 _EXACT_FLOAT_MAX: Final = 2**53
 
 
-class Owners(NamedTuple):
+class RecordOwners(NamedTuple):
     """Whom a record belongs to."""
 
     user_id: str | None = None
@@ -42,43 +42,45 @@ class Owners(NamedTuple):
         return self.user_id or self.user_uuid
 
 
-def snake_case(record: Mapping[str, Any]) -> Mapping[str, Any]:
+def snake_case_keys(record: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a record with `user_id` for `userId`, `UserID` or `user-id`, and so on. Of two spellings the first with a value counts."""
     result: dict[str, Any] = {}
     for key, value in record.items():
-        if result.get(name := field_name(key)) in (None, ""):
+        if result.get(name := to_snake_case(key)) in (None, ""):
             result[name] = value
     return result
 
 
-def json_object(value: object) -> Mapping[str, Any]:
+def as_json_object(value: object) -> Mapping[str, Any]:
     """Return an object of JSON, also one that is encoded in a string, as in dumps of databases; else an empty one."""
     try:
-        return fields(json.loads(value) if isinstance(value, str) and value.lstrip().startswith("{") else value)
+        return as_dict(json.loads(value) if isinstance(value, str) and value.lstrip().startswith("{") else value)
     except (ValueError, RecursionError):
         return {}
 
 
-def owners_of(*records: Mapping[str, Any]) -> Owners:
+def find_owners(*records: Mapping[str, Any]) -> RecordOwners:
     """Return the owners that a record names; further records are those around it, and fill in what it does not name.
 
     Raises:
         CorruptionError: An id is none that the API takes, or a record names two different users or agents.
     """
-    levels = [level for record in records for level in _levels(record)]
-    return Owners(_owner(levels, "user"), _owner(levels, "agent"), _internal_user(levels))
+    levels = [level for record in records for level in _iter_nested_objects(record)]
+    return RecordOwners(_find_owner_id(levels, "user"), _find_owner_id(levels, "agent"), _find_user_uuid(levels))
 
 
-def session_of(*records: Mapping[str, Any]) -> str | None:
+def find_session_id(*records: Mapping[str, Any]) -> str | None:
     """Return the id of the session that a record names, or a hash of it if the API would not take it."""
-    for level in (snake_case(level) for record in records for level in _levels(record)):
-        for key in _SESSIONS:
-            if text := _id_text(level.get(key)):
-                return text if is_id(text) else named(text)
+    for level in (snake_case_keys(level) for record in records for level in _iter_nested_objects(record)):
+        for key in _SESSION_FIELDS:
+            if text := _id_to_string(level.get(key)):
+                return text if is_valid_id(text) else id_or_hash(text)
     return None
 
 
-def reassigned(conversation: ForeignConversation, owners: Owners, session_id: str | None = None) -> ForeignConversation:
+def assign_owners(
+    conversation: ForeignConversation, owners: RecordOwners, session_id: str | None = None
+) -> ForeignConversation:
     """Return a conversation with these owners, in the session `session_id` if that is given.
 
     `conversation` is as earlier versions read it, which is remembered to find what they imported.
@@ -91,19 +93,19 @@ def reassigned(conversation: ForeignConversation, owners: Owners, session_id: st
     return msgspec.structs.replace(current, previous=conversation.previous or conversation)
 
 
-class Participants:
+class ParticipantTracker:
     """The users of one conversation, to attribute messages that name nobody."""
 
     def __init__(self) -> None:
-        self._users: dict[str, Owners] = {}
-        self._last: Owners | None = None
+        self._users: dict[str, RecordOwners] = {}
+        self._last: RecordOwners | None = None
 
-    def add(self, owners: Owners) -> None:
+    def add(self, owners: RecordOwners) -> None:
         """Note the owners that a message names."""
         if owners.user is not None:
             self._users.setdefault(owners.user, owners)
 
-    def attribute(self, owners: Owners, *, is_reply: bool, is_one_conversation: bool) -> Owners:
+    def attribute_message(self, owners: RecordOwners, *, is_reply: bool, is_one_conversation: bool) -> RecordOwners:
         """Return the owners of the next message.
 
         A reply belongs to the user of the message before it. Any message belongs to the only user of its conversation, as it
@@ -118,50 +120,50 @@ class Participants:
         return self._last
 
 
-def field_name(key: str) -> str:
+def to_snake_case(key: str) -> str:
     """Return the name of a field in snake case."""
-    return key if len(key) > _FIELD_CHARACTERS_MAX else _short_field_name(key)
+    return key if len(key) > _FIELD_CHARACTERS_MAX else _to_snake_case_cached(key)
 
 
 @lru_cache(maxsize=1024)
-def _short_field_name(key: str) -> str:
+def _to_snake_case_cached(key: str) -> str:
     name = _WORD_BREAK.sub("_", key.strip()).lower()
     return f"{name[:-2]}_id" if name in {"userid", "agentid", "sessionid", "threadid"} else name
 
 
-def _levels(record: Mapping[str, Any], depth: int = 0) -> Iterator[Mapping[str, Any]]:
+def _iter_nested_objects(record: Mapping[str, Any], depth: int = 0) -> Iterator[Mapping[str, Any]]:
     yield record
     if depth < _NESTED_DEPTH:
-        members = snake_case(record)
-        for key in _NESTED:
-            if nested := json_object(members.get(key)):
-                yield from _levels(nested, depth + 1)
+        members = snake_case_keys(record)
+        for key in _NESTED_FIELDS:
+            if nested := as_json_object(members.get(key)):
+                yield from _iter_nested_objects(nested, depth + 1)
 
 
-def _owner(levels: list[Mapping[str, Any]], kind: str) -> str | None:
+def _find_owner_id(levels: list[Mapping[str, Any]], kind: str) -> str | None:
     for level in levels:
-        ids = {_checked(key, value) for key, value in level.items() if field_name(key) == f"{kind}_id"} - {""}
+        ids = {_parse_owner_id(key, value) for key, value in level.items() if to_snake_case(key) == f"{kind}_id"} - {""}
         if len(ids) > 1:
             raise CorruptionError(f"a record names more than one {kind}: {' and '.join(map(repr, sorted(ids)))}")
         if ids:
             return ids.pop()
     # A plain `user` may be a display name or a flag, and `agent` a browser, so they count only where no id is given.
-    texts = (_id_text(snake_case(level).get(kind)) for level in levels)
-    return next((_checked(kind, text) for text in texts if text and (kind == "user" or is_id(text))), None)
+    texts = (_id_to_string(snake_case_keys(level).get(kind)) for level in levels)
+    return next((_parse_owner_id(kind, text) for text in texts if text and (kind == "user" or is_valid_id(text))), None)
 
 
-def _internal_user(levels: list[Mapping[str, Any]]) -> str | None:
-    for level in map(snake_case, levels):
-        objects = (fields(level.get(key)).get("uuid") for key in ("user", "account", "creator"))
+def _find_user_uuid(levels: list[Mapping[str, Any]]) -> str | None:
+    for level in map(snake_case_keys, levels):
+        objects = (as_dict(level.get(key)).get("uuid") for key in ("user", "account", "creator"))
         for value in (level.get("user_uuid"), level.get("account_uuid"), *objects):
-            if text := _checked("user_uuid", value):
+            if text := _parse_owner_id("user_uuid", value):
                 return text
     return None
 
 
-def _checked(field: str, value: object) -> str:
+def _parse_owner_id(field: str, value: object) -> str:
     """Return an owner's id; empty if there is none."""
-    text = _id_text(value)
+    text = _id_to_string(value)
     if text is None:
         raise CorruptionError(f"{field} is {repr(value)[:60]}; an id is a string or a whole number")
     try:
@@ -170,11 +172,11 @@ def _checked(field: str, value: object) -> str:
         raise CorruptionError(str(error)) from None
 
 
-def _id_text(value: object) -> str | None:
+def _id_to_string(value: object) -> str | None:
     """Return an id as a string: empty if there is none, None if the value cannot be one."""
     if isinstance(value, dict):
-        members = snake_case(value)
-        value = next((members[key] for key in _OBJECT_IDS if members.get(key) is not None), value)
+        members = snake_case_keys(value)
+        value = next((members[key] for key in _OBJECT_ID_FIELDS if members.get(key) is not None), value)
     if isinstance(value, float) and value.is_integer() and abs(value) < _EXACT_FLOAT_MAX:
         return str(int(value))  # pandas writes a column of integers with gaps like this
     if value is None:

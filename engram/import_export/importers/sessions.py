@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from engram.errors import ConfigError
-from engram.import_export.importers.conversation import ForeignConversation, ForeignMessage, named
+from engram.import_export.importers.conversation import ForeignConversation, ForeignMessage, id_or_hash
 
 
 class SessionOwners(NamedTuple):
@@ -17,10 +17,10 @@ class SessionOwners(NamedTuple):
 class TargetNode(Protocol):
     """Look-ups in the running node that gets the import."""
 
-    def owners(self, session_id: str) -> SessionOwners | None:
+    def get_session_owners(self, session_id: str) -> SessionOwners | None:
         """Return the owners of a session; None if it does not exist."""
 
-    def text(self, session_id: str, message_id: str) -> str | None:
+    def get_message_text(self, session_id: str, message_id: str) -> str | None:
         """Return the text of a message; None if it does not exist."""
 
 
@@ -52,23 +52,23 @@ class SessionResolver:
         Raises:
             ConfigError: The default user would get the conversations of several accounts.
         """
-        owners = SessionOwners(self._user(conversation), conversation.agent_id)
+        owners = SessionOwners(self._resolve_user_id(conversation), conversation.agent_id)
         previous = conversation.previous or conversation
         previous_user = self._default_user or previous.user_id or previous.user_uuid
-        session_id = name_of(conversation, *owners)
+        session_id = derive_session_id(conversation, *owners)
         # Without owners in the file, a session that is another user's means a wrong --user: that stays a conflict.
         names_owners = bool(conversation.user_id or conversation.agent_id) or owners.user_id != previous_user
         if session_id not in self._claims:
-            self._claims[session_id] = (self._lookup(session_id) if names_owners else None) or owners
+            self._claims[session_id] = (self._lookup_owners(session_id) if names_owners else None) or owners
         if self._claims[session_id] != owners:
-            session_id = named(f"{session_id}-{named('', session_id, *owners)}")
+            session_id = id_or_hash(f"{session_id}-{id_or_hash('', session_id, *owners)}")
         if self._node is None:
             return TargetSession(session_id, owners)
-        oldest_id = _oldest_name(previous, self._default_user or previous.user_id)
-        previous_id = name_of(previous, previous_user)
+        oldest_id = _legacy_session_id(previous, self._default_user or previous.user_id)
+        previous_id = derive_session_id(previous, previous_user)
         formerly = ""
         for candidate in dict.fromkeys(each for each in (previous_id, oldest_id) if each != session_id):
-            existing = self._lookup(candidate)
+            existing = self._lookup_owners(candidate)
             if existing is not None and (existing.user_id != owners.user_id or existing.agent_id is not None):
                 is_possible = existing.user_id == previous_user or owners.user_id is None
                 return TargetSession(session_id, owners, misfiled_in=candidate if is_possible else "")
@@ -78,20 +78,22 @@ class SessionResolver:
                 formerly = formerly or candidate  # it may have been deleted, and then its content stays deleted
         return TargetSession(session_id, owners, formerly)
 
-    def earlier_copy(self, session: TargetSession, message: ForeignMessage) -> str:
+    def find_earlier_copy(self, session: TargetSession, message: ForeignMessage) -> str:
         """Return the session that has this message from an earlier version, where the node would not notice; else nothing."""
         if self._node is None or not (session.misfiled_in or message.former_id):
             return ""
         session_id = next(
-            filter(self._lookup, filter(None, (session.misfiled_in, session.formerly, session.session_id))), ""
+            filter(self._lookup_owners, filter(None, (session.misfiled_in, session.formerly, session.session_id))), ""
         )
         if not session_id:
             return ""
         return (
-            session_id if self._node.text(session_id, message.former_id or message.message_id) == message.text else ""
+            session_id
+            if self._node.get_message_text(session_id, message.former_id or message.message_id) == message.text
+            else ""
         )
 
-    def _user(self, conversation: ForeignConversation) -> str | None:
+    def _resolve_user_id(self, conversation: ForeignConversation) -> str | None:
         user = conversation.user_id or conversation.user_uuid
         if user is not None and user in self._renamed:
             return self._renamed[user]
@@ -105,25 +107,27 @@ class SessionResolver:
         self._replaced_uuid = user or self._replaced_uuid
         return self._default_user
 
-    def _lookup(self, session_id: str) -> SessionOwners | None:
+    def _lookup_owners(self, session_id: str) -> SessionOwners | None:
         if self._node is not None and session_id not in self._existing:
-            self._existing[session_id] = self._node.owners(session_id)
+            self._existing[session_id] = self._node.get_session_owners(session_id)
         return self._existing.get(session_id)
 
 
-def name_of(conversation: ForeignConversation, user_id: str | None, agent_id: str | None = None) -> str:
+def derive_session_id(conversation: ForeignConversation, user_id: str | None, agent_id: str | None = None) -> str:
     """Return the id of the session. Ids are never erased, so it contains only a hash of its owners."""
     owners = [conversation.owner, user_id, *filter(None, [agent_id])]
     if not conversation.is_of_user or not any(owners):
         return conversation.session_id
-    return named(f"{conversation.session_id}-{named('', conversation.session_id, *owners)}")
+    return id_or_hash(f"{conversation.session_id}-{id_or_hash('', conversation.session_id, *owners)}")
 
 
-def _oldest_name(conversation: ForeignConversation, user_id: str | None) -> str:
+def _legacy_session_id(conversation: ForeignConversation, user_id: str | None) -> str:
     """Return the session id in versions in which it contained the user's id."""
     if conversation.formerly:
-        return named(f"{conversation.formerly}-{user_id}") if user_id else conversation.formerly
+        return id_or_hash(f"{conversation.formerly}-{user_id}") if user_id else conversation.formerly
     if not conversation.is_of_user:
         return conversation.session_id
-    name = named(f"{conversation.session_id}-{conversation.owner}") if conversation.owner else conversation.session_id
-    return named(f"{name}-{user_id}") if user_id else name
+    name = (
+        id_or_hash(f"{conversation.session_id}-{conversation.owner}") if conversation.owner else conversation.session_id
+    )
+    return id_or_hash(f"{name}-{user_id}") if user_id else name

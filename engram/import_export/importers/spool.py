@@ -10,7 +10,7 @@ from engram.errors import StorageError
 _LENGTH_BYTES: Final = 4
 
 
-class Spool:
+class RecordSpool:
     """Stores values of JSON, and tuples of them. `marshal` keeps unpaired surrogates and deep nesting as they are."""
 
     def __init__(self) -> None:

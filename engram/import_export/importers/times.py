@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-UNREADABLE: Final = -1
+UNREADABLE_TIME: Final = -1
 """Stands for a time that cannot be read, or is ambiguous: `01/02/2026` is a day in January, or in February."""
 
 _SECONDS_MAX: Final = 100_000_000_000
@@ -16,8 +16,8 @@ _MONTHS: Final = 12
 _NUMBER: Final = re.compile(r"\d{9,19}(?:\.\d+)?")
 _ZONE: Final = re.compile(r"(?:UTC|GMT|Z)$", re.IGNORECASE)
 _NAMED_ZONE: Final = re.compile(r" [A-Z]{2,5}(?=[+-]\d{4}$)")
-_NUMBERED_DAY: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4}),?(.*)")
-_FORMS: Final = (
+_NUMERIC_DATE: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4}),?(.*)")
+_DATE_FORMATS: Final = (
     "%Y-%m-%d",
     "%Y-%m-%d %H:%M",
     "%Y-%m-%d %H:%M:%S",
@@ -36,21 +36,21 @@ _FORMS: Final = (
 """Unambiguous formats, besides ISO 8601 and that of e-mails. Without a zone they are in UTC."""
 
 
-def time_ms(*values: object) -> int | None:
-    """Return the first time of `values` that can be read, in milliseconds; `UNREADABLE` if there are only others.
+def parse_time_ms(*values: object) -> int | None:
+    """Return the first time of `values` that can be read, in milliseconds; `UNREADABLE_TIME` if there are only others.
 
     Numbers are seconds, milliseconds, microseconds or nanoseconds. None: there is no time.
     """
     is_unreadable = False
     for value in values:
-        at_ms = _number_ms(value) if isinstance(value, int | float) else _text_ms(value)
-        if at_ms is not None and at_ms != UNREADABLE:
+        at_ms = _parse_epoch_ms(value) if isinstance(value, int | float) else _parse_text_ms(value)
+        if at_ms is not None and at_ms != UNREADABLE_TIME:
             return at_ms
-        is_unreadable = is_unreadable or at_ms == UNREADABLE
-    return UNREADABLE if is_unreadable else None
+        is_unreadable = is_unreadable or at_ms == UNREADABLE_TIME
+    return UNREADABLE_TIME if is_unreadable else None
 
 
-def _number_ms(value: float) -> int | None:
+def _parse_epoch_ms(value: float) -> int | None:
     if isinstance(value, bool) or not 0 < value < _SECONDS_MAX * 10**9:
         return None
     while value >= _SECONDS_MAX:
@@ -58,15 +58,15 @@ def _number_ms(value: float) -> int | None:
     return round(value * 1000)
 
 
-def _text_ms(value: object) -> int | None:
+def _parse_text_ms(value: object) -> int | None:
     if not isinstance(value, str) or not value.strip():
         return None
     text = value.strip()
     if _NUMBER.fullmatch(text):
-        return _number_ms(float(text))
-    moment = _moment(text)
+        return _parse_epoch_ms(float(text))
+    moment = _parse_datetime(text)
     if moment is None:
-        return UNREADABLE
+        return UNREADABLE_TIME
     try:
         at_ms = round((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
     except (ValueError, OverflowError):
@@ -74,7 +74,7 @@ def _text_ms(value: object) -> int | None:
     return at_ms if at_ms > 0 else None
 
 
-def _moment(text: str) -> datetime | None:
+def _parse_datetime(text: str) -> datetime | None:
     """Return the time in a text."""
     plain = _ZONE.sub("", text).rstrip()
     for each in (text, plain):
@@ -82,9 +82,9 @@ def _moment(text: str) -> datetime | None:
             return datetime.fromisoformat(each)
         except ValueError:
             pass
-    for form in _FORMS:
+    for date_format in _DATE_FORMATS:
         try:
-            return datetime.strptime(_year_first(_NAMED_ZONE.sub(" ", plain)), form)  # noqa: DTZ007 - else it is UTC
+            return datetime.strptime(_reorder_year_first(_NAMED_ZONE.sub(" ", plain)), date_format)  # noqa: DTZ007 - else it is UTC
         except ValueError:
             pass
     try:
@@ -93,14 +93,14 @@ def _moment(text: str) -> datetime | None:
         return None
 
 
-def _year_first(text: str) -> str:
+def _reorder_year_first(text: str) -> str:
     """Return a text with its numeric date in the order year, month, day, if it is certain which number is the month."""
-    found = _NUMBERED_DAY.fullmatch(text)
-    if found is None:
+    match = _NUMERIC_DATE.fullmatch(text)
+    if match is None:
         return text
-    first, mark, second, third, rest = found.groups()
+    first, separator, second, third, rest = match.groups()
     if len(first) == len("2026"):
         return f"{first}-{second}-{third}{rest}"
-    if mark == "." or int(first) > _MONTHS or first == second:
+    if separator == "." or int(first) > _MONTHS or first == second:
         return f"{third}-{second}-{first}{rest}"
     return f"{third}-{first}-{second}{rest}" if int(second) > _MONTHS else text

@@ -11,120 +11,130 @@ from typing import Final
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
-    fields,
-    is_id,
-    items,
-    named,
-    sound,
+    as_dict,
+    as_list,
+    id_or_hash,
+    is_valid_id,
+    sanitize_text,
 )
-from engram.import_export.importers.json_stream import OWNERS, Record
-from engram.import_export.importers.metadata import LOST, labels
+from engram.import_export.importers.json_stream import OWNER_FIELDS, Record
+from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, filter_metadata
 from engram.import_export.importers.owners import (
-    Participants,
-    json_object,
-    owners_of,
-    reassigned,
-    session_of,
-    snake_case,
+    ParticipantTracker,
+    as_json_object,
+    assign_owners,
+    find_owners,
+    find_session_id,
+    snake_case_keys,
 )
-from engram.import_export.importers.times import time_ms
+from engram.import_export.importers.times import parse_time_ms
 
-_FACTS: Final = "zep-facts"
+_FACTS_SESSION: Final = "zep-facts"
 
-_SPEAKERS: Final = frozenset({"role", "role_type", "source"})
+_SPEAKER_FIELDS: Final = frozenset({"role", "role_type", "source"})
 """Fields that name the speaker; `source` is for data that was loaded."""
 
 
-def knows(record: Record) -> bool:
+def matches_format(record: Record) -> bool:
     """Return whether it is a message, a fact, or a node, or holds messages."""
-    return any(_is_known(snake_case(fields(each))) for each in items(record.get("messages")) or [record])
+    return any(_is_zep_record(snake_case_keys(as_dict(each))) for each in as_list(record.get("messages")) or [record])
 
 
-def read_all(records: Iterable[Record]) -> Iterator[ForeignConversation]:
+def read_records(records: Iterable[Record]) -> Iterator[ForeignConversation]:
     """Yield a conversation for each record, or for each message in it."""
-    threads: defaultdict[str | None, Participants] = defaultdict(Participants)
+    threads: defaultdict[str | None, ParticipantTracker] = defaultdict(ParticipantTracker)
     for record in records:
-        inherited = {key: record[key] for key in OWNERS & record.keys()}
-        entries = [fields(each) for each in items(record.get("messages")) or [record]]
+        inherited = {key: record[key] for key in OWNER_FIELDS & record.keys()}
+        entries = [as_dict(each) for each in as_list(record.get("messages")) or [record]]
         for entry in entries:
-            threads[session_of(entry, record)].add(owners_of(entry, record))
+            threads[find_session_id(entry, record)].add(find_owners(entry, record))
         for entry in entries:
-            conversation = _conversation({**inherited, **entry})
-            owners, thread = owners_of(entry, record), None
+            conversation = _convert_record({**inherited, **entry})
+            owners, thread = find_owners(entry, record), None
             if _is_message(entry):
-                thread = session_of(entry, record)
-                owners = threads[thread].attribute(
-                    owners, is_reply=_role(snake_case(entry)) == "assistant", is_one_conversation=thread is not None
+                thread = find_session_id(entry, record)
+                owners = threads[thread].attribute_message(
+                    owners,
+                    is_reply=_find_role(snake_case_keys(entry)) == "assistant",
+                    is_one_conversation=thread is not None,
                 )
-                thread = thread or sound(snake_case(entry).get("thread_uuid")) or None
-            yield reassigned(conversation, owners, thread if thread is None or is_id(thread) else named(thread))
+                thread = thread or sanitize_text(snake_case_keys(entry).get("thread_uuid")) or None
+            yield assign_owners(
+                conversation, owners, thread if thread is None or is_valid_id(thread) else id_or_hash(thread)
+            )
 
 
 def _is_message(record: Record) -> bool:
     return "fact" not in record and "content" in record
 
 
-def _is_known(record: Record) -> bool:
-    is_message = isinstance(record.get("content"), str) and not record.keys().isdisjoint(_SPEAKERS)
-    is_told = isinstance(record.get("fact"), str) or isinstance(record.get("summary"), str)
-    return _id(record) is not None and (is_message or is_told)
+def _is_zep_record(record: Record) -> bool:
+    is_message = isinstance(record.get("content"), str) and not record.keys().isdisjoint(_SPEAKER_FIELDS)
+    is_fact_or_summary = isinstance(record.get("fact"), str) or isinstance(record.get("summary"), str)
+    return _record_id(record) is not None and (is_message or is_fact_or_summary)
 
 
-def _conversation(record: Record) -> ForeignConversation:
-    is_message, normalized = _is_message(record), snake_case(record)
-    known_thread = record.get("thread_id") or record.get("session_id")
-    thread = known_thread or record.get("thread_uuid")
-    reason = _unwanted(normalized, is_message=is_message)
-    filed = labels(json_object(record.get("metadata")))
+def _convert_record(record: Record) -> ForeignConversation:
+    is_message, normalized = _is_message(record), snake_case_keys(record)
+    thread_id = record.get("thread_id") or record.get("session_id")
+    thread = thread_id or record.get("thread_uuid")
+    reason = _skip_reason(normalized, is_message=is_message)
+    metadata = filter_metadata(as_json_object(record.get("metadata")))
     return ForeignConversation(
-        session_id=_FACTS if not is_message else named(thread) if thread else "zep",
+        session_id=_FACTS_SESSION if not is_message else id_or_hash(thread) if thread else "zep",
         is_of_user=not (is_message and thread),
-        formerly="zep" if is_message and thread and not known_thread else "",
-        user_id=named(record["user_id"]) if record.get("user_id") else None,
-        user_uuid=named(record["user_uuid"]) if record.get("user_uuid") else None,
-        messages=[] if reason else [_message(normalized, filed.kept) if is_message else _told(normalized)],
-        left_out={reason: 1} if reason else {LOST: filed.lost} if filed.lost and is_message else {},
+        formerly="zep" if is_message and thread and not thread_id else "",
+        user_id=id_or_hash(record["user_id"]) if record.get("user_id") else None,
+        user_uuid=id_or_hash(record["user_uuid"]) if record.get("user_uuid") else None,
+        messages=[]
+        if reason
+        else [_convert_message(normalized, metadata.kept) if is_message else _convert_fact_or_summary(normalized)],
+        left_out={reason: 1}
+        if reason
+        else {DROPPED_METADATA_REASON: metadata.dropped}
+        if metadata.dropped and is_message
+        else {},
     )
 
 
-def _id(record: Record) -> object:
+def _record_id(record: Record) -> object:
     """Return the id; Zep's own library calls it `uuid_`."""
     return record.get("uuid") or record.get("uuid_")
 
 
-def _unwanted(record: Record, *, is_message: bool) -> str:
+def _skip_reason(record: Record, *, is_message: bool) -> str:
     """Return why a record is skipped; an empty string if it is imported."""
     if not is_message and (record.get("invalid_at") or record.get("expired_at")):
         return "facts that are no longer true"
-    if is_message and _role(record) not in {"user", "assistant", "norole"}:
+    if is_message and _find_role(record) not in {"user", "assistant", "norole"}:
         return "instructions, calls of tools, and what they answered"
-    text = sound(record.get("content" if is_message else "fact") or record.get("summary"))
+    text = sanitize_text(record.get("content" if is_message else "fact") or record.get("summary"))
     return "" if text.strip() else "without text"
 
 
-def _role(record: Record) -> str:
+def _find_role(record: Record) -> str:
     """Return the role; older responses have the name in `role`, and the role in `role_type`."""
-    return sound(record.get("role_type") or record.get("role")) or ("norole" if "source" in record else "")
+    return sanitize_text(record.get("role_type") or record.get("role")) or ("norole" if "source" in record else "")
 
 
-def _message(record: Record, metadata: object) -> ForeignMessage:
-    name = sound(record.get("name") or (record.get("role") if record.get("role_type") else ""))
+def _convert_message(record: Record, metadata: object) -> ForeignMessage:
+    name = sanitize_text(record.get("name") or (record.get("role") if record.get("role_type") else ""))
     return ForeignMessage(
-        message_id=named(_id(record)),
-        role="assistant" if _role(record) == "assistant" else "user",
-        text=sound(record["content"]),
-        at_ms=time_ms(record.get("reference_time"), record.get("created_at")),
-        name=name if is_id(name) else None,
-        metadata=fields(metadata),
+        message_id=id_or_hash(_record_id(record)),
+        role="assistant" if _find_role(record) == "assistant" else "user",
+        text=sanitize_text(record["content"]),
+        at_ms=parse_time_ms(record.get("reference_time"), record.get("created_at")),
+        name=name if is_valid_id(name) else None,
+        metadata=as_dict(metadata),
     )
 
 
-def _told(record: Record) -> ForeignMessage:
+def _convert_fact_or_summary(record: Record) -> ForeignMessage:
     """Return a fact, or the summary of a node. That may change while the node keeps its id, so the message's id depends on the text."""
-    text = sound(record.get("fact"))
-    name = named(_id(record))
+    text = sanitize_text(record.get("fact"))
+    name = id_or_hash(_record_id(record))
     if not text:
-        text = ": ".join(filter(None, (sound(record.get("name")), sound(record.get("summary")))))
-        name = named("", name, text)
-    at_ms = time_ms(record.get("valid_at"), record.get("created_at"))
+        text = ": ".join(filter(None, (sanitize_text(record.get("name")), sanitize_text(record.get("summary")))))
+        name = id_or_hash("", name, text)
+    at_ms = parse_time_ms(record.get("valid_at"), record.get("created_at"))
     return ForeignMessage(message_id=name, role="user", text=text, at_ms=at_ms)

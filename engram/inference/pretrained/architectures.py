@@ -6,18 +6,18 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from engram.inference.pretrained.files import read_json, unsupported
+from engram.inference.pretrained.files import read_json, unsupported_model_error
 
-Kind = Literal["bert", "roberta", "xlm-roberta", "distilbert"]
+ModelType = Literal["bert", "roberta", "xlm-roberta", "distilbert"]
 
 ARCHITECTURES: Final = "BERT, RoBERTa, XLM-RoBERTa and DistilBERT"
 """The supported architectures, for error messages."""
 
 
-class Shape(msgspec.Struct, frozen=True, kw_only=True):
+class ModelConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Fields of a model's `config.json`. A model of another kind has other values, or lacks some."""
 
-    model_type: Kind
+    model_type: ModelType
     hidden_act: Literal["gelu"]
     position_embedding_type: Literal["absolute"] = "absolute"
     hidden_size: int
@@ -33,10 +33,10 @@ class Shape(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def tokens_max(self) -> int:
         """Tokens that a text may have."""
-        return self.max_position_embeddings - NAMES[self.model_type].first_place
+        return self.max_position_embeddings - TENSOR_NAMES[self.model_type].first_position
 
 
-class Names(NamedTuple):
+class TensorNames(NamedTuple):
     """What the parts of a model are called in its file."""
 
     model: str
@@ -50,29 +50,29 @@ class Names(NamedTuple):
     inner: str
     output: str
     output_norm: str
-    first_place: int = 0
+    first_position: int = 0
     """Row of the first token's position; those before it are for padding."""
-    marks_between: int = 1
+    separator_count: int = 1
     """Tokens between two texts that are read together."""
 
 
-_BERT: Final = Names(
+_BERT: Final = TensorNames(
     "bert", "encoder.layer", "attention.self.query", "attention.self.key", "attention.self.value", "attention.output.dense",
     "attention.output.LayerNorm", "intermediate.dense", "output.dense", "output.LayerNorm",
 )  # fmt: skip
-_ROBERTA: Final = _BERT._replace(model="roberta", first_place=2, marks_between=2)
+_ROBERTA: Final = _BERT._replace(model="roberta", first_position=2, separator_count=2)
 
-NAMES: Final[Mapping[Kind, Names]] = {
+TENSOR_NAMES: Final[Mapping[ModelType, TensorNames]] = {
     "bert": _BERT,
     "roberta": _ROBERTA,
     "xlm-roberta": _ROBERTA,
-    "distilbert": Names(
+    "distilbert": TensorNames(
         "distilbert", "transformer.layer", "attention.q_lin", "attention.k_lin", "attention.v_lin", "attention.out_lin",
         "sa_layer_norm", "ffn.lin1", "ffn.lin2", "output_layer_norm",
     ),
 }  # fmt: skip
 
-_DISTILBERT: Final = {
+_DISTILBERT_FIELDS: Final = {
     "dim": "hidden_size",
     "hidden_dim": "intermediate_size",
     "n_layers": "num_hidden_layers",
@@ -82,18 +82,18 @@ _DISTILBERT: Final = {
 """Fields of DistilBERT's `config.json`, and what the others call them."""
 
 
-def shape_of(path: Path) -> Shape:
+def read_model_config(path: Path) -> ModelConfig:
     """Parse a model's `config.json`.
 
     Raises:
         ConfigError: The file is missing, or the architecture is not supported. The message names the field.
     """
-    told = read_json(path, dict[str, Any])
-    if told.get("model_type") not in list(NAMES):
-        raise unsupported(f"{path} has the model_type {told.get('model_type')!r}")
-    if told["model_type"] == "distilbert":
-        told = {_DISTILBERT.get(name, name): value for name, value in told.items()}
+    config = read_json(path, dict[str, Any])
+    if config.get("model_type") not in list(TENSOR_NAMES):
+        raise unsupported_model_error(f"{path} has the model_type {config.get('model_type')!r}")
+    if config["model_type"] == "distilbert":
+        config = {_DISTILBERT_FIELDS.get(name, name): value for name, value in config.items()}
     try:
-        return msgspec.convert(told, Shape)
+        return msgspec.convert(config, ModelConfig)
     except msgspec.ValidationError as error:
-        raise unsupported(f"{path}: {error}") from error
+        raise unsupported_model_error(f"{path}: {error}") from error

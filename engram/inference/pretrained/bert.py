@@ -9,18 +9,18 @@ from itertools import accumulate, pairwise
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.inference.pretrained.architectures import NAMES, Names, Shape
+from engram.inference.pretrained.architectures import TENSOR_NAMES, ModelConfig, TensorNames
 from engram.inference.pretrained.tensors import Tensor, TensorFile
 
-Places = NDArray[np.intp]
+RowIndexes = NDArray[np.intp]
 
 
 class Linear:
     """A linear layer: weights and bias."""
 
-    def __init__(self, tensors: TensorFile, name: str, wide: int, narrow: int) -> None:
-        self._weight = tensors.find(f"{name}.weight", wide, narrow).all().T
-        self._bias = tensors.find(f"{name}.bias", wide).all()
+    def __init__(self, tensors: TensorFile, name: str, out_features: int, in_features: int) -> None:
+        self._weight = tensors.get_tensor(f"{name}.weight", out_features, in_features).to_array().T
+        self._bias = tensors.get_tensor(f"{name}.bias", out_features).to_array()
 
     def __call__(self, rows: Tensor) -> Tensor:
         result = rows @ self._weight
@@ -28,13 +28,13 @@ class Linear:
         return result
 
 
-class Norm:
+class LayerNorm:
     """Layer normalization: each row with mean 0 and deviation 1, then scaled and shifted."""
 
-    def __init__(self, tensors: TensorFile, name: str, shape: Shape) -> None:
-        self._weight = tensors.find(f"{name}.weight", shape.hidden_size).all()
-        self._bias = tensors.find(f"{name}.bias", shape.hidden_size).all()
-        self._eps = np.float32(shape.layer_norm_eps)
+    def __init__(self, tensors: TensorFile, name: str, config: ModelConfig) -> None:
+        self._weight = tensors.get_tensor(f"{name}.weight", config.hidden_size).to_array()
+        self._bias = tensors.get_tensor(f"{name}.bias", config.hidden_size).to_array()
+        self._eps = np.float32(config.layer_norm_eps)
 
     def __call__(self, rows: Tensor) -> Tensor:
         """Change the rows in place, and return them."""
@@ -46,105 +46,107 @@ class Norm:
         return rows
 
 
-class Layer:
+class TransformerLayer:
     """A transformer layer: self-attention, then a feed-forward network, each with a residual connection and a normalization."""
 
-    def __init__(self, tensors: TensorFile, name: str, shape: Shape, names: Names) -> None:
-        size = shape.hidden_size
-        self._heads = shape.num_attention_heads
+    def __init__(self, tensors: TensorFile, name: str, config: ModelConfig, names: TensorNames) -> None:
+        size = config.hidden_size
+        self._heads = config.num_attention_heads
         self._queries, self._keys, self._values = (
             Linear(tensors, f"{name}.{part}", size, size) for part in (names.queries, names.keys, names.values)
         )
         self._attended = Linear(tensors, f"{name}.{names.attended}", size, size)
-        self._attended_norm = Norm(tensors, f"{name}.{names.attended_norm}", shape)
-        self._inner = Linear(tensors, f"{name}.{names.inner}", shape.intermediate_size, size)
-        self._output = Linear(tensors, f"{name}.{names.output}", size, shape.intermediate_size)
-        self._output_norm = Norm(tensors, f"{name}.{names.output_norm}", shape)
+        self._attended_norm = LayerNorm(tensors, f"{name}.{names.attended_norm}", config)
+        self._inner = Linear(tensors, f"{name}.{names.inner}", config.intermediate_size, size)
+        self._output = Linear(tensors, f"{name}.{names.output}", size, config.intermediate_size)
+        self._output_norm = LayerNorm(tensors, f"{name}.{names.output_norm}", config)
 
-    def __call__(self, rows: Tensor, texts: Sequence[slice], firsts: Places | None = None) -> Tensor:
-        """Return the output for `rows`, of which each text has a slice; with `firsts`, only for the first row of each text."""
-        asked = rows if firsts is None else rows[firsts]
-        attended = self._attended(self._attention(rows, texts, asked, is_whole=firsts is None))
-        attended += asked
-        asked = self._attended_norm(attended)
-        output = self._output(gelu(self._inner(asked)))
-        output += asked
+    def __call__(self, rows: Tensor, texts: Sequence[slice], first_rows: RowIndexes | None = None) -> Tensor:
+        """Return the output for `rows`, of which each text has a slice; with `first_rows`, only for the first row of each text."""
+        query_rows = rows if first_rows is None else rows[first_rows]
+        attended = self._attended(self._attention(rows, texts, query_rows, is_whole=first_rows is None))
+        attended += query_rows
+        query_rows = self._attended_norm(attended)
+        output = self._output(gelu(self._inner(query_rows)))
+        output += query_rows
         return self._output_norm(output)
 
-    def _attention(self, rows: Tensor, texts: Sequence[slice], asked: Tensor, *, is_whole: bool) -> Tensor:
+    def _attention(self, rows: Tensor, texts: Sequence[slice], query_rows: Tensor, *, is_whole: bool) -> Tensor:
         query, key, value = (
-            self._parted(self._queries(asked)),
-            self._parted(self._keys(rows)),
-            self._parted(self._values(rows)),
+            self._split_heads(self._queries(query_rows)),
+            self._split_heads(self._keys(rows)),
+            self._split_heads(self._values(rows)),
         )
         query /= np.sqrt(np.float32(query.shape[2]))
-        result = np.empty_like(asked)
-        for number, text in enumerate(texts):
-            own = text if is_whole else slice(number, number + 1)
-            weights = query[:, own] @ key[:, text].swapaxes(1, 2)
+        result = np.empty_like(query_rows)
+        for index, text in enumerate(texts):
+            query_slice = text if is_whole else slice(index, index + 1)
+            weights = query[:, query_slice] @ key[:, text].swapaxes(1, 2)
             weights -= weights.max(axis=2, keepdims=True)
             np.exp(weights, out=weights)
             weights /= weights.sum(axis=2, keepdims=True)
-            result[own] = (weights @ value[:, text]).swapaxes(0, 1).reshape(-1, rows.shape[1])
+            result[query_slice] = (weights @ value[:, text]).swapaxes(0, 1).reshape(-1, rows.shape[1])
         return result
 
-    def _parted(self, rows: Tensor) -> Tensor:
+    def _split_heads(self, rows: Tensor) -> Tensor:
         """Return the part of each head."""
         return rows.reshape(len(rows), self._heads, -1).swapaxes(0, 1)
 
 
-class Bert:
+class BertEncoder:
     """The encoder. Any thread may call it."""
 
-    def __init__(self, tensors: TensorFile, shape: Shape) -> None:
-        size = shape.hidden_size
-        names = NAMES[shape.model_type]
+    def __init__(self, tensors: TensorFile, config: ModelConfig) -> None:
+        size = config.hidden_size
+        names = TENSOR_NAMES[config.model_type]
         prefix = f"{names.model}." if f"{names.model}.embeddings.LayerNorm.weight" in tensors else ""
         embeddings = f"{prefix}embeddings"
-        self._words = tensors.find(f"{embeddings}.word_embeddings.weight", shape.vocab_size, size)
-        positions = tensors.find(f"{embeddings}.position_embeddings.weight", shape.max_position_embeddings, size)
-        self._places = positions.all()[names.first_place :]
-        self._second = np.zeros(size, np.float32)
+        self._word_embeddings = tensors.get_tensor(f"{embeddings}.word_embeddings.weight", config.vocab_size, size)
+        positions = tensors.get_tensor(f"{embeddings}.position_embeddings.weight", config.max_position_embeddings, size)
+        self._position_embeddings = positions.to_array()[names.first_position :]
+        self._second_segment_embedding = np.zeros(size, np.float32)
         """What is added to a second text's tokens."""
-        if shape.type_vocab_size:
-            kinds = tensors.find(f"{embeddings}.token_type_embeddings.weight", shape.type_vocab_size, size).all()
-            self._places = self._places + kinds[0]
-            self._second = kinds[-1] - kinds[0]
-        self._norm = Norm(tensors, f"{embeddings}.LayerNorm", shape)
+        if config.type_vocab_size:
+            token_types = tensors.get_tensor(
+                f"{embeddings}.token_type_embeddings.weight", config.type_vocab_size, size
+            ).to_array()
+            self._position_embeddings = self._position_embeddings + token_types[0]
+            self._second_segment_embedding = token_types[-1] - token_types[0]
+        self._norm = LayerNorm(tensors, f"{embeddings}.LayerNorm", config)
         self._layers = [
-            Layer(tensors, f"{prefix}{names.layers}.{number}", shape, names)
-            for number in range(shape.num_hidden_layers)
+            TransformerLayer(tensors, f"{prefix}{names.layers}.{number}", config, names)
+            for number in range(config.num_hidden_layers)
         ]
 
-    def read(self, texts: Sequence[Sequence[int]]) -> list[Tensor]:
+    def encode(self, texts: Sequence[Sequence[int]]) -> list[Tensor]:
         """Return the outputs for the tokens of each text, one row a token; no text may be empty."""
         if not texts:
             return []
-        rows, slices = self._embedded(texts)
+        rows, slices = self._embed_tokens(texts)
         for layer in self._layers:
             rows = layer(rows, slices)
         return [rows[text] for text in slices]
 
-    def read_firsts(self, texts: Sequence[Sequence[int]], seconds: Sequence[int] | None = None) -> Tensor:
+    def encode_first_tokens(self, texts: Sequence[Sequence[int]], second_starts: Sequence[int] | None = None) -> Tensor:
         """Return the output for the first token of each text, of which there is one at least.
 
-        `seconds`: where in each text a second one begins.
+        `second_starts`: where in each text a second one begins.
         """
-        rows, slices = self._embedded(texts, seconds)
+        rows, slices = self._embed_tokens(texts, second_starts)
         *layers, last = self._layers
         for layer in layers:
             rows = layer(rows, slices)
         return last(rows, slices, np.array([text.start for text in slices], np.intp))
 
-    def _embedded(
-        self, texts: Sequence[Sequence[int]], seconds: Sequence[int] | None = None
+    def _embed_tokens(
+        self, texts: Sequence[Sequence[int]], second_starts: Sequence[int] | None = None
     ) -> tuple[Tensor, Sequence[slice]]:
         slices = [slice(*ends) for ends in pairwise(accumulate(map(len, texts), initial=0))]
-        rows = self._words.rows(np.concatenate([np.asarray(text) for text in texts]))
-        rows += np.concatenate([self._places[: len(text)] for text in texts])
-        if seconds is not None:
-            for text, second in zip(slices, seconds, strict=True):
-                rows[text.start + second : text.stop] += self._second
+        rows = self._word_embeddings.read_rows(np.concatenate([np.asarray(text) for text in texts]))
+        rows += np.concatenate([self._position_embeddings[: len(text)] for text in texts])
+        if second_starts is not None:
+            for text, second in zip(slices, second_starts, strict=True):
+                rows[text.start + second : text.stop] += self._second_segment_embedding
         return self._norm(rows), slices
 
 

@@ -12,36 +12,40 @@ from engram.inference.pretrained.sentence_model import QueryTokens, SentenceMode
 class PretrainedEmbedder:
     """A RemoteEmbedder that weighs each word of a query. Messages and queries have a thread each, so queries do not wait for messages."""
 
-    def __init__(self, sentences: SentenceModel) -> None:
-        self._sentences = sentences
-        self._messages = ThreadPoolExecutor(1, "pretrained")
-        self._queries = ThreadPoolExecutor(1, "pretrained-query")
+    def __init__(self, sentence_model: SentenceModel) -> None:
+        self._sentence_model = sentence_model
+        self._message_executor = ThreadPoolExecutor(1, "pretrained")
+        self._query_executor = ThreadPoolExecutor(1, "pretrained-query")
 
     @property
     def model(self) -> str:
-        return self._sentences.name
+        return self._sentence_model.name
 
     @property
     def dimension(self) -> int:
-        return self._sentences.dimension
+        return self._sentence_model.dimension
 
     @property
     def chunk_bytes_max(self) -> int:
-        return self._sentences.chunk_bytes_max
+        return self._sentence_model.chunk_bytes_max
 
     async def embed(self, texts: Sequence[str]) -> Matrix:
-        matrix: Matrix = await self._in(self._messages, self._sentences.embed, texts)
+        matrix: Matrix = await self._run_in_executor(self._message_executor, self._sentence_model.embed, texts)
         return matrix
 
-    async def read_query(self, query: str) -> QueryTokens:
+    async def encode_query(self, query: str) -> QueryTokens:
         """Return the token embeddings of `query`, to be pooled by word weights later. Does not wait for messages."""
-        tokens: QueryTokens = await self._in(self._queries, self._sentences.read, query)
+        tokens: QueryTokens = await self._run_in_executor(
+            self._query_executor, self._sentence_model.encode_query, query
+        )
         return tokens
 
     async def close(self) -> None:
         """Cancel queued work and let running work finish, without waiting for it."""
-        for threads in (self._messages, self._queries):
-            threads.shutdown(wait=False, cancel_futures=True)
+        for executor in (self._message_executor, self._query_executor):
+            executor.shutdown(wait=False, cancel_futures=True)
 
-    async def _in(self, threads: ThreadPoolExecutor, work: Callable[..., Any], given: object) -> Any:
-        return await asyncio.get_running_loop().run_in_executor(threads, work, given)
+    async def _run_in_executor(
+        self, executor: ThreadPoolExecutor, function: Callable[..., Any], argument: object
+    ) -> Any:
+        return await asyncio.get_running_loop().run_in_executor(executor, function, argument)

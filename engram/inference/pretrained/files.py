@@ -12,7 +12,7 @@ from engram.errors import ConfigError
 
 T = TypeVar("T")
 
-PATTERNS: Final = (
+DOWNLOAD_PATTERNS: Final = (
     "config.json",
     "config_sentence_transformers.json",
     "modules.json",
@@ -25,7 +25,7 @@ PATTERNS: Final = (
 TOKENIZER_CONFIG: Final = "tokenizer_config.json"
 """Downloaded, too. Earlier versions left it out, and what they downloaded must still count as complete."""
 
-PINNED: Final[Mapping[str, str]] = {
+PINNED_REVISIONS: Final[Mapping[str, str]] = {
     "sentence-transformers/all-MiniLM-L6-v2": "1110a243fdf4706b3f48f1d95db1a4f5529b4d41",
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2": "e8f8c211226b894fcb81acc59f3b34ba3efd5f42",
     "cross-encoder/ms-marco-MiniLM-L6-v2": "233902d25c440f23af6f7d6e94d2946bac0bee0a",
@@ -41,75 +41,78 @@ class UnsupportedModelError(ConfigError):
     """The model exists, but a node cannot run its kind."""
 
 
-def unsupported(reason: str) -> UnsupportedModelError:
+def unsupported_model_error(reason: str) -> UnsupportedModelError:
     """Return the error for a model that a node cannot run."""
     return UnsupportedModelError(f"this pretrained model cannot be used: {reason}")
 
 
-def folder_of(
-    place: str, needed: Sequence[str], weights: Sequence[str] = (), check: Callable[[Path], object] = lambda _: None
+def resolve_model_folder(
+    location: str,
+    required_files: Sequence[str],
+    weights: Sequence[str] = (),
+    check: Callable[[Path], object] = lambda _: None,
 ) -> Path:
-    """Return the folder with a model's files: `place` is its path, or the model's name on the hub, with `@revision` or without.
+    """Return the folder with a model's files: `location` is its path, or the model's name on the hub, with `@revision` or without.
 
-    A downloaded model stays in use, even if the hub has a newer version. It is downloaded again if one of the `needed` files is missing,
+    A downloaded model stays in use, even if the hub has a newer version. It is downloaded again if one of the `required_files` files is missing,
     or if there are none of the `weights`, of which the first that the hub has is downloaded. Before that `check` gets the other files.
 
     Raises:
         ConfigError: There is no such folder, the hub does not give the model, or `check` refuses it.
     """
-    folder = Path(place)
+    folder = Path(location)
     if folder.is_dir():
         return folder
-    if folder.is_absolute() or place.startswith("."):
-        raise ConfigError(f"there is no folder {place} to load a pretrained model from")
-    name, _, revision = place.partition("@")
+    if folder.is_absolute() or location.startswith("."):
+        raise ConfigError(f"there is no folder {location} to load a pretrained model from")
+    name, _, revision = location.partition("@")
     # `main` after the pinned revision: earlier versions downloaded that, and a mirror may have nothing else.
-    revisions = [revision] if revision else [PINNED[name], "main"] if name in PINNED else ["main"]
+    revisions = [revision] if revision else [PINNED_REVISIONS[name], "main"] if name in PINNED_REVISIONS else ["main"]
     for revision in revisions:
         with suppress(ConfigError):
-            cached = _snapshot(name, revision, PATTERNS, downloads=False)
-            if not _missing(cached, needed, weights):
+            cached = _get_hub_snapshot(name, revision, DOWNLOAD_PATTERNS, downloads=False)
+            if not _missing_files(cached, required_files, weights):
                 return cached
-    _log.info("downloading a pretrained model", extra={"model": place})
+    _log.info("downloading a pretrained model", extra={"model": location})
     for revision in revisions[:-1]:
         with suppress(ConfigError):
-            return _download(name, revision, needed, weights, check)
-    return _download(name, revisions[-1], needed, weights, check)
+            return _download(name, revision, required_files, weights, check)
+    return _download(name, revisions[-1], required_files, weights, check)
 
 
-def model_name(folder: Path, place: str) -> str:
-    """Return what a model is called, without its publisher: on the hub, also if `place` is a folder in the hub's cache."""
+def model_name(folder: Path, location: str) -> str:
+    """Return what a model is called, without its publisher: on the hub, also if `location` is a folder in the hub's cache."""
     cache = folder.absolute().parent
     if cache.name == "snapshots" and cache.parent.name.startswith("models--"):
         return cache.parent.name.rpartition("--")[2]
-    return Path(place).name
+    return Path(location).name
 
 
 def _download(
-    name: str, revision: str, needed: Sequence[str], weights: Sequence[str], check: Callable[[Path], object]
+    name: str, revision: str, required_files: Sequence[str], weights: Sequence[str], check: Callable[[Path], object]
 ) -> Path:
     """Download the weights last: a model that cannot be used costs little, and a folder that has weights is complete."""
-    small = [*PATTERNS, TOKENIZER_CONFIG]
-    folder = _snapshot(name, revision, small, downloads=True)
+    config_files = [*DOWNLOAD_PATTERNS, TOKENIZER_CONFIG]
+    folder = _get_hub_snapshot(name, revision, config_files, downloads=True)
     if (folder / "config.json").exists():
         check(folder)
-    if not _missing(folder, needed, ()):
+    if not _missing_files(folder, required_files, ()):
         for file in weights:
-            folder = _snapshot(name, revision, [*small, file], downloads=True)
+            folder = _get_hub_snapshot(name, revision, [*config_files, file], downloads=True)
             if (folder / file).exists():
                 break
-    if missing := _missing(folder, needed, weights):
+    if missing := _missing_files(folder, required_files, weights):
         # Without a network the hub's client returns what it has, so the files may exist all the same.
-        raise UnsupportedModelError(_refusal(name, revision, f"there is no {' and no '.join(missing)}"))
+        raise UnsupportedModelError(_format_download_error(name, revision, f"there is no {' and no '.join(missing)}"))
     return folder
 
 
-def _missing(folder: Path, needed: Sequence[str], weights: Sequence[str]) -> Sequence[str]:
-    lacking = [name for name in needed if not (folder / name).exists()]
-    return [*lacking, *weights[:1]] if weights and not any((folder / name).exists() for name in weights) else lacking
+def _missing_files(folder: Path, required_files: Sequence[str], weights: Sequence[str]) -> Sequence[str]:
+    missing = [name for name in required_files if not (folder / name).exists()]
+    return [*missing, *weights[:1]] if weights and not any((folder / name).exists() for name in weights) else missing
 
 
-def _snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool) -> Path:
+def _get_hub_snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool) -> Path:
     """Return a model's folder in the cache of the hub's client, with these `files`; with `downloads`, ask the hub for them first.
 
     Raises:
@@ -121,10 +124,10 @@ def _snapshot(name: str, revision: str, files: Sequence[str], *, downloads: bool
         return Path(snapshot_download(name, revision=revision, allow_patterns=[*files], local_files_only=not downloads))
     except Exception as error:  # its HTTP client has other errors in each of its major versions
         reason = " ".join(str(error).split())[:REASON_CHARACTERS].rstrip(".")
-        raise ConfigError(_refusal(name, revision, reason or type(error).__name__)) from error
+        raise ConfigError(_format_download_error(name, revision, reason or type(error).__name__)) from error
 
 
-def _refusal(name: str, revision: str, reason: str) -> str:
+def _format_download_error(name: str, revision: str, reason: str) -> str:
     option = "" if revision == "main" else f" --revision {revision}"
     return (
         f"the model hub did not provide {name!r}: {reason}. Where there is no network: on another machine "

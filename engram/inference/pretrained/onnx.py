@@ -15,7 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.tensors import Stored, mapped
+from engram.inference.pretrained.tensors import StoredTensor, mmap_file
 
 GRAPH, NODE, INITIALIZER = 7, 1, 5
 """Numbers of fields: the graph of a model; nodes and tensors of a graph."""
@@ -23,7 +23,7 @@ INPUT, NODE_NAME, OPERATION = 1, 3, 4
 DIMENSIONS, DATA_TYPE, FLOATS, INTEGERS, NAME, RAW = 1, 2, 4, 5, 8, 9
 
 TYPES: Final[Mapping[int, type[np.generic]]] = {1: np.float32, 2: np.uint8, 3: np.int8, 10: np.float16}
-PRODUCTS: Final = {"MatMul": "/MatMul", "MatMulInteger": "/MatMul_quant"}
+MATMUL_SUFFIXES: Final = {"MatMul": "/MatMul", "MatMulInteger": "/MatMul_quant"}
 """Operations with a matrix of weights, and how the names of their nodes end."""
 
 VARINT, FIXED_64, BYTES, FIXED_32 = 0, 1, 2, 5
@@ -35,7 +35,7 @@ class _Entry(NamedTuple):
     """Where a tensor is."""
 
     name: str
-    is_turned: bool
+    is_transposed: bool
     """Whether it is stored transposed, as the matrices of multiplications are."""
 
 
@@ -52,60 +52,60 @@ class OnnxTensors:
         self._tensors: dict[str, NDArray[Any]] = {}
         self._entries: dict[str, _Entry] = {}
         try:
-            for field, graph in _fields(View(mapped(path))):
+            for field, graph in _iter_protobuf_fields(View(mmap_file(path))):
                 if field == GRAPH:
-                    self._read(graph)
+                    self._parse_graph(graph)
         except (OSError, ValueError, IndexError, KeyError, TypeError) as error:
             raise ConfigError(f"cannot read the tensors in {path}: {str(error) or type(error).__name__}") from error
         if not self._tensors:
             raise ConfigError(f"cannot read the tensors in {path}: it has none")
 
-    def find(self, name: str, *shape: int) -> Stored:
-        entry = self._entries.get(name, _Entry(name, is_turned=False))
+    def get_tensor(self, name: str, *shape: int) -> StoredTensor:
+        entry = self._entries.get(name, _Entry(name, is_transposed=False))
         quantized = self._tensors.get(f"{entry.name}_quantized")
         if quantized is None:
-            found = Stored(self._tensors[entry.name]) if entry.name in self._tensors else None
+            tensor = StoredTensor(self._tensors[entry.name]) if entry.name in self._tensors else None
         else:
-            found = Stored(
+            tensor = StoredTensor(
                 quantized, self._tensors.get(f"{entry.name}_scale"), self._tensors.get(f"{entry.name}_zero_point")
             )
-        if found is None:
+        if tensor is None:
             raise ConfigError(f"{self._path} has no tensor {name}")
-        if entry.is_turned:
-            found = Stored(found.all().T)
-        if found.numbers.shape != shape:
-            raise ConfigError(f"{name} in {self._path} is {[*found.numbers.shape]}; it must be {[*shape]}")
-        return found
+        if entry.is_transposed:
+            tensor = StoredTensor(tensor.to_array().T)
+        if tensor.numbers.shape != shape:
+            raise ConfigError(f"{name} in {self._path} is {[*tensor.numbers.shape]}; it must be {[*shape]}")
+        return tensor
 
     def __contains__(self, name: str) -> bool:
         return name in self._entries or name in self._tensors or f"{name}_quantized" in self._tensors
 
-    def _read(self, graph: View) -> None:
-        for field, content in _fields(graph):
+    def _parse_graph(self, graph: View) -> None:
+        for field, content in _iter_protobuf_fields(graph):
             if field == INITIALIZER:
-                name, tensor = _tensor(content)
+                name, tensor = _parse_tensor(content)
                 if tensor is not None:
                     self._tensors[name] = tensor
             elif field == NODE:
-                inputs = [bytes(part).decode() for number, part in _fields(content) if number == INPUT]
-                told = {
+                inputs = [bytes(part).decode() for number, part in _iter_protobuf_fields(content) if number == INPUT]
+                node_fields = {
                     number: bytes(part).decode()
-                    for number, part in _fields(content)
+                    for number, part in _iter_protobuf_fields(content)
                     if number in {NODE_NAME, OPERATION}
                 }
-                ending = PRODUCTS.get(told.get(OPERATION, ""))
-                node = told.get(NODE_NAME, "")
-                if ending is not None and node.endswith(ending):
-                    layer = node.removesuffix(ending).strip("/").replace("/", ".")
-                    self._entries[f"{layer}.weight"] = _Entry(inputs[1].removesuffix("_quantized"), is_turned=True)
+                suffix = MATMUL_SUFFIXES.get(node_fields.get(OPERATION, ""))
+                node = node_fields.get(NODE_NAME, "")
+                if suffix is not None and node.endswith(suffix):
+                    layer = node.removesuffix(suffix).strip("/").replace("/", ".")
+                    self._entries[f"{layer}.weight"] = _Entry(inputs[1].removesuffix("_quantized"), is_transposed=True)
 
 
-def _tensor(content: View) -> tuple[str, NDArray[Any] | None]:
+def _parse_tensor(content: View) -> tuple[str, NDArray[Any] | None]:
     """Return a tensor with its name; None: it holds something else than weights."""
     name, kind, shape, parts = "", 0, list[int](), dict[int, list[Any]]()
-    for field, part in _fields(content):
+    for field, part in _iter_protobuf_fields(content):
         if field == DIMENSIONS:
-            shape += [part] if isinstance(part, int) else _varints(part)
+            shape += [part] if isinstance(part, int) else _decode_varints(part)
         elif field == DATA_TYPE:
             kind = part
         elif field == NAME:
@@ -119,49 +119,51 @@ def _tensor(content: View) -> tuple[str, NDArray[Any] | None]:
     elif FLOATS in parts:
         numbers = np.frombuffer(b"".join(parts[FLOATS]), np.float32)
     else:
-        given = parts.get(INTEGERS, [])
-        integers = [number for part in given for number in ([part] if isinstance(part, int) else _varints(part))]
+        integer_fields = parts.get(INTEGERS, [])
+        integers = [
+            number for part in integer_fields for number in ([part] if isinstance(part, int) else _decode_varints(part))
+        ]
         numbers = np.array(integers, np.uint64).astype(np.int64).astype(TYPES[kind])
     return name, numbers.reshape(shape)
 
 
-def _fields(message: View) -> Iterator[tuple[int, Any]]:
+def _iter_protobuf_fields(message: View) -> Iterator[tuple[int, Any]]:
     """Yield the number and the content of each field: an integer, or bytes."""
-    place = 0
-    while place < len(message):
-        key, place = _varint(message, place)
+    offset = 0
+    while offset < len(message):
+        key, offset = _decode_varint(message, offset)
         kind = key & 7
         if kind == VARINT:
-            content, place = _varint(message, place)
+            content, offset = _decode_varint(message, offset)
             yield key >> 3, content
             continue
         if kind == BYTES:
-            size, place = _varint(message, place)
+            size, offset = _decode_varint(message, offset)
         elif kind in {FIXED_32, FIXED_64}:
             size = 4 if kind == FIXED_32 else 8
         else:
-            raise ValueError(f"invalid protobuf at byte {place}")
-        if place + size > len(message):
-            raise ValueError(f"it is cut off: a field ends {place + size - len(message)} bytes after the file's end")
-        yield key >> 3, message[place : place + size]
-        place += size
+            raise ValueError(f"invalid protobuf at byte {offset}")
+        if offset + size > len(message):
+            raise ValueError(f"it is cut off: a field ends {offset + size - len(message)} bytes after the file's end")
+        yield key >> 3, message[offset : offset + size]
+        offset += size
 
 
-def _varints(packed: View) -> list[int]:
-    found, place = [], 0
-    while place < len(packed):
-        number, place = _varint(packed, place)
-        found.append(number)
-    return found
+def _decode_varints(packed: View) -> list[int]:
+    numbers, offset = [], 0
+    while offset < len(packed):
+        number, offset = _decode_varint(packed, offset)
+        numbers.append(number)
+    return numbers
 
 
-def _varint(message: View, place: int) -> tuple[int, int]:
-    """Return the number that begins at `place`, seven bits a byte, and where it ends."""
+def _decode_varint(message: View, offset: int) -> tuple[int, int]:
+    """Return the number that begins at `offset`, seven bits a byte, and where it ends."""
     number = shift = 0
     while True:
-        byte = message[place]
+        byte = message[offset]
         number |= (byte & 0x7F) << shift
-        place += 1
+        offset += 1
         if byte < 0x80:  # noqa: PLR2004 - the last byte
-            return number, place
+            return number, offset
         shift += 7

@@ -22,9 +22,9 @@ class PretrainedReranker:
 
     def __init__(self, model: CrossEncoder) -> None:
         self._model = model
-        self._count = min(THREADS_MAX, os.cpu_count() or 1)
-        self._threads = ThreadPoolExecutor(self._count, "reranker")
-        self._searches = 0
+        self._thread_count = min(THREADS_MAX, os.cpu_count() or 1)
+        self._executor = ThreadPoolExecutor(self._thread_count, "reranker")
+        self._active_searches = 0
 
     async def logits(self, query: str, texts: Sequence[str]) -> Sequence[float]:
         """Return for each text how well it answers the query.
@@ -32,25 +32,25 @@ class PretrainedReranker:
         Raises:
             UnavailableError: Too many searches are being read.
         """
-        if self._searches >= SEARCHES_MAX:
+        if self._active_searches >= SEARCHES_MAX:
             raise UnavailableError(f"the reranker is busy with {SEARCHES_MAX} searches")
-        self._searches += 1
+        self._active_searches += 1
         try:
-            return await self._shared(query, texts)
+            return await self._score_in_parallel(query, texts)
         finally:
-            self._searches -= 1
+            self._active_searches -= 1
 
-    async def _shared(self, query: str, texts: Sequence[str]) -> Sequence[float]:
+    async def _score_in_parallel(self, query: str, texts: Sequence[str]) -> Sequence[float]:
         loop = asyncio.get_running_loop()
-        shares = [texts[number :: self._count] for number in range(self._count)]
-        found = await asyncio.gather(
-            *(loop.run_in_executor(self._threads, self._model.logits, query, share) for share in shares if share)
+        shards = [texts[index :: self._thread_count] for index in range(self._thread_count)]
+        shard_logits = await asyncio.gather(
+            *(loop.run_in_executor(self._executor, self._model.logits, query, shard) for shard in shards if shard)
         )
-        marks = [0.0] * len(texts)
-        for number, share in enumerate(found):
-            marks[number :: self._count] = share
-        return marks
+        logits = [0.0] * len(texts)
+        for index, shard in enumerate(shard_logits):
+            logits[index :: self._thread_count] = shard
+        return logits
 
     def close(self) -> None:
         """Cancel queued work and let running work finish, without waiting for it."""
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._executor.shutdown(wait=False, cancel_futures=True)

@@ -17,22 +17,22 @@ TYPES: Final[Mapping[str, type[np.generic]]] = {"F32": np.float32, "F16": np.flo
 Tensor = NDArray[np.float32]
 
 
-class Stored(NamedTuple):
+class StoredTensor(NamedTuple):
     """A tensor as it is stored. If it is quantized, its values are (`numbers` - `zero`) * `scale`."""
 
     numbers: NDArray[Any]
     scale: Tensor | None = None
     zero: NDArray[Any] | None = None
 
-    def all(self) -> Tensor:
+    def to_array(self) -> Tensor:
         """Return the tensor; without a copy if the file holds it like that."""
-        return self._plain(self.numbers)
+        return self._to_float32(self.numbers)
 
-    def rows(self, places: NDArray[np.integer]) -> Tensor:
+    def read_rows(self, indexes: NDArray[np.integer]) -> Tensor:
         """Return some rows of a table, and read no others: a vocabulary is most of a small model."""
-        return self._plain(self.numbers[places])
+        return self._to_float32(self.numbers[indexes])
 
-    def _plain(self, numbers: NDArray[Any]) -> Tensor:
+    def _to_float32(self, numbers: NDArray[Any]) -> Tensor:
         if self.scale is None and numbers.dtype == TYPES["BF16"]:
             wide: Tensor = np.left_shift(numbers, 16, dtype=np.uint32).view(np.float32)
             return wide
@@ -45,7 +45,7 @@ class Stored(NamedTuple):
 class TensorFile(Protocol):
     """A file with named tensors."""
 
-    def find(self, name: str, *shape: int) -> Stored:
+    def get_tensor(self, name: str, *shape: int) -> StoredTensor:
         """Return a tensor, which must have the shape that is expected.
 
         Raises:
@@ -56,7 +56,7 @@ class TensorFile(Protocol):
         """Return whether there is such a tensor."""
 
 
-class Tensors:
+class SafetensorsFile:
     """The tensors of a safetensors file: eight bytes of header length, JSON that says where each lies, then the numbers.
 
     It is memory-mapped: processes that have it open share the memory.
@@ -70,13 +70,13 @@ class Tensors:
         """
         self._path = path
         try:
-            self._data = mapped(path)
+            self._data = mmap_file(path)
             self._start = 8 + int.from_bytes(self._data[:8], "little")
             self._entries: Mapping[str, Any] = json.loads(self._data[8 : self._start])
         except (OSError, ValueError) as error:
             raise ConfigError(f"cannot read the tensors in {path}: {error}") from error
 
-    def find(self, name: str, *shape: int) -> Stored:
+    def get_tensor(self, name: str, *shape: int) -> StoredTensor:
         entry = self._entries.get(name)
         if entry is None:
             raise ConfigError(f"{self._path} has no tensor {name}")
@@ -88,13 +88,13 @@ class Tensors:
         if end > len(self._data):
             raise ConfigError(f"{self._path} is cut off: {name} ends at byte {end} of {len(self._data)}")
         numbers = np.frombuffer(self._data, TYPES[entry["dtype"]], end - start >> 1 + (entry["dtype"] == "F32"), start)
-        return Stored(numbers.reshape(shape))
+        return StoredTensor(numbers.reshape(shape))
 
     def __contains__(self, name: str) -> bool:
         return name in self._entries
 
 
-def mapped(path: Path) -> mmap:
+def mmap_file(path: Path) -> mmap:
     """Memory-map a file, read-only."""
     with path.open("rb") as file:
         return mmap(file.fileno(), 0, access=ACCESS_READ)

@@ -10,7 +10,7 @@ AZURE_HOSTS: Final = (".openai.azure.com", ".services.ai.azure.com")
 """Endings of the hosts whose version 1 is at `/openai/v1`."""
 
 
-def with_version(base_url: str | None) -> str:
+def add_api_version(base_url: str | None) -> str:
     """Return the address below which `/embeddings` is: a bare host means its version 1."""
     if base_url is None:
         return BASE_URL

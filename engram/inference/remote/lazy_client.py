@@ -5,20 +5,20 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 from urllib.request import getproxies
 
-from engram.inference.remote.base_url import is_loopback, with_version
+from engram.inference.remote.base_url import add_api_version, is_loopback
 from engram.util.clock import Clock
 
 if TYPE_CHECKING:
     from engram.inference.remote.client import OpenAIClient
 
 
-PORTS: Final = {"http": 80, "https": 443}
+DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
-KNOCK_S: Final = 1.0
+CONNECT_TIMEOUT_S: Final = 1.0
 """Timeout of the check whether a server accepts connections."""
 
 
-class OpenAIConnection:
+class LazyOpenAIClient:
     """Makes the client once, in a thread, at the first request."""
 
     def __init__(self, *, base_url: str | None, api_key: str | None, clock: Clock, is_foreign: bool = False) -> None:
@@ -27,28 +27,28 @@ class OpenAIConnection:
         self._api_key = api_key
         self._clock = clock
         self._is_foreign = is_foreign
-        self._connecting = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._client: OpenAIClient | None = None
 
-    async def client(self) -> "OpenAIClient":
+    async def get_client(self) -> "OpenAIClient":
         """Return the client."""
-        async with self._connecting:
+        async with self._lock:
             if self._client is None:
-                self._client = await asyncio.to_thread(self._connect)
+                self._client = await asyncio.to_thread(self._create_client)
             return self._client
 
-    async def is_answered(self) -> bool:
+    async def is_reachable(self) -> bool:
         """Return whether the server accepts connections, without making the client first.
 
         True without a check if the client exists already, or a proxy is in between.
         """
-        address = urlsplit(with_version(self._base_url))
+        address = urlsplit(add_api_version(self._base_url))
         host = address.hostname or ""
         if self._client is not None or (getproxies() and not is_loopback(host)):
             return True
         try:
-            async with asyncio.timeout(KNOCK_S):
-                _, writer = await asyncio.open_connection(host, address.port or PORTS.get(address.scheme, 443))
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                _, writer = await asyncio.open_connection(host, address.port or DEFAULT_PORTS.get(address.scheme, 443))
         except (OSError, TimeoutError):
             return False
         writer.close()
@@ -60,7 +60,7 @@ class OpenAIConnection:
         if client is not None:
             await client.close()
 
-    def _connect(self) -> "OpenAIClient":
+    def _create_client(self) -> "OpenAIClient":
         from engram.inference.remote.client import OpenAIClient  # noqa: PLC0415 - see above
 
         return OpenAIClient(

@@ -11,27 +11,31 @@ import msgspec
 _NAME: Final = re.compile(r'(.+) (\["(?:[^"\\]|\\.)*","(?:[^"\\]|\\.)*"\])', re.DOTALL)
 
 
-class Prefixed(NamedTuple):
+class PrefixedModel(NamedTuple):
     """A model of a server, with its prefixes."""
 
     model: str
-    query: str = ""
-    text: str = ""
+    query_prefix: str = ""
+    text_prefix: str = ""
 
     @property
     def name(self) -> str:
         """The model name of its vectors."""
-        if not self.query and not self.text:
+        if not self.query_prefix and not self.text_prefix:
             return self.model
-        return f"{self.model} {msgspec.json.encode((self.query, self.text)).decode()}"
+        return f"{self.model} {msgspec.json.encode((self.query_prefix, self.text_prefix)).decode()}"
 
 
-def prefixed(name: str) -> Prefixed:
+def parse_prefixed_model(name: str) -> PrefixedModel:
     """Return the model and the prefixes in a model name of vectors."""
-    found = _NAME.fullmatch(name)
-    return Prefixed(name) if found is None else Prefixed(found[1], *msgspec.json.decode(found[2], type=tuple[str, str]))
+    match = _NAME.fullmatch(name)
+    return (
+        PrefixedModel(name)
+        if match is None
+        else PrefixedModel(match[1], *msgspec.json.decode(match[2], type=tuple[str, str]))
+    )
 
 
-def put_before(prefix: str, text: str) -> str:
+def add_prefix(prefix: str, text: str) -> str:
     """Return a text with a prefix before it."""
     return f"{prefix} {text}" if prefix else text

@@ -10,7 +10,7 @@ from typing import Final
 from engram.inference.embedder import EmbedderError
 from engram.inference.remote.limit_probing import Vector
 
-WINDOWS: Final = (128, 256, 384, 512, 1024)
+CONTEXT_WINDOWS: Final = (128, 256, 384, 512, 1024)
 """Usual numbers of tokens that small models read. One that reads more takes any chunk."""
 
 FILLER: Final = "the "
@@ -34,33 +34,33 @@ class TruncationProbe:
     def __init__(self, embed: Callable[[str], Awaitable[Vector]]) -> None:
         self._embed = embed
         self._attempts_left = ATTEMPTS_MAX
-        self._running = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def run(self) -> int | None:
         """Return after how many tokens the server truncates texts, from the one call that detects it; else None."""
-        async with self._running:
+        async with self._lock:
             if not self._attempts_left:
                 return None
             try:
-                window = await self._window()
+                window = await self._find_context_window()
             except EmbedderError as error:
                 if (
-                    error.permanent and error.may_be_size
+                    error.permanent and error.may_be_too_large
                 ):  # it refuses what is too long, and `LimitProber` learns from that
                     self._attempts_left = 0
-                elif error.may_be_size or error.kind in {"timeout", "unusable"}:
+                elif error.may_be_too_large or error.kind in {"timeout", "unusable"}:
                     self._attempts_left -= 1
                 return None
             self._attempts_left = 0
             return window
 
-    async def _window(self) -> int | None:
-        if await self._reads_past(WINDOWS[-1]):
+    async def _find_context_window(self) -> int | None:
+        if await self._reads_past(CONTEXT_WINDOWS[-1]):
             return None
-        for tokens in WINDOWS[:-1]:
+        for tokens in CONTEXT_WINDOWS[:-1]:
             if not await self._reads_past(tokens):
                 return tokens
-        return WINDOWS[-1]
+        return CONTEXT_WINDOWS[-1]
 
     async def _reads_past(self, tokens: int) -> bool:
         first, second = [await self._embed(FILLER * tokens + ending) for ending in ENDINGS]

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import assert_never
 
-from engram.log.consensus.tracker import Members, Progress, Tracker
+from engram.log.consensus.tracker import MemberConfig, Progress, ProgressTracker
 from engram.log.consensus.types import NO_NODE, Change, ChangeKind, ConfChange, ConfState
 
 
@@ -20,17 +20,17 @@ class ConfChangeError(Exception):
 class Configuration:
     """The outcome of a change, which shares nothing with the tracker it was computed from."""
 
-    members: Members
+    members: MemberConfig
     progress: dict[int, Progress]
 
 
-class Changer:
+class ConfChanger:
     """Computes the configuration after a change to that in `tracker`, which is not modified.
 
     `last_index` is where the leader's log ends: new members are probed from there.
     """
 
-    def __init__(self, tracker: Tracker, last_index: int) -> None:
+    def __init__(self, tracker: ProgressTracker, last_index: int) -> None:
         self._tracker = tracker
         self._last_index = last_index
 
@@ -44,21 +44,21 @@ class Changer:
             return self.leave_joint()
         if change.enters_joint:
             return self.enter_joint(change.changes, auto_leave=change.auto_leave)
-        return self.simple(change.changes)
+        return self.apply_simple(change.changes)
 
-    def simple(self, changes: Sequence[Change]) -> Configuration:
+    def apply_simple(self, changes: Sequence[Change]) -> Configuration:
         """Change at most one voter, and any learners."""
-        draft = self._draft()
+        draft = self._new_draft()
         if draft.outgoing:
             raise ConfChangeError("can't apply simple config change in joint config")
         draft.apply(changes)
         if len(self._tracker.members.incoming ^ draft.incoming) > 1:
             raise ConfChangeError("more than one voter changed without entering joint config")
-        return draft.checked()
+        return draft.validate()
 
     def enter_joint(self, changes: Sequence[Change], *, auto_leave: bool) -> Configuration:
         """Keep the voters as the outgoing half, and change the incoming one."""
-        draft = self._draft()
+        draft = self._new_draft()
         if draft.outgoing:
             raise ConfChangeError("config is already joint")
         if not draft.incoming:
@@ -66,26 +66,26 @@ class Changer:
         draft.outgoing = set(draft.incoming)
         draft.apply(changes)
         draft.auto_leave = auto_leave
-        return draft.checked()
+        return draft.validate()
 
     def leave_joint(self) -> Configuration:
         """Leave the joint configuration: from now on the incoming half decides alone."""
-        draft = self._draft()
+        draft = self._new_draft()
         if not draft.outgoing:
             raise ConfChangeError("can't leave a non-joint config")
-        draft.leave()
-        return draft.checked()
+        draft.leave_joint()
+        return draft.validate()
 
-    def _draft(self) -> "_Draft":
-        draft = _Draft(self._tracker, self._last_index)
-        draft.checked()
+    def _new_draft(self) -> "_DraftConfiguration":
+        draft = _DraftConfiguration(self._tracker, self._last_index)
+        draft.validate()
         return draft
 
 
-class _Draft:
+class _DraftConfiguration:
     """A configuration while it is being changed."""
 
-    def __init__(self, tracker: Tracker, last_index: int) -> None:
+    def __init__(self, tracker: ProgressTracker, last_index: int) -> None:
         members = tracker.members
         self.incoming = set(members.incoming)
         self.outgoing = set(members.outgoing)
@@ -106,7 +106,7 @@ class _Draft:
                 case ChangeKind.ADD_LEARNER:
                     self._make_learner(change.node_id)
                 case ChangeKind.REMOVE:
-                    self._remove(change.node_id)
+                    self._remove_member(change.node_id)
                 case ChangeKind.UPDATE:
                     pass
                 case _:
@@ -114,7 +114,7 @@ class _Draft:
         if not self.incoming:
             raise ConfChangeError("removed all voters")
 
-    def leave(self) -> None:
+    def leave_joint(self) -> None:
         for node_id in self.learners_next:
             self.learners.add(node_id)
             self.progress[node_id].is_learner = True
@@ -122,8 +122,8 @@ class _Draft:
             del self.progress[node_id]
         self.outgoing, self.learners_next, self.auto_leave = set(), set(), False
 
-    def checked(self) -> Configuration:
-        members = Members(
+    def validate(self) -> Configuration:
+        members = MemberConfig(
             incoming=frozenset(self.incoming),
             outgoing=frozenset(self.outgoing),
             learners=frozenset(self.learners),
@@ -136,7 +136,7 @@ class _Draft:
     def _make_voter(self, node_id: int) -> None:
         progress = self.progress.get(node_id)
         if progress is None:
-            self._add(node_id, is_learner=False)
+            self._add_member(node_id, is_learner=False)
             return
         progress.is_learner = False
         self.learners.discard(node_id)
@@ -146,11 +146,11 @@ class _Draft:
     def _make_learner(self, node_id: int) -> None:
         progress = self.progress.get(node_id)
         if progress is None:
-            self._add(node_id, is_learner=True)
+            self._add_member(node_id, is_learner=True)
             return
         if progress.is_learner:
             return
-        self._remove(node_id)
+        self._remove_member(node_id)
         self.progress[node_id] = progress
         if node_id in self.outgoing:  # a voter there still, so it cannot be a learner until the joint one is left
             self.learners_next.add(node_id)
@@ -158,7 +158,7 @@ class _Draft:
             progress.is_learner = True
             self.learners.add(node_id)
 
-    def _remove(self, node_id: int) -> None:
+    def _remove_member(self, node_id: int) -> None:
         if node_id not in self.progress:
             return
         self.incoming.discard(node_id)
@@ -167,7 +167,7 @@ class _Draft:
         if node_id not in self.outgoing:
             del self.progress[node_id]
 
-    def _add(self, node_id: int, *, is_learner: bool) -> None:
+    def _add_member(self, node_id: int, *, is_learner: bool) -> None:
         (self.learners if is_learner else self.incoming).add(node_id)
         progress = self._tracker.new_progress(match=0, next_index=max(self._last_index, 1), is_learner=is_learner)
         # It had no chance to answer yet: a quorum check right now must not count it as inactive.
@@ -175,7 +175,7 @@ class _Draft:
         self.progress[node_id] = progress
 
 
-def check_configuration(members: Members, progress: dict[int, Progress]) -> None:
+def check_configuration(members: MemberConfig, progress: dict[int, Progress]) -> None:
     """Check that `members` is consistent, and matches `progress`.
 
     Raises:
@@ -189,7 +189,7 @@ def check_configuration(members: Members, progress: dict[int, Progress]) -> None
         raise ConfChangeError("AutoLeave must be false when not joint")
 
 
-def _check_learners(members: Members, progress: dict[int, Progress]) -> None:
+def _check_learners(members: MemberConfig, progress: dict[int, Progress]) -> None:
     for node_id in sorted(members.learners_next):
         if node_id not in members.outgoing:
             raise ConfChangeError(f"{node_id} is in LearnersNext, but not Voters[1]")
@@ -202,7 +202,7 @@ def _check_learners(members: Members, progress: dict[int, Progress]) -> None:
             raise ConfChangeError(f"{node_id} is in Learners, but is not marked as learner")
 
 
-def restore(tracker: Tracker, state: ConfState, last_index: int) -> Configuration:
+def restore_configuration(tracker: ProgressTracker, state: ConfState, last_index: int) -> Configuration:
     """Return the configuration that `state` describes, built by changes to the empty one in `tracker`.
 
     A joint one is rebuilt in two steps: first the outgoing voters, then the change that enters the joint configuration.
@@ -218,11 +218,11 @@ def restore(tracker: Tracker, state: ConfState, last_index: int) -> Configuratio
     outgoing = [Change(ChangeKind.ADD_VOTER, node_id) for node_id in state.voters_outgoing]
     scratch = replace(tracker)
     for change in outgoing or incoming:
-        _adopt(scratch, Changer(scratch, last_index).simple([change]))
+        _set_configuration(scratch, ConfChanger(scratch, last_index).apply_simple([change]))
     if outgoing:
-        _adopt(scratch, Changer(scratch, last_index).enter_joint(incoming, auto_leave=state.auto_leave))
+        _set_configuration(scratch, ConfChanger(scratch, last_index).enter_joint(incoming, auto_leave=state.auto_leave))
     return Configuration(scratch.members, scratch.progress)
 
 
-def _adopt(tracker: Tracker, configuration: Configuration) -> None:
+def _set_configuration(tracker: ProgressTracker, configuration: Configuration) -> None:
     tracker.members, tracker.progress = configuration.members, configuration.progress

@@ -7,7 +7,7 @@ from engram.log.consensus.storage import Storage
 from engram.log.consensus.types import NO_NODE, UNLIMITED, is_local_thread
 
 
-class Rng(Protocol):
+class RandomSource(Protocol):
     """Source of the election jitter; a `random.Random` with a seed repeats a run."""
 
     def randrange(self, start: int, /) -> int:
@@ -24,7 +24,7 @@ class RaftConfig:
 
     id: int
     storage: Storage
-    rng: Rng
+    rng: RandomSource
     election_ticks: int = 10
     """A follower campaigns after one to two times this without a leader; a leader steps down after this without a quorum."""
     heartbeat_ticks: int = 1
@@ -53,7 +53,7 @@ class RaftConfig:
     """A leader that is removed, or made a learner, follows from then on."""
     proposal_forwarding: bool = True
     """A follower passes proposals on to its leader."""
-    refusals_tell_commit: bool = True
+    send_commit_with_vote_rejection: bool = True
     """A refused vote carries the commit index: the candidate may have the entry without knowing that it is committed."""
     conf_change_validation: bool = True
     """Refuse a membership change while another is under way. Off, the application must see to that."""
@@ -73,6 +73,6 @@ class RaftConfig:
                 "max_inflight_bytes must not be less than max_bytes_per_message",
             ),
         )
-        for holds, complaint in checks:
-            if not holds:
-                raise ValueError(complaint)
+        for is_valid, message in checks:
+            if not is_valid:
+                raise ValueError(message)

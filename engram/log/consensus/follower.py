@@ -21,7 +21,7 @@ def step_follower(raft: Raft, message: Message) -> None:
         case MessageType.APPEND | MessageType.HEARTBEAT | MessageType.SNAPSHOT:
             raft.election_elapsed = 0
             raft.leader_id = message.sender
-            _follow(raft, message)
+            _handle_leader_message(raft, message)
         case MessageType.PROPOSE:
             _forward_proposal(raft, message)
         case MessageType.READ_INDEX | MessageType.TRANSFER_LEADER:
@@ -35,7 +35,7 @@ def step_follower(raft: Raft, message: Message) -> None:
             pass
 
 
-def _follow(raft: Raft, message: Message) -> None:
+def _handle_leader_message(raft: Raft, message: Message) -> None:
     match message.type:
         case MessageType.APPEND:
             _handle_append(raft, message)
@@ -83,19 +83,19 @@ def _handle_append(raft: Raft, message: Message) -> None:
 
 
 def _handle_snapshot(raft: Raft, message: Message, snapshot: Snapshot) -> None:
-    restored = _restore(raft, snapshot)
+    restored = _restore_snapshot(raft, snapshot)
     index = raft.log.last_index if restored else raft.log.committed
     _reply(raft, message, MessageType.APPEND_RESPONSE, index=index)
 
 
-def _restore(raft: Raft, snapshot: Snapshot) -> bool:
+def _restore_snapshot(raft: Raft, snapshot: Snapshot) -> bool:
     """Replace log and membership by `snapshot`; return False if the log has all of it already, or it is for another node."""
     meta = snapshot.meta
     if meta.index <= raft.log.committed:
         return False
     if not is_member(meta.conf_state, raft.id):  # it was sent to another node, or to one that is to be removed
         return False
-    if raft.log.has(meta.index, meta.term):
+    if raft.log.matches_term(meta.index, meta.term):
         # The log has all of it, and later entries may be committed: only the commit index was out of date.
         raft.log.commit_to(meta.index)
         return False

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import assert_never
 
 from engram.errors import CorruptionError
-from engram.log.consensus.confchange import Changer, ConfChangeError
+from engram.log.consensus.confchange import ConfChangeError, ConfChanger
 from engram.log.consensus.raft import Raft
 from engram.log.consensus.tracker import Progress, ProgressState
 from engram.log.consensus.types import (
@@ -26,10 +26,10 @@ def step_leader(raft: Raft, message: Message) -> None:
     if handler is not None:
         handler(raft, message)
         return
-    about = raft.tracker.progress.get(message.sender)
-    handler_of_member = _HANDLERS_OF_MEMBERS.get(message.type)
-    if about is not None and handler_of_member is not None and about.is_addressed(message.session):
-        handler_of_member(raft, about, message)
+    progress = raft.tracker.progress.get(message.sender)
+    member_handler = _MEMBER_HANDLERS.get(message.type)
+    if progress is not None and member_handler is not None and progress.accepts_session(message.session):
+        member_handler(raft, progress, message)
 
 
 def propose(raft: Raft, entries: Sequence[Entry]) -> None:
@@ -42,8 +42,8 @@ def propose(raft: Raft, entries: Sequence[Entry]) -> None:
         raise ProposalDroppedError(DropReason.NOT_MEMBER)
     if raft.transferee != NO_NODE:
         raise ProposalDroppedError(DropReason.TRANSFERRING)
-    checked, pending_conf_index = _check_changes(raft, entries)
-    if not raft.append_entries(checked):
+    filtered, pending_conf_index = _filter_conf_changes(raft, entries)
+    if not raft.append_entries(filtered):
         raise ProposalDroppedError(DropReason.LOG_FULL)
     raft.pending_conf_index = pending_conf_index
     raft.broadcast_append()
@@ -63,33 +63,33 @@ def check_quorum(raft: Raft) -> None:
             progress.recent_active = False
 
 
-def _check_changes(raft: Raft, entries: Sequence[Entry]) -> tuple[Sequence[Entry], int]:
+def _filter_conf_changes(raft: Raft, entries: Sequence[Entry]) -> tuple[Sequence[Entry], int]:
     """Return `entries` with refused membership changes replaced by empty entries, and the index of the last accepted change."""
-    pending = raft.pending_conf_index
+    pending_conf_index = raft.pending_conf_index
     if all(entry.kind is EntryKind.NORMAL for entry in entries):
-        return entries, pending
-    checked = list(entries)
-    for place, entry in enumerate(entries):
+        return entries, pending_conf_index
+    filtered = list(entries)
+    for offset, entry in enumerate(entries):
         if entry.kind is EntryKind.NORMAL:
             continue
-        if _is_refused(raft, entry, pending):
-            checked[place] = Entry(0, 0)
+        if _is_conf_change_refused(raft, entry, pending_conf_index):
+            filtered[offset] = Entry(0, 0)
         else:
-            pending = raft.log.last_index + place + 1
-    return checked, pending
+            pending_conf_index = raft.log.last_index + offset + 1
+    return filtered, pending_conf_index
 
 
-def _is_refused(raft: Raft, entry: Entry, pending: int) -> bool:
+def _is_conf_change_refused(raft: Raft, entry: Entry, pending_conf_index: int) -> bool:
     try:
         change = decode_conf_change(entry)
     except CorruptionError as error:
         raise ProposalDroppedError(DropReason.MALFORMED) from error
     if not raft.config.conf_change_validation:
         return False
-    if pending > raft.log.applied:
+    if pending_conf_index > raft.log.applied:
         return True
     try:  # nothing else is under way, so this is the membership that it will be applied to
-        Changer(raft.tracker, raft.log.last_index).apply(change)
+        ConfChanger(raft.tracker, raft.log.last_index).apply(change)
     except ConfChangeError:
         return True
     return False
@@ -105,25 +105,25 @@ def _handle_propose(raft: Raft, message: Message) -> None:
 def _handle_append_response(raft: Raft, progress: Progress, message: Message) -> None:
     progress.recent_active = True
     if message.reject:
-        _back_up(raft, progress, message)
+        _handle_append_rejection(raft, progress, message)
         return
     if message.index > raft.log.last_index:  # no member of this cluster can hold that: it brought a log of its own
         progress.foreign_index = message.index
         return
-    was_probing_right = progress.state is ProgressState.PROBE and progress.match == message.index
-    if not progress.acknowledge(message.index) and not was_probing_right:
+    probe_matched = progress.state is ProgressState.PROBE and progress.match == message.index
+    if not progress.acknowledge(message.index) and not probe_matched:
         return
-    _advance_state(raft, progress, message.index)
+    _advance_progress_state(raft, progress, message.index)
     if raft.maybe_commit():
-        _answer_postponed_reads(raft)
+        _release_postponed_reads(raft)
         raft.broadcast_append()
     elif message.sender != raft.id and progress.can_bump_commit(raft.log.committed):
         raft.send_append(message.sender)
     if message.sender != raft.id:
-        _feed(raft, progress, message.sender)
+        _send_pending_entries(raft, progress, message.sender)
 
 
-def _feed(raft: Raft, progress: Progress, node_id: int) -> None:
+def _send_pending_entries(raft: Raft, progress: Progress, node_id: int) -> None:
     """Send the next entries to a member that answered; once it has all, complete a leadership transfer to it."""
     while raft.maybe_send_append(node_id, send_if_empty=False):  # several may fit the window now
         pass
@@ -131,7 +131,7 @@ def _feed(raft: Raft, progress: Progress, node_id: int) -> None:
         raft.send_timeout_now(node_id)
 
 
-def _back_up(raft: Raft, progress: Progress, message: Message) -> None:
+def _handle_append_rejection(raft: Raft, progress: Progress, message: Message) -> None:
     """Probe further back, past all that cannot match: at most once for each term in either log."""
     hint = message.reject_hint
     if message.log_term > 0:
@@ -142,7 +142,7 @@ def _back_up(raft: Raft, progress: Progress, message: Message) -> None:
         raft.send_append(message.sender)
 
 
-def _advance_state(raft: Raft, progress: Progress, index: int) -> None:
+def _advance_progress_state(raft: Raft, progress: Progress, index: int) -> None:
     match progress.state:
         case ProgressState.PROBE:
             progress.become_replicate()
@@ -164,7 +164,7 @@ def _handle_heartbeat_response(raft: Raft, progress: Progress, message: Message)
         raft.send_append(message.sender)
     if message.context:
         raft.reads.acknowledge(message.sender, message.context)
-        _answer_confirmed_reads(raft)
+        _respond_to_confirmed_reads(raft)
 
 
 def _handle_snapshot_status(_: Raft, progress: Progress, message: Message) -> None:
@@ -208,31 +208,31 @@ def _handle_read_index(raft: Raft, message: Message) -> None:
         return
     # A leader, even of a single-node cluster, knows the commit index only after it has committed an entry of its term.
     if raft.has_committed_in_term:
-        _confirm_read(raft, message)
+        _start_read_confirmation(raft, message)
     else:
         raft.postponed_reads.append(message)
 
 
-def _confirm_read(raft: Raft, message: Message) -> None:
+def _start_read_confirmation(raft: Raft, message: Message) -> None:
     raft.reads.add(message, raft.log.committed)
     raft.reads.acknowledge(raft.id, raft.reads.heartbeat_context())
-    _answer_confirmed_reads(raft)
-    if raft.reads.are_waiting:
+    _respond_to_confirmed_reads(raft)
+    if raft.reads.has_pending:
         raft.broadcast_heartbeat()
 
 
-def _answer_postponed_reads(raft: Raft) -> None:
+def _release_postponed_reads(raft: Raft) -> None:
     postponed, raft.postponed_reads = raft.postponed_reads, []
     for message in postponed:
-        _confirm_read(raft, message)
+        _start_read_confirmation(raft, message)
 
 
-def _answer_confirmed_reads(raft: Raft) -> None:
-    for message, index in raft.reads.confirm(raft.tracker.members):
-        _answer_read(raft, message, index)
+def _respond_to_confirmed_reads(raft: Raft) -> None:
+    for message, index in raft.reads.pop_confirmed(raft.tracker.members):
+        _respond_to_read(raft, message, index)
 
 
-def _answer_read(raft: Raft, message: Message, index: int) -> None:
+def _respond_to_read(raft: Raft, message: Message, index: int) -> None:
     if message.sender in {NO_NODE, raft.id}:
         raft.read_states.append(ReadState(index, message.entries[0].data))
         return
@@ -253,7 +253,7 @@ _HANDLERS: dict[MessageType, Callable[[Raft, Message], None]] = {
     MessageType.READ_INDEX: _handle_read_index,
 }
 
-_HANDLERS_OF_MEMBERS: dict[MessageType, Callable[[Raft, Progress, Message], None]] = {
+_MEMBER_HANDLERS: dict[MessageType, Callable[[Raft, Progress, Message], None]] = {
     MessageType.APPEND_RESPONSE: _handle_append_response,
     MessageType.HEARTBEAT_RESPONSE: _handle_heartbeat_response,
     MessageType.SNAPSHOT_STATUS: _handle_snapshot_status,

@@ -12,12 +12,12 @@ def apply_change(raft: Raft, change: ConfChange) -> ConfState:
         InvariantViolation: It is invalid, which the leader should have noticed before appending it.
     """
     try:
-        configuration = confchange.Changer(raft.tracker, raft.log.last_index).apply(change)
+        configuration = confchange.ConfChanger(raft.tracker, raft.log.last_index).apply(change)
     except confchange.ConfChangeError as error:
         raise InvariantViolation(f"committed membership change {change} cannot be applied: {error}") from error
-    state = raft.adopt(configuration)
+    state = raft.set_configuration(configuration)
     if raft.role is Role.LEADER:
-        _take_effect_on_leader(raft)
+        _apply_change_on_leader(raft)
     return state
 
 
@@ -26,9 +26,9 @@ def is_member(state: ConfState, node_id: int) -> bool:
     return node_id in state.voters or node_id in state.learners or node_id in state.voters_outgoing
 
 
-def _take_effect_on_leader(raft: Raft) -> None:
-    own = raft.tracker.progress.get(raft.id)
-    if own is None or own.is_learner:
+def _apply_change_on_leader(raft: Raft) -> None:
+    own_progress = raft.tracker.progress.get(raft.id)
+    if own_progress is None or own_progress.is_learner:
         # Otherwise it leads on, without counting itself, until it is deposed.
         if raft.config.step_down_on_removal:
             raft.become_follower(raft.term, NO_NODE)
@@ -43,6 +43,6 @@ def _take_effect_on_leader(raft: Raft) -> None:
 
 def _probe_new_members(raft: Raft) -> None:
     """Send appends now, not only at the next heartbeat or proposal."""
-    for node_id in raft.tracker.ids():
+    for node_id in raft.tracker.member_ids():
         if node_id != raft.id:
             raft.maybe_send_append(node_id, send_if_empty=False)

@@ -30,8 +30,8 @@ def majority_committed_index(voters: AbstractSet[int], acknowledged: Mapping[int
         return acknowledged.get(voter, 0)
     if not voters:
         return UNLIMITED
-    held = sorted([acknowledged.get(voter, 0) for voter in voters])
-    return held[(len(held) - 1) // 2]
+    indexes = sorted([acknowledged.get(voter, 0) for voter in voters])
+    return indexes[(len(indexes) - 1) // 2]
 
 
 def majority_vote(voters: AbstractSet[int], votes: Mapping[int, bool]) -> VoteResult:

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from engram.log.consensus import confchange
 from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.raftlog import RaftLog
-from engram.log.consensus.readonly import ReadRequests
+from engram.log.consensus.readonly import ReadIndexQueue
 from engram.log.consensus.storage import CompactedError, SnapshotTemporarilyUnavailableError
-from engram.log.consensus.tracker import Progress, ProgressState, Tracker
+from engram.log.consensus.tracker import Progress, ProgressState, ProgressTracker
 from engram.log.consensus.types import (
     NO_NODE,
     ConfState,
@@ -23,14 +23,14 @@ from engram.log.consensus.types import (
     ReadState,
     Role,
     SoftState,
-    is_empty,
+    is_empty_snapshot,
 )
 
 __all__ = ["Raft", "RaftConfig", "Role"]
 
 _PAGE_BYTES = 1024 * 1024
 
-_AFTER_APPEND = frozenset({MessageType.APPEND_RESPONSE, MessageType.VOTE_RESPONSE, MessageType.PRE_VOTE_RESPONSE})
+_SENT_AFTER_APPEND = frozenset({MessageType.APPEND_RESPONSE, MessageType.VOTE_RESPONSE, MessageType.PRE_VOTE_RESPONSE})
 """Votes and acknowledgements: what they confirm must be on disk first."""
 
 
@@ -54,7 +54,7 @@ class Raft:
         self.messages_after_append: list[Message] = []
         """Messages to send once all earlier appends are durable. They may be for this node itself."""
         self.read_states: list[ReadState] = []
-        self.reads = ReadRequests()
+        self.reads = ReadIndexQueue()
         self.postponed_reads: list[Message] = []
         """Reads that wait for the leader's first commit in its term."""
         self.pending_conf_index = 0
@@ -65,9 +65,9 @@ class Raft:
         """Ticks since the last message of the leader; on the leader, since its last quorum check."""
         self.heartbeat_elapsed = 0
         self.randomized_election_ticks = 0
-        self.patience_ticks = 0
+        self.extra_election_ticks = 0
         """Added to the election timeout of a node that should lead only if no other can."""
-        self._load(hard_state, conf_state)
+        self._load_state(hard_state, conf_state)
 
     @property
     def hard_state(self) -> HardState:
@@ -88,13 +88,13 @@ class Raft:
     @property
     def has_committed_in_term(self) -> bool:
         """Whether an entry of this term is committed: only then does a leader know the commit index."""
-        return self.log.has(self.log.committed, self.term)
+        return self.log.matches_term(self.log.committed, self.term)
 
     # Messages.
 
     def send(self, message: Message) -> None:
         """Send `message`: votes and acknowledgements after earlier appends are durable, others at once."""
-        if message.type in _AFTER_APPEND:
+        if message.type in _SENT_AFTER_APPEND:
             self.messages_after_append.append(message)
             return
         if message.to == self.id:
@@ -113,7 +113,7 @@ class Raft:
         previous_index = progress.next_index - 1
         try:
             previous_term = self.log.term(previous_index)
-            entries = self._entries_for(progress)
+            entries = self._next_entries_to_send(progress)
         except CompactedError:
             return self._maybe_send_snapshot(to, progress)
         if not entries and not send_if_empty:
@@ -131,20 +131,20 @@ class Raft:
                 session=progress.session,
             )
         )
-        progress.note_sent(len(entries), sum(len(entry.data) for entry in entries))
+        progress.record_sent_entries(len(entries), sum(len(entry.data) for entry in entries))
         progress.sent_commit = self.log.committed
         return True
 
     def broadcast_append(self) -> None:
         """Send appends to all others."""
-        for node_id in self.tracker.ids():
+        for node_id in self.tracker.member_ids():
             if node_id != self.id:
                 self.send_append(node_id)
 
     def broadcast_heartbeat(self) -> None:
         """Send heartbeats to all other members; their responses confirm the pending reads."""
         context = self.reads.heartbeat_context()
-        for node_id in self.tracker.ids():
+        for node_id in self.tracker.member_ids():
             if node_id != self.id:
                 self._send_heartbeat(node_id, context)
 
@@ -157,14 +157,14 @@ class Raft:
     def append_entries(self, entries: Sequence[Entry]) -> bool:
         """Append `entries` to the leader's log; return False, and append nothing, if too much is uncommitted."""
         size_bytes = sum(len(entry.data) for entry in entries)
-        if self.uncommitted_bytes and size_bytes and self._would_overflow(size_bytes):
+        if self.uncommitted_bytes and size_bytes and self._exceeds_uncommitted_limit(size_bytes):
             return False
         self.uncommitted_bytes += size_bytes
         first, term = self.log.last_index + 1, self.term
         last_index = self.log.append(
-            [Entry(term, first + place, entry.kind, entry.data) for place, entry in enumerate(entries)]
+            [Entry(term, first + offset, entry.kind, entry.data) for offset, entry in enumerate(entries)]
         )
-        self._acknowledge_own(last_index)
+        self._acknowledge_own_entries(last_index)
         return True
 
     def release_uncommitted(self, entries: Sequence[Entry]) -> None:
@@ -174,7 +174,7 @@ class Raft:
 
     def maybe_commit(self) -> bool:
         """Raise the commit index to what a quorum holds, if that is of this term; return whether it rose."""
-        return self.log.maybe_commit(self.tracker.committed(), self.term)
+        return self.log.maybe_commit(self.tracker.committed_index(), self.term)
 
     # Roles.
 
@@ -186,21 +186,21 @@ class Raft:
 
     def become_pre_candidate(self) -> None:
         """Start a pre-vote, without a new term and without a vote."""
-        self._require(self.role is not Role.LEADER)
+        self._check_invariant(self.role is not Role.LEADER)
         self.tracker.votes.clear()
         self.leader_id = NO_NODE
         self.role = Role.PRE_CANDIDATE
 
     def become_candidate(self) -> None:
         """Start an election in a new term, and vote for itself."""
-        self._require(self.role is not Role.LEADER)
+        self._check_invariant(self.role is not Role.LEADER)
         self._reset(self.term + 1)
         self.vote = self.id
         self.role = Role.CANDIDATE
 
     def become_leader(self) -> None:
         """Lead, and append an empty entry: only an entry of this term lets older ones be committed."""
-        self._require(self.role is not Role.FOLLOWER)
+        self._check_invariant(self.role is not Role.FOLLOWER)
         self._reset(self.term)
         self.leader_id = self.id
         self.role = Role.LEADER
@@ -210,9 +210,9 @@ class Raft:
         # The log may hold a membership change that is not applied. Its index does not matter: no other change is appended until
         # the whole log is applied.
         self.pending_conf_index = self.log.last_index
-        pages = self.log.pages(self.log.applied + 1, self.log.last_index + 1, _PAGE_BYTES)
+        pages = self.log.iter_pages(self.log.applied + 1, self.log.last_index + 1, _PAGE_BYTES)
         self.uncommitted_bytes = sum(len(entry.data) for page in pages for entry in page)
-        self._require(self.append_entries((Entry(0, 0),)))
+        self._check_invariant(self.append_entries((Entry(0, 0),)))
 
     def abort_transfer(self) -> None:
         """Cancel the leadership transfer, if one is in progress."""
@@ -220,7 +220,7 @@ class Raft:
 
     # Membership.
 
-    def adopt(self, configuration: confchange.Configuration) -> ConfState:
+    def set_configuration(self, configuration: confchange.Configuration) -> ConfState:
         """Use `configuration` from now on; return it in the form that is stored."""
         self.tracker.members = configuration.members
         self.tracker.progress = configuration.progress
@@ -230,15 +230,17 @@ class Raft:
         """Forget all members, and take those of `state`."""
         self.tracker = self._new_tracker()
         try:
-            adopted = self.adopt(confchange.restore(self.tracker, state, self.log.last_index))
+            restored = self.set_configuration(
+                confchange.restore_configuration(self.tracker, state, self.log.last_index)
+            )
         except confchange.ConfChangeError as error:
             raise InvariantViolation(f"membership {state} is invalid: {error}") from error
-        if adopted != _sorted(state):
-            raise InvariantViolation(f"membership {state} was restored as {adopted}")
+        if restored != _sort_conf_state(state):
+            raise InvariantViolation(f"membership {state} was restored as {restored}")
 
     # Private methods.
 
-    def _load(self, hard_state: HardState, conf_state: ConfState) -> None:
+    def _load_state(self, hard_state: HardState, conf_state: ConfState) -> None:
         self.restore_members(conf_state)
         # The commit index is not made durable by itself, so it may come back lower than what was applied.
         applied = max(self.config.applied, self.log.applied)
@@ -246,13 +248,15 @@ class Raft:
         self.log.applied_to(applied, 0)
         self.become_follower(self.term, NO_NODE)
 
-    def _new_tracker(self) -> Tracker:
+    def _new_tracker(self) -> ProgressTracker:
         config = self.config
-        return Tracker(inflight_messages_max=config.max_inflight_messages, inflight_bytes_max=config.max_inflight_bytes)
+        return ProgressTracker(
+            inflight_messages_max=config.max_inflight_messages, inflight_bytes_max=config.max_inflight_bytes
+        )
 
     def _reset(self, term: int) -> None:
         if self.term != term:  # within a term the vote is kept, whatever role the node takes: it has been given
-            self._require(term > self.term)
+            self._check_invariant(term > self.term)
             self.term = term
             self.vote = NO_NODE
         self.leader_id = NO_NODE
@@ -266,7 +270,7 @@ class Raft:
         self._reset_progress()
         self.pending_conf_index = 0
         self.uncommitted_bytes = 0
-        self.reads = ReadRequests()
+        self.reads = ReadIndexQueue()
         self.postponed_reads.clear()
 
     def _reset_progress(self) -> None:
@@ -278,7 +282,7 @@ class Raft:
                 is_learner=progress.is_learner,
             )
 
-    def _entries_for(self, progress: Progress) -> Sequence[Entry]:
+    def _next_entries_to_send(self, progress: Progress) -> Sequence[Entry]:
         if progress.state is ProgressState.REPLICATE and progress.inflights.full:
             return ()  # an empty append is still sent after a heartbeat, to detect that everything in flight was lost
         return self.log.entries(progress.next_index, self.config.max_bytes_per_message)
@@ -290,7 +294,7 @@ class Raft:
             snapshot = self.log.snapshot()
         except SnapshotTemporarilyUnavailableError:
             return False
-        if is_empty(snapshot):
+        if is_empty_snapshot(snapshot):
             raise InvariantViolation("entries were compacted, and there is no snapshot")
         progress.become_snapshot(snapshot.meta.index)
         self.send(
@@ -322,25 +326,25 @@ class Raft:
         )
         progress.sent_commit = commit
 
-    def _would_overflow(self, size_bytes: int) -> bool:
+    def _exceeds_uncommitted_limit(self, size_bytes: int) -> bool:
         return self.uncommitted_bytes + size_bytes > self.config.max_uncommitted_bytes
 
-    def _acknowledge_own(self, index: int) -> None:
+    def _acknowledge_own_entries(self, index: int) -> None:
         """Acknowledge the leader's own entries once they are durable; one answer covers all earlier ones."""
-        answer = Message(type=MessageType.APPEND_RESPONSE, to=self.id, sender=self.id, term=self.term, index=index)
+        response = Message(type=MessageType.APPEND_RESPONSE, to=self.id, sender=self.id, term=self.term, index=index)
         waiting = self.messages_after_append
         if waiting and waiting[-1].to == self.id and waiting[-1].type is MessageType.APPEND_RESPONSE:
             waiting.pop()
-        self.send(answer)
+        self.send(response)
 
-    def _require(self, holds: bool) -> None:  # noqa: FBT001 - reads as the claim it is given
-        if not holds:
+    def _check_invariant(self, condition: bool) -> None:  # noqa: FBT001 - reads as the claim it is given
+        if not condition:
             raise InvariantViolation(
                 f"node {self.id} is {self.role.name} in term {self.term}: invalid state transition"
             )
 
 
-def _sorted(state: ConfState) -> ConfState:
+def _sort_conf_state(state: ConfState) -> ConfState:
     """Return `state` in its canonical, sorted form."""
     return ConfState(
         voters=tuple(sorted(state.voters)),

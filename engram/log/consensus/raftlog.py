@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
-from engram.log.consensus.storage import CompactedError, EntryUnavailableError, Storage, fitting
+from engram.log.consensus.storage import CompactedError, EntryUnavailableError, Storage, limit_entries_by_size
 from engram.log.consensus.types import UNLIMITED, Entry, InvariantViolation, Snapshot, entry_bytes
 
 
-class Unstable:
+class UnstableLog:
     """A snapshot, entries, or both, that storage does not hold yet; some of it is being written.
 
     `entries[i]` has index `offset + i`. Below `offset_in_progress` entries were handed out to be written. An entry here
@@ -30,8 +30,8 @@ class Unstable:
     def term(self, index: int) -> int | None:
         """Return the term of entry `index` if it is here."""
         if index >= self.offset:
-            place = index - self.offset
-            return self.entries[place].term if place < len(self.entries) else None
+            position = index - self.offset
+            return self.entries[position].term if position < len(self.entries) else None
         if self.snapshot is not None and self.snapshot.meta.index == index:
             return self.snapshot.meta.term
         return None
@@ -102,7 +102,7 @@ class RaftLog:
     def __init__(self, storage: Storage, *, max_applying_bytes: int = UNLIMITED) -> None:
         first_index, last_index = storage.first_index(), storage.last_index()
         self.storage = storage
-        self.unstable = Unstable(last_index + 1)
+        self.unstable = UnstableLog(last_index + 1)
         self.committed = first_index - 1
         self.applying = first_index - 1
         """Up to here entries were handed out to be applied."""
@@ -144,7 +144,7 @@ class RaftLog:
             raise CompactedError
         return self.storage.term(index)
 
-    def has(self, index: int, term: int) -> bool:
+    def matches_term(self, index: int, term: int) -> bool:
         """Return whether the entry at `index` is known, and of `term`."""
         try:
             return self.term(index) == term
@@ -174,20 +174,20 @@ class RaftLog:
         """
         offset = self.unstable.offset
         if low >= offset:
-            return fitting(self.unstable.slice(low, high), max_bytes)
+            return limit_entries_by_size(self.unstable.slice(low, high), max_bytes)
         if low < self.first_index:
             raise CompactedError
         cut = min(high, offset)
         stored = self.storage.entries(low, cut, max_bytes)
         if high <= offset or len(stored) < cut - low:
             return stored
-        room = max_bytes - sum(map(entry_bytes, stored))
-        more = fitting(self.unstable.slice(offset, high), room) if room > 0 else ()
-        if len(more) == 1 and entry_bytes(more[0]) > room:  # too large: a limited read returns at least one
+        remaining_bytes = max_bytes - sum(map(entry_bytes, stored))
+        more = limit_entries_by_size(self.unstable.slice(offset, high), remaining_bytes) if remaining_bytes > 0 else ()
+        if len(more) == 1 and entry_bytes(more[0]) > remaining_bytes:  # too large: a limited read returns at least one
             return stored
         return [*stored, *more]
 
-    def pages(self, low: int, high: int, page_bytes: int) -> Iterator[Sequence[Entry]]:
+    def iter_pages(self, low: int, high: int, page_bytes: int) -> Iterator[Sequence[Entry]]:
         """Yield the entries in [low, high) in pages of about `page_bytes`."""
         while low < high:
             page = self.slice(low, high, page_bytes)
@@ -211,12 +211,12 @@ class RaftLog:
         that: later entries here may be another leader's. Matching entries are kept, and so are those after them: a delayed append
         may just be shorter than the log.
         """
-        if not self.has(previous_index, previous_term):
+        if not self.matches_term(previous_index, previous_term):
             return None
         last_new_index = previous_index + len(entries)
-        for place, entry in enumerate(entries):
-            if not self.has(entry.index, entry.term):
-                self.append(entries[place:])
+        for position, entry in enumerate(entries):
+            if not self.matches_term(entry.index, entry.term):
+                self.append(entries[position:])
                 break
         self.commit_to(min(commit, last_new_index))
         return last_new_index
@@ -243,7 +243,7 @@ class RaftLog:
         A leader counts replicas only for entries of its own term. An older entry may be on a majority and still be replaced by
         a leader without it (raft paper, 5.4.2).
         """
-        if index <= self.committed or not self.has(index, term):
+        if index <= self.committed or not self.matches_term(index, term):
             return False
         self.commit_to(index)
         return True
@@ -267,8 +267,8 @@ class RaftLog:
         """Return the entries to apply next; with `allow_unstable`, also those that are not known to be durable here."""
         if not self.has_next_committed(allow_unstable=allow_unstable):
             return ()
-        room = self._max_applying_bytes - self._applying_bytes
-        return self.slice(self.applying + 1, self._max_appliable(allow_unstable=allow_unstable) + 1, room)
+        remaining_bytes = self._max_applying_bytes - self._applying_bytes
+        return self.slice(self.applying + 1, self._max_appliable(allow_unstable=allow_unstable) + 1, remaining_bytes)
 
     def has_next_committed(self, *, allow_unstable: bool) -> bool:
         """Return whether there are entries to apply, and the limit on bytes being applied allows more."""

@@ -13,12 +13,12 @@ import msgspec
 from engram.log.consensus import leader, membership
 from engram.log.consensus.raft import Raft, RaftConfig
 from engram.log.consensus.stepping import step, tick
-from engram.log.consensus.tracker import Members, ProgressState
+from engram.log.consensus.tracker import MemberConfig, ProgressState
 from engram.log.consensus.types import (
     LOCAL_APPEND_THREAD,
     LOCAL_APPLY_THREAD,
-    LOCAL_ONLY,
-    RESPONSES,
+    LOCAL_ONLY_TYPES,
+    RESPONSE_TYPES,
     ConfChange,
     ConfState,
     Entry,
@@ -81,7 +81,7 @@ class RaftStatus(msgspec.Struct, frozen=True, kw_only=True):
     last_index: int
     applied: int
     transferee: int
-    members: Members
+    members: MemberConfig
     progress: Mapping[int, MemberStatus]
     """Of all members, ascending; empty unless this node leads."""
 
@@ -119,7 +119,7 @@ class RawNode:
 
     def campaign(self) -> None:
         """Stand for election now, if this node may."""
-        self._local(MessageType.HUP)
+        self._step_local_message(MessageType.HUP)
 
     def propose(self, data: bytes, *more: bytes) -> None:
         """Append `data` on the leader: it is at `last_index`, in `term`, if this node leads.
@@ -164,9 +164,9 @@ class RawNode:
             ProposalDroppedError: It was a proposal that was forwarded, and nothing was appended.
         """
         if message.sender < LOCAL_APPLY_THREAD:
-            if message.type in LOCAL_ONLY:
+            if message.type in LOCAL_ONLY_TYPES:
                 raise MessageRefusedError(f"{message.type.name} must not come from node {message.sender}")
-            if message.type in RESPONSES and message.sender not in self.raft.tracker.progress:
+            if message.type in RESPONSE_TYPES and message.sender not in self.raft.tracker.progress:
                 raise MessageRefusedError(f"{message.type.name} from node {message.sender}, which is not a member")
         step(self.raft, message)
 
@@ -188,11 +188,11 @@ class RawNode:
         For a broken connection to the leader: a `campaign()` soon after succeeds if a majority lost it, too. Otherwise it fails,
         and the leader's next heartbeat ends it.
         """
-        self._local(MessageType.FORGET_LEADER)
+        self._step_local_message(MessageType.FORGET_LEADER)
 
-    def wait_longer(self, ticks: int) -> None:
+    def extend_election_timeout(self, ticks: int) -> None:
         """Add `ticks` to the election timeout, from now on."""
-        self.raft.patience_ticks = ticks
+        self.raft.extra_election_ticks = ticks
 
     def step_down(self) -> None:
         """Give up leadership in the same term, without a message to the others.
@@ -242,10 +242,10 @@ class RawNode:
             entries=entries,
             snapshot=snapshot,
             committed_entries=committed,
-            messages=self._outgoing(tuple(entries), hard_state, snapshot, tuple(committed)),
+            messages=self._build_outgoing_messages(tuple(entries), hard_state, snapshot, tuple(committed)),
             must_sync=bool(entries) or (raft.term, raft.vote) != (self._hard_state.term, self._hard_state.vote),
         )
-        self._accept(ready)
+        self._accept_ready(ready)
         return ready
 
     def advance(self) -> None:
@@ -270,18 +270,18 @@ class RawNode:
             progress=self._member_statuses() if raft.role is Role.LEADER else {},
         )
 
-    def _local(self, kind: MessageType) -> None:
+    def _step_local_message(self, kind: MessageType) -> None:
         step(self.raft, Message(type=kind, sender=self.raft.id))
 
     def _soft_state_changed(self) -> bool:
-        raft, known = self.raft, self._soft_state
-        return raft.leader_id != known.leader_id or raft.role is not known.role
+        raft, previous = self.raft, self._soft_state
+        return raft.leader_id != previous.leader_id or raft.role is not previous.role
 
     def _hard_state_changed(self) -> bool:
-        raft, known = self.raft, self._hard_state
-        return raft.log.committed != known.commit or raft.term != known.term or raft.vote != known.vote
+        raft, previous = self.raft, self._hard_state
+        return raft.log.committed != previous.commit or raft.term != previous.term or raft.vote != previous.vote
 
-    def _outgoing(
+    def _build_outgoing_messages(
         self,
         entries: tuple[Entry, ...],
         hard_state: HardState | None,
@@ -294,12 +294,14 @@ class RawNode:
             return [*raft.messages, *(message for message in after_append if message.to != raft.id)]
         messages = raft.messages.copy()
         if entries or hard_state or snapshot or after_append:
-            messages.append(self._storage_append(entries, hard_state or HardState(), snapshot))
+            messages.append(self._build_storage_append(entries, hard_state or HardState(), snapshot))
         if committed:
-            messages.append(self._storage_apply(committed))
+            messages.append(self._build_storage_apply(committed))
         return messages
 
-    def _storage_append(self, entries: tuple[Entry, ...], hard_state: HardState, snapshot: Snapshot | None) -> Message:
+    def _build_storage_append(
+        self, entries: tuple[Entry, ...], hard_state: HardState, snapshot: Snapshot | None
+    ) -> Message:
         return Message(
             type=MessageType.STORAGE_APPEND,
             to=LOCAL_APPEND_THREAD,
@@ -309,10 +311,10 @@ class RawNode:
             commit=hard_state.commit,
             entries=entries,
             snapshot=snapshot,
-            responses=(*self.raft.messages_after_append, *self._storage_append_response(snapshot)),
+            responses=(*self.raft.messages_after_append, *self._build_storage_append_response(snapshot)),
         )
 
-    def _storage_append_response(self, snapshot: Snapshot | None) -> Sequence[Message]:
+    def _build_storage_append_response(self, snapshot: Snapshot | None) -> Sequence[Message]:
         """Return the answer that reports what is durable, if anything will be.
 
         It has the node's term, and is ignored in a later one (an ABA problem): by then the entries may have been replaced and, in
@@ -322,7 +324,7 @@ class RawNode:
         has_entries = raft.log.has_unstable()
         if not has_entries and snapshot is None:
             return ()
-        answer = Message(
+        response = Message(
             type=MessageType.STORAGE_APPEND_RESPONSE,
             to=raft.id,
             sender=LOCAL_APPEND_THREAD,
@@ -331,18 +333,18 @@ class RawNode:
             log_term=raft.log.last_term if has_entries else 0,
             snapshot=snapshot,
         )
-        return (answer,)
+        return (response,)
 
-    def _storage_apply(self, committed: tuple[Entry, ...]) -> Message:
+    def _build_storage_apply(self, committed: tuple[Entry, ...]) -> Message:
         return Message(
             type=MessageType.STORAGE_APPLY,
             to=LOCAL_APPLY_THREAD,
             sender=self.raft.id,
             entries=committed,
-            responses=(self._storage_apply_response(committed),),
+            responses=(self._build_storage_apply_response(committed),),
         )
 
-    def _storage_apply_response(self, committed: tuple[Entry, ...]) -> Message:
+    def _build_storage_apply_response(self, committed: tuple[Entry, ...]) -> Message:
         return Message(
             type=MessageType.STORAGE_APPLY_RESPONSE,
             to=self.raft.id,
@@ -350,10 +352,10 @@ class RawNode:
             entries=committed,
         )
 
-    def _accept(self, ready: Ready) -> None:
+    def _accept_ready(self, ready: Ready) -> None:
         raft = self.raft
         if not self._is_async:
-            self._plan_advance(ready)
+            self._queue_steps_for_advance(ready)
         self._soft_state = ready.soft_state or self._soft_state
         self._hard_state = ready.hard_state or self._hard_state
         raft.read_states = []
@@ -367,14 +369,14 @@ class RawNode:
                 allow_unstable=not self._is_async,
             )
 
-    def _plan_advance(self, ready: Ready) -> None:
+    def _queue_steps_for_advance(self, ready: Ready) -> None:
         if self._steps_on_advance:
             raise InvariantViolation("ready() before advance()")
         raft = self.raft
         self._steps_on_advance.extend(message for message in raft.messages_after_append if message.to == raft.id)
-        self._steps_on_advance.extend(self._storage_append_response(ready.snapshot))
+        self._steps_on_advance.extend(self._build_storage_append_response(ready.snapshot))
         if ready.committed_entries:
-            self._steps_on_advance.append(self._storage_apply_response(tuple(ready.committed_entries)))
+            self._steps_on_advance.append(self._build_storage_apply_response(tuple(ready.committed_entries)))
 
     def _member_statuses(self) -> dict[int, MemberStatus]:
         tracker = self.raft.tracker
@@ -391,5 +393,5 @@ class RawNode:
                 inflight_full=progress.inflights.full,
                 foreign_index=progress.foreign_index,
             )
-            for node_id, progress in ((node_id, tracker.progress[node_id]) for node_id in tracker.ids())
+            for node_id, progress in ((node_id, tracker.progress[node_id]) for node_id in tracker.member_ids())
         }

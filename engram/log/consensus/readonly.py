@@ -7,22 +7,22 @@ not follow a newer leader before, so it confirms reads 1 to n. A read is confirm
 from collections.abc import Sequence
 
 from engram.log.consensus.quorum import joint_committed_index
-from engram.log.consensus.tracker import Members
+from engram.log.consensus.tracker import MemberConfig
 from engram.log.consensus.types import Message
 
 _NUMBER_BYTES = 8
 
 
-class ReadRequests:
+class ReadIndexQueue:
     """The reads that wait for one term's leader to be confirmed."""
 
     def __init__(self) -> None:
         self._confirmed = 0
         self._waiting: list[tuple[Message, int]] = []
-        self._answered: dict[int, int] = {}
+        self._acknowledged: dict[int, int] = {}
 
     @property
-    def are_waiting(self) -> bool:
+    def has_pending(self) -> bool:
         """Whether any read is not confirmed."""
         return bool(self._waiting)
 
@@ -39,11 +39,11 @@ class ReadRequests:
     def acknowledge(self, node_id: int, context: bytes) -> None:
         """Note that `node_id` answered a heartbeat that carried `context`; answers may come late or twice."""
         number = int.from_bytes(context, "big")
-        self._answered[node_id] = max(self._answered.get(node_id, 0), number)
+        self._acknowledged[node_id] = max(self._acknowledged.get(node_id, 0), number)
 
-    def confirm(self, members: Members) -> Sequence[tuple[Message, int]]:
+    def pop_confirmed(self, members: MemberConfig) -> Sequence[tuple[Message, int]]:
         """Return the reads, with their index, that enough voters have confirmed by now, and forget them."""
-        number = joint_committed_index(members.incoming, members.outgoing, self._answered)
+        number = joint_committed_index(members.incoming, members.outgoing, self._acknowledged)
         count = max(min(number - self._confirmed, len(self._waiting)), 0)
         confirmed = self._waiting[:count]
         del self._waiting[:count]

@@ -33,7 +33,7 @@ def step(raft: Raft, message: Message) -> None:
         if not _enter_newer_term(raft, message):
             return
     elif 0 < message.term < raft.term:
-        _answer_older_term(raft, message)
+        _handle_older_term(raft, message)
         return
     handler = _HANDLERS.get(message.type)
     if handler is None:
@@ -46,9 +46,9 @@ def tick(raft: Raft) -> None:
     raft.election_elapsed += 1
     if raft.role is Role.LEADER:
         _tick_leader(raft)
-    elif raft.is_promotable and raft.election_elapsed >= raft.randomized_election_ticks + raft.patience_ticks:
+    elif raft.is_promotable and raft.election_elapsed >= raft.randomized_election_ticks + raft.extra_election_ticks:
         raft.election_elapsed = 0
-        elections.start(raft)
+        elections.start_election(raft)
     elif not raft.is_promotable and raft.election_elapsed >= 2 * raft.config.election_ticks:
         # It never starts an election, so without this it would follow a lost leader, or one that removed it, for good.
         _STEP_BY_ROLE[raft.role](raft, Message(type=MessageType.FORGET_LEADER))
@@ -71,7 +71,7 @@ def _enter_newer_term(raft: Raft, message: Message) -> bool:
     """Enter the newer term of `message`, if it calls for that; return False if the message must be ignored."""
     if message.type in _VOTE_REQUESTS:
         # A node that was cut off, or removed, must not depose a leader that works.
-        if message.context != elections.TRANSFER and elections.believes_in_leader(raft):
+        if message.context != elections.TRANSFER_CONTEXT and elections.is_in_leader_lease(raft):
             return False
         if message.type is MessageType.PRE_VOTE:  # no node is in that term yet
             return True
@@ -81,7 +81,7 @@ def _enter_newer_term(raft: Raft, message: Message) -> bool:
     return True
 
 
-def _answer_older_term(raft: Raft, message: Message) -> None:
+def _handle_older_term(raft: Raft, message: Message) -> None:
     """Handle a message of an older term. Most are ignored."""
     if message.type in {MessageType.HEARTBEAT, MessageType.APPEND}:
         # With these options the others ignore this node's vote requests while they have a leader, so it could not rejoin. The
@@ -107,7 +107,7 @@ def _answer_older_term(raft: Raft, message: Message) -> None:
 
 
 def _handle_hup(raft: Raft, _: Message) -> None:
-    elections.start(raft)
+    elections.start_election(raft)
 
 
 def _handle_storage_append_response(raft: Raft, message: Message) -> None:
@@ -145,15 +145,15 @@ def _leave_joint_if_due(raft: Raft) -> None:
 
 def _step_follower(raft: Raft, message: Message) -> None:
     if message.type is MessageType.TIMEOUT_NOW:
-        elections.start_transfer(raft)
+        elections.start_transfer_election(raft)
     else:
         follower.step_follower(raft, message)
 
 
 _HANDLERS: dict[MessageType, Callable[[Raft, Message], None]] = {
     MessageType.HUP: _handle_hup,
-    MessageType.VOTE: elections.answer_vote_request,
-    MessageType.PRE_VOTE: elections.answer_vote_request,
+    MessageType.VOTE: elections.handle_vote_request,
+    MessageType.PRE_VOTE: elections.handle_vote_request,
     MessageType.STORAGE_APPEND_RESPONSE: _handle_storage_append_response,
     MessageType.STORAGE_APPLY_RESPONSE: _handle_storage_apply_response,
 }

@@ -70,7 +70,7 @@ class Storage(Protocol):
         """
 
 
-def fitting(entries: Sequence[Entry], max_bytes: int | None) -> Sequence[Entry]:
+def limit_entries_by_size(entries: Sequence[Entry], max_bytes: int | None) -> Sequence[Entry]:
     """Return the first of `entries`, at least one if there is any, that together fit `max_bytes`."""
     if max_bytes is None or len(entries) <= 1:
         return entries

@@ -94,7 +94,7 @@ class Progress:
         """Whether no append may be sent, not even an empty one."""
         return self.append_paused or self.state is ProgressState.SNAPSHOT
 
-    def is_addressed(self, session: int) -> bool:
+    def accepts_session(self, session: int) -> bool:
         """Return whether a response with `session` belongs to this replication session; 0, no session, is accepted."""
         return session in {0, self.session}
 
@@ -104,22 +104,22 @@ class Progress:
             self.next_index = max(self.match + 1, self.pending_snapshot + 1)
         else:
             self.next_index = self.match + 1
-        self._enter(ProgressState.PROBE)
+        self._reset_state(ProgressState.PROBE)
         self.sent_commit = min(self.sent_commit, self.next_index - 1)
 
     def become_replicate(self) -> None:
         """Send appends without waiting for answers, starting after the match index."""
-        self._enter(ProgressState.REPLICATE)
+        self._reset_state(ProgressState.REPLICATE)
         self.next_index = self.match + 1
 
     def become_snapshot(self, index: int) -> None:
         """Wait until the snapshot at `index`, which was sent, is installed."""
-        self._enter(ProgressState.SNAPSHOT)
+        self._reset_state(ProgressState.SNAPSHOT)
         self.pending_snapshot = index
         self.next_index = index + 1
         self.sent_commit = index
 
-    def note_sent(self, entries: int, size_bytes: int) -> None:
+    def record_sent_entries(self, entries: int, size_bytes: int) -> None:
         """Account for an append of so many entries."""
         if self.state is ProgressState.REPLICATE:
             if entries:
@@ -159,7 +159,7 @@ class Progress:
         self.sent_commit = min(self.sent_commit, self.next_index - 1)
         return True
 
-    def _enter(self, state: ProgressState) -> None:
+    def _reset_state(self, state: ProgressState) -> None:
         self.append_paused = False
         self.pending_snapshot = 0
         self.state = state
@@ -167,7 +167,7 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
-class Members:
+class MemberConfig:
     """A configuration; joint while `outgoing` is not empty. Learners are never voters of either half."""
 
     incoming: frozenset[int] = frozenset()
@@ -199,12 +199,12 @@ class Members:
 
 
 @dataclass(slots=True)
-class Tracker:
+class ProgressTracker:
     """The configuration, the progress of each member, and the votes of an election."""
 
     inflight_messages_max: int
     inflight_bytes_max: int
-    members: Members = field(default_factory=Members)
+    members: MemberConfig = field(default_factory=MemberConfig)
     progress: dict[int, Progress] = field(default_factory=dict)
     votes: dict[int, bool] = field(default_factory=dict)
     sessions: Iterator[int] = field(default_factory=lambda: count(1))
@@ -219,19 +219,19 @@ class Tracker:
             session=next(self.sessions),
         )
 
-    def ids(self) -> list[int]:
+    def member_ids(self) -> list[int]:
         """Return all members, ascending: an order that depends on nothing else keeps every run repeatable."""
         return sorted(self.progress)
 
-    def committed(self) -> int:
+    def committed_index(self) -> int:
         """Return the highest index that enough voters hold."""
-        held = {id_: progress.match for id_, progress in self.progress.items()}
-        return joint_committed_index(self.members.incoming, self.members.outgoing, held)
+        match_indexes = {id_: progress.match for id_, progress in self.progress.items()}
+        return joint_committed_index(self.members.incoming, self.members.outgoing, match_indexes)
 
     def quorum_active(self) -> bool:
         """Return whether a quorum of voters was active since the last check."""
-        heard = {id_: progress.recent_active for id_, progress in self.progress.items() if not progress.is_learner}
-        return joint_vote(self.members.incoming, self.members.outgoing, heard) is VoteResult.WON
+        activity = {id_: progress.recent_active for id_, progress in self.progress.items() if not progress.is_learner}
+        return joint_vote(self.members.incoming, self.members.outgoing, activity) is VoteResult.WON
 
     def record_vote(self, voter: int, *, granted: bool) -> None:
         """Count the first answer of `voter`, and no other."""

@@ -280,7 +280,7 @@ class Message(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """`Progress.session` of the member that an append is for, repeated in the answer; 0: unknown."""
 
 
-RESPONSES = frozenset(
+RESPONSE_TYPES = frozenset(
     {
         MessageType.APPEND_RESPONSE,
         MessageType.VOTE_RESPONSE,
@@ -294,7 +294,7 @@ RESPONSES = frozenset(
 )
 """Responses are refused if they come from a node that is not a member."""
 
-LOCAL_ONLY = frozenset(
+LOCAL_ONLY_TYPES = frozenset(
     {
         MessageType.HUP,
         MessageType.BEAT,
@@ -321,6 +321,6 @@ def entry_bytes(entry: Entry) -> int:
     return len(entry.data) + ENTRY_OVERHEAD_BYTES
 
 
-def is_empty(snapshot: Snapshot) -> bool:
+def is_empty_snapshot(snapshot: Snapshot) -> bool:
     """Return whether `snapshot` is missing or empty."""
     return snapshot.meta.index == 0

@@ -14,80 +14,84 @@ from typing import Final, NamedTuple, Self
 import google_crc32c
 
 from engram.disk import files as disk
-from engram.disk.database import wal_of
-from engram.disk.files import PlainFile
+from engram.disk.database import get_wal_path
+from engram.disk.files import RandomAccessFile
 from engram.errors import StorageError
-from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, Sum, WalPlace
+from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, WalPosition, WordPair
 
 _MAGIC = b"engM"
 _VERSION = 1
-_MARK = struct.Struct(">4sHxxIIIIIQ")
+_MARKER_LAYOUT = struct.Struct(">4sHxxIIIIIQ")
 _CRC = struct.Struct(">I")
-MARK_BYTES: Final = _MARK.size + _CRC.size
+MARKER_BYTES: Final = _MARKER_LAYOUT.size + _CRC.size
 """Far smaller than a disk sector: writes are atomic as a rule, and a checksum detects torn ones."""
 
 _WAL_HEADER = struct.Struct(">8xI4xII8x")
 _FRAME_HEADER = struct.Struct(">4xIIIII")
-_LOOK_FRAMES = 4
+_FRAMES_PER_READ = 4
 """Frames that are read at once: enough for a commit of a few entries, whose end is then found with one read."""
 
 
-class Mark(NamedTuple):
+class FlushMarker(NamedTuple):
     """A position in the write-ahead log up to which everything was durable, and the last log index at that time."""
 
-    place: WalPlace
+    position: WalPosition
     last_index: int
 
-    def encoded(self) -> bytes:
+    def encode(self) -> bytes:
         """Return the contents of the marker file."""
-        place = self.place
-        data = _MARK.pack(_MAGIC, _VERSION, *place.salts, place.frames, *place.total, self.last_index)
+        position = self.position
+        data = _MARKER_LAYOUT.pack(
+            _MAGIC, _VERSION, *position.salts, position.frames, *position.checksum, self.last_index
+        )
         return data + _CRC.pack(google_crc32c.value(data))
 
 
-def mark_of(path: Path) -> Path:
+def get_marker_path(path: Path) -> Path:
     """Return the path of the flush marker of the log at `path`."""
     return path.with_name(path.name + "-mark")
 
 
-def read_mark(path: Path) -> Mark | None:
+def read_marker(path: Path) -> FlushMarker | None:
     """Return the flush marker of the log at `path`; None if it is missing or invalid.
 
     Raises:
         StorageError: The disk failed.
     """
-    file = disk.opened(mark_of(path))
+    file = disk.open_file(get_marker_path(path))
     if file is None:
         return None
     try:
-        return _decoded(file.read(MARK_BYTES, 0))
+        return _decode_marker(file.read(MARKER_BYTES, 0))
     finally:
         file.close()
 
 
-def _decoded(data: bytes) -> Mark | None:
-    body, crc = data[: _MARK.size], data[_MARK.size :]
-    if len(data) != MARK_BYTES or _CRC.unpack(crc) != (google_crc32c.value(body),):
+def _decode_marker(data: bytes) -> FlushMarker | None:
+    body, crc = data[: _MARKER_LAYOUT.size], data[_MARKER_LAYOUT.size :]
+    if len(data) != MARKER_BYTES or _CRC.unpack(crc) != (google_crc32c.value(body),):
         return None
-    magic, version, salt, other_salt, frames, total, other_total, last_index = _MARK.unpack(body)
+    magic, version, salt, other_salt, frames, checksum, other_checksum, last_index = _MARKER_LAYOUT.unpack(body)
     if (magic, version) != (_MAGIC, _VERSION):
         return None
-    return Mark(WalPlace((salt, other_salt), frames, (total, other_total)), last_index)
+    return FlushMarker(WalPosition((salt, other_salt), frames, (checksum, other_checksum)), last_index)
 
 
-class Marker:
+class FlushMarkerWriter:
     """Writes the flush marker of one open log.
 
     It reads the headers of the frames that SQLite appends. It begins with the WAL generation after the one that existed when the log
     was opened: that one may end in frames of a transaction that a crash cut short.
     """
 
-    def __init__(self, path: Path, mark: PlainFile, wal: PlainFile, found: Sum | None) -> None:
+    def __init__(
+        self, path: Path, marker_file: RandomAccessFile, wal: RandomAccessFile, salts_at_open: WordPair | None
+    ) -> None:
         self._path = path
-        self._mark = mark
+        self._marker_file = marker_file
         self._wal = wal
-        self._found = found
-        self._salts: Sum | None = None
+        self._salts_at_open = salts_at_open
+        self._salts: WordPair | None = None
         self._frames = self._frame_bytes = 0
 
     @property
@@ -96,60 +100,60 @@ class Marker:
         return self._frames
 
     @classmethod
-    def open(cls, path: Path, found: Sum | None) -> Self:
+    def open(cls, path: Path, salts_at_open: WordPair | None) -> Self:
         """Open the marker and the write-ahead log of the open log at `path`; `salts_at_open` identify the WAL generation found then.
 
         Raises:
             StorageError: The disk failed.
         """
-        wal = disk.opened(wal_of(path))
-        mark = disk.opened(mark_of(path), create=True)
-        if wal is None or mark is None:
+        wal = disk.open_file(get_wal_path(path))
+        marker_file = disk.open_file(get_marker_path(path), create=True)
+        if wal is None or marker_file is None:
             raise StorageError(f"{path}: its write-ahead log or its flush marker is missing")
-        return cls(path, mark, wal, found)
+        return cls(path, marker_file, wal, salts_at_open)
 
-    def note(self, last_index: int) -> None:
+    def record_durable(self, last_index: int) -> None:
         """Record that all commits so far are durable, up to the log entry `last_index`.
 
         Raises:
             StorageError: The disk failed.
         """
-        place = self._last_commit()
-        if place is None:
-            self._begin_generation()
-            place = self._last_commit()
-        if place is not None:
-            self._frames = place.frames
-            self._mark.write(Mark(place, last_index).encoded(), 0)
+        position = self._find_last_commit()
+        if position is None:
+            self._detect_wal_restart()
+            position = self._find_last_commit()
+        if position is not None:
+            self._frames = position.frames
+            self._marker_file.write(FlushMarker(position, last_index).encode(), 0)
 
     def close(self) -> None:
         """Close the files."""
-        self._mark.close()
+        self._marker_file.close()
         self._wal.close()
 
-    def _begin_generation(self) -> None:
+    def _detect_wal_restart(self) -> None:
         """Start at the first frame, if SQLite has restarted the write-ahead log."""
         header = self._wal.read(HEADER_BYTES, 0)
         if len(header) < HEADER_BYTES:
             return
         page_bytes, salt, other_salt = _WAL_HEADER.unpack(header)
-        if (salt, other_salt) not in {self._salts, self._found}:
+        if (salt, other_salt) not in {self._salts, self._salts_at_open}:
             self._salts, self._frames, self._frame_bytes = (salt, other_salt), 0, FRAME_HEADER_BYTES + page_bytes
 
-    def _last_commit(self) -> WalPlace | None:
+    def _find_last_commit(self) -> WalPosition | None:
         """Return the end of the newest commit, if any was added to this generation since the last mark; else None."""
         if self._salts is None:
             return None
-        place = None
+        position = None
         number, size = self._frames, self._frame_bytes
         while True:
-            data = self._wal.read(_LOOK_FRAMES * size, HEADER_BYTES + number * size)
+            data = self._wal.read(_FRAMES_PER_READ * size, HEADER_BYTES + number * size)
             for start in range(0, len(data) - FRAME_HEADER_BYTES + 1, size):
-                pages, salt, other_salt, total, other_total = _FRAME_HEADER.unpack_from(data, start)
+                pages, salt, other_salt, checksum, other_checksum = _FRAME_HEADER.unpack_from(data, start)
                 if (salt, other_salt) != self._salts:
-                    return place
+                    return position
                 number += 1
                 if pages:
-                    place = WalPlace(self._salts, number, (total, other_total))
-            if len(data) < _LOOK_FRAMES * size:
-                return place
+                    position = WalPosition(self._salts, number, (checksum, other_checksum))
+            if len(data) < _FRAMES_PER_READ * size:
+                return position

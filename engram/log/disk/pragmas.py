@@ -2,7 +2,7 @@
 
 from engram.disk.database import Pragma
 
-COPY_FRAMES = 500
+CHECKPOINT_FRAMES = 500
 """A write-ahead log of this many pages is checkpointed: it is then overwritten in place, which is faster than growing it.
 Twice as many take twice as long, and a write that comes meanwhile waits for that."""
 
@@ -15,7 +15,7 @@ SETTINGS = (
     Pragma(
         "fullfsync", 1
     ),  # the same on macOS, where fdatasync leaves it in the drive's cache; elsewhere without effect
-    Pragma("wal_autocheckpoint", 4 * COPY_FRAMES),  # when nobody calls `copy_wal`, as during an erasure
+    Pragma("wal_autocheckpoint", 4 * CHECKPOINT_FRAMES),  # when nobody calls `copy_wal`, as during an erasure
     Pragma("secure_delete", 1),
     Pragma("cache_size", -16_000),
     Pragma("temp_store", 2),  # memory: a temporary file would keep erased data

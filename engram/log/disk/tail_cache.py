@@ -9,7 +9,7 @@ ENTRY_OVERHEAD_BYTES = 200
 """Approximate memory that Python needs for an entry besides its payload."""
 
 
-class Window:
+class TailCache:
     """The newest entries, without a gap. Raft's log begins with the first of them: at the base + 1, or before.
 
     Entries above the base are never dropped, since Raft may ask for them. Those at or below the base are kept while they fit
@@ -37,8 +37,8 @@ class Window:
             return
         assert self.base_index < entries[0].index <= self.last_index + 1
         if entries[0].index <= self.last_index:
-            self._resize(-sum(map(_size, self._truncated(entries[0].index))))
-        self._resize(sum(map(_size, entries)))
+            self._adjust_size(-sum(map(_entry_memory_bytes, self._truncate_from(entries[0].index))))
+        self._adjust_size(sum(map(_entry_memory_bytes, entries)))
         self._entries.extend(entries)
         self.last_index = entries[-1].index
 
@@ -54,7 +54,7 @@ class Window:
         for entry in self._entries:
             if entry.index > droppable or self.size_bytes <= self.bytes_max * 3 // 4:
                 break
-            self.size_bytes -= _size(entry)
+            self.size_bytes -= _entry_memory_bytes(entry)
             self._term_before = entry.term
             dropped += 1
         del self._entries[:dropped]
@@ -62,18 +62,18 @@ class Window:
     def move_base(self, index: int) -> None:
         """Allow entries at or below `index` to be evicted when the cache is over its limit."""
         first = self.first_index
-        passed = self._entries[self.base_index + 1 - first : index + 1 - first]
-        self.size_above_base_bytes -= sum(map(_size, passed))
+        newly_below_base = self._entries[self.base_index + 1 - first : index + 1 - first]
+        self.size_above_base_bytes -= sum(map(_entry_memory_bytes, newly_below_base))
         self.base_index = index
 
-    def restart(self, base_index: int, base_term: int) -> None:
+    def reset(self, base_index: int, base_term: int) -> None:
         """Forget everything: the log ends at the base."""
         self._entries.clear()
         self._term_before = base_term
         self.base_index = self.last_index = base_index
         self.size_bytes = self.size_above_base_bytes = 0
 
-    def replace(self, payloads: Mapping[int, bytes]) -> None:
+    def replace_payloads(self, payloads: Mapping[int, bytes]) -> None:
         """Replace the payloads of those entries that are in memory."""
         first = self.first_index
         for index, data in payloads.items():
@@ -91,12 +91,12 @@ class Window:
             CompactedError: It is older.
             EntryUnavailableError: It is beyond the last.
         """
-        place = index - self.first_index
-        if place < -1:
+        position = index - self.first_index
+        if position < -1:
             raise CompactedError
         if index > self.last_index:
             raise EntryUnavailableError
-        return self._term_before if place < 0 else self._entries[place].term
+        return self._term_before if position < 0 else self._entries[position].term
 
     def entries(self, low: int, high: int) -> list[Entry]:
         """Return the entries in [low, high).
@@ -112,25 +112,25 @@ class Window:
             raise EntryUnavailableError
         return self._entries[low - first : high - first]
 
-    def recent(self, after: int, up_to: int) -> list[Entry] | None:
+    def get_if_cached(self, after: int, up_to: int) -> list[Entry] | None:
         """Return the entries in (after, up_to], or None when they are not all here."""
         first = self.first_index
         if after + 1 < first or up_to > self.last_index:
             return None
         return self._entries[after + 1 - first : up_to + 1 - first]
 
-    def _truncated(self, first_index: int) -> list[Entry]:
+    def _truncate_from(self, first_index: int) -> list[Entry]:
         """Remove the entries from `first_index` on and return them."""
-        place = first_index - self.first_index
-        removed = self._entries[place:]
-        del self._entries[place:]
+        position = first_index - self.first_index
+        removed = self._entries[position:]
+        del self._entries[position:]
         self.last_index = first_index - 1
         return removed
 
-    def _resize(self, growth_bytes: int) -> None:
+    def _adjust_size(self, growth_bytes: int) -> None:
         self.size_bytes += growth_bytes
         self.size_above_base_bytes += growth_bytes
 
 
-def _size(entry: Entry) -> int:
+def _entry_memory_bytes(entry: Entry) -> int:
     return len(entry.data) + ENTRY_OVERHEAD_BYTES

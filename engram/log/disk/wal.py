@@ -17,12 +17,12 @@ from typing import Final, NamedTuple, Protocol
 import numpy as np
 from numpy.typing import NDArray
 
-Sum = tuple[int, int]
+WordPair = tuple[int, int]
 
 HEADER_BYTES: Final = 32
 FRAME_HEADER_BYTES: Final = 24
 _HEADER = struct.Struct(">8I")
-_MAGIC = {0x377F0682: "<", 0x377F0683: ">"}
+_BYTE_ORDER_BY_MAGIC = {0x377F0682: "<", 0x377F0683: ">"}
 """Byte order of the checksums, by magic number; all numbers in the file are big-endian."""
 _PAGE_BYTES_MIN, _PAGE_BYTES_MAX = 512, 65536
 _HEADER_WORDS = 6
@@ -31,26 +31,26 @@ _MASK = 0xFFFFFFFF
 _CHUNK_FRAMES = 128
 
 
-class Bytes(Protocol):
+class ReadableFile(Protocol):
     """A file that can be read."""
 
     def read(self, amount_bytes: int, offset: int) -> bytes:
         """Return up to `amount_bytes` from `offset`; fewer at the end of the file."""
 
 
-class WalPlace(NamedTuple):
+class WalPosition(NamedTuple):
     """A position in a write-ahead log: after `frames` frames of the generation with these `salts`."""
 
-    salts: Sum
+    salts: WordPair
     frames: int
-    total: Sum
+    checksum: WordPair
     """The cumulative checksum at that position."""
 
 
-class Ending(NamedTuple):
+class WalEnd(NamedTuple):
     """Where SQLite's recovery ends."""
 
-    salts: Sum | None
+    salts: WordPair | None
     """None if SQLite recovers nothing from the file."""
     frames: int
     """The number of recovered frames: up to the last commit."""
@@ -58,7 +58,7 @@ class Ending(NamedTuple):
     """Why ending there would lose durable frames; empty if it would not."""
 
     @property
-    def starts_over(self) -> bool:
+    def restarts_from_first_frame(self) -> bool:
         """Whether SQLite writes from the first frame on, perhaps with the salts of the frames that are there.
 
         It takes the salts from the header even if its checksum is wrong. So the old frames must be removed first.
@@ -66,101 +66,109 @@ class Ending(NamedTuple):
         return self.frames == 0
 
 
-class _Header(NamedTuple):
-    order: str
+class _WalHeader(NamedTuple):
+    byte_order: str
     page_bytes: int
-    salts: Sum
-    total: Sum
+    salts: WordPair
+    checksum: WordPair
 
 
-class _Frame(NamedTuple):
+class _WalFrame(NamedTuple):
     number: int
     page: int
     database_pages: int
     """Not 0 in the last frame of a transaction, the commit."""
     pages_word: int
     """The same, in the byte order of the checksum."""
-    salts: Sum
-    total: Sum
-    adds: Sum
+    salts: WordPair
+    checksum: WordPair
+    contribution: WordPair
 
 
-class _Sums(NamedTuple):
+class _ChecksumMap(NamedTuple):
     """The linear map from the checksum before a frame, by `carry`, and the frame's words, by `weights`, to the checksum after it."""
 
     weights: NDArray[np.uint32]
-    carry: tuple[Sum, Sum]
+    carry: tuple[WordPair, WordPair]
 
-    def after(self, total: Sum, adds: Sum) -> Sum:
+    def next_checksum(self, checksum: WordPair, contribution: WordPair) -> WordPair:
         (a, b), (c, d) = self.carry
-        return (a * total[0] + b * total[1] + adds[0]) & _MASK, (c * total[0] + d * total[1] + adds[1]) & _MASK
+        return (a * checksum[0] + b * checksum[1] + contribution[0]) & _MASK, (
+            c * checksum[0] + d * checksum[1] + contribution[1]
+        ) & _MASK
 
-    def follows(self, total: Sum, frame: _Frame) -> bool:
-        return self.after(total, frame.adds) == frame.total
+    def matches_frame(self, checksum: WordPair, frame: _WalFrame) -> bool:
+        return self.next_checksum(checksum, frame.contribution) == frame.checksum
 
 
-def examine(wal: Bytes, database: Bytes, mark: WalPlace | None) -> Ending:
+def find_wal_end(wal: ReadableFile, database: ReadableFile, marker: WalPosition | None) -> WalEnd:
     """Return where SQLite's recovery of `wal` will end, and whether that loses durable frames.
 
     `marker` is a position up to which everything was durable.
     """
-    header = _header(wal)
+    header = _read_header(wal)
     if header is None:
-        return Ending(None, 0, _lost_with_the_header(wal, database))
-    sums = _sums(header.page_bytes)
-    frames = _frames(wal, header.order, header.page_bytes)
-    total, committed, broken = header.total, 0, None
-    at_mark = total
+        return WalEnd(None, 0, _explain_damaged_header(wal, database))
+    checksum_map = _build_checksum_map(header.page_bytes)
+    frames = _iter_frames(wal, header.byte_order, header.page_bytes)
+    checksum, committed, broken = header.checksum, 0, None
+    checksum_at_marker = checksum
     for frame in frames:
-        if frame.salts != header.salts or not sums.follows(total, frame):
+        if frame.salts != header.salts or not checksum_map.matches_frame(checksum, frame):
             broken = frame
             break
-        total = frame.total
+        checksum = frame.checksum
         if frame.database_pages:
             committed = frame.number
-        if mark is not None and frame.number == mark.frames:
-            at_mark = total
-    bad = committed + 1 if broken is None else broken.number
-    damage = f"frame {bad} is damaged, although its transaction was durable"
-    if mark is not None and mark.salts == header.salts and (committed < mark.frames or at_mark != mark.total):
-        return Ending(header.salts, committed, damage)
-    if broken is not None and _goes_on(frames, broken, total, header.salts, sums):
-        return Ending(header.salts, committed, damage)
-    return Ending(header.salts, committed)
+        if marker is not None and frame.number == marker.frames:
+            checksum_at_marker = checksum
+    bad_frame = committed + 1 if broken is None else broken.number
+    damage = f"frame {bad_frame} is damaged, although its transaction was durable"
+    if (
+        marker is not None
+        and marker.salts == header.salts
+        and (committed < marker.frames or checksum_at_marker != marker.checksum)
+    ):
+        return WalEnd(header.salts, committed, damage)
+    if broken is not None and _has_frame_after_commit(frames, broken, checksum, header.salts, checksum_map):
+        return WalEnd(header.salts, committed, damage)
+    return WalEnd(header.salts, committed)
 
 
-def _goes_on(frames: Iterator[_Frame], broken: _Frame, total: Sum, salts: Sum, sums: _Sums) -> bool:
+def _has_frame_after_commit(
+    frames: Iterator[_WalFrame], broken: _WalFrame, checksum: WordPair, salts: WordPair, checksum_map: _ChecksumMap
+) -> bool:
     """Return whether a frame after `broken` continues a commit, which then was durable.
 
     A frame's commit flag counts only if its checksum fits: some words of a torn frame are older.
     """
-    got = sums.after(total, broken.adds)
-    before, is_commit = broken, _was_commit(broken, got, sums)
+    computed = checksum_map.next_checksum(checksum, broken.contribution)
+    previous, is_commit = broken, _is_damaged_commit_frame(broken, computed, checksum_map)
     for frame in frames:
-        is_ours = frame.salts == salts
-        goes_on = is_ours and sums.follows(before.total, frame)
-        if not goes_on and is_ours and before is broken and sums.follows(got, frame):
-            goes_on, is_commit = True, broken.database_pages != 0  # the bit is in the checksum of `broken`
-        if goes_on and is_commit:
+        has_same_salts = frame.salts == salts
+        is_chained = has_same_salts and checksum_map.matches_frame(previous.checksum, frame)
+        if not is_chained and has_same_salts and previous is broken and checksum_map.matches_frame(computed, frame):
+            is_chained, is_commit = True, broken.database_pages != 0  # the bit is in the checksum of `broken`
+        if is_chained and is_commit:
             return True
-        before, is_commit = frame, goes_on and frame.database_pages != 0
+        previous, is_commit = frame, is_chained and frame.database_pages != 0
     return False
 
 
-def _was_commit(frame: _Frame, got: Sum, sums: _Sums) -> bool:
-    """Return whether `frame`, whose checksum would be `got`, is at most one bit away from one that ends a transaction."""
-    if got == frame.total:
+def _is_damaged_commit_frame(frame: _WalFrame, computed: WordPair, checksum_map: _ChecksumMap) -> bool:
+    """Return whether `frame`, whose checksum would be `computed`, is at most one bit away from one that ends a transaction."""
+    if computed == frame.checksum:
         return frame.database_pages != 0
-    missing = (frame.total[0] - got[0]) & _MASK, (frame.total[1] - got[1]) & _MASK
+    difference = (frame.checksum[0] - computed[0]) & _MASK, (frame.checksum[1] - computed[1]) & _MASK
     for change in [(sign << bit) & _MASK for bit in range(32) for sign in (1, -1)]:
-        made = sums.weights * np.uint32(change)
-        for word in np.flatnonzero((made[0] == missing[0]) & (made[1] == missing[1])):
+        deltas = checksum_map.weights * np.uint32(change)
+        for word in np.flatnonzero((deltas[0] == difference[0]) & (deltas[1] == difference[1])):
             written = frame.pages_word + (change if word == _PAGES_WORD else 0)
             return written & _MASK != 0
     return False
 
 
-def _lost_with_the_header(wal: Bytes, database: Bytes) -> str:
+def _explain_damaged_header(wal: ReadableFile, database: ReadableFile) -> str:
     """Describe the loss caused by a damaged WAL header; empty if all its committed pages are in the database too.
 
     SQLite recovers nothing from such a log. After a crash that is correct: the header is rewritten only when the database has
@@ -170,23 +178,26 @@ def _lost_with_the_header(wal: Bytes, database: Bytes) -> str:
     page_bytes = _PAGE_BYTES_MAX if page_bytes == 1 else page_bytes
     if not _is_page_size(page_bytes):
         return ""
-    sums = _sums(page_bytes)
+    checksum_map = _build_checksum_map(page_bytes)
     # The header had the byte order, so both are tried: in the wrong one no frame continues another.
-    committed = [_committed_pages(_frames(wal, order, page_bytes), sums) for order in _MAGIC.values()]
+    committed = [
+        _find_committed_pages(_iter_frames(wal, byte_order, page_bytes), checksum_map)
+        for byte_order in _BYTE_ORDER_BY_MAGIC.values()
+    ]
     for page, number in max(committed, key=lambda pages: max(pages.values(), default=0)).items():
-        place = HEADER_BYTES + (number - 1) * (FRAME_HEADER_BYTES + page_bytes) + FRAME_HEADER_BYTES
-        if wal.read(page_bytes, place) != database.read(page_bytes, (page - 1) * page_bytes):
+        offset = HEADER_BYTES + (number - 1) * (FRAME_HEADER_BYTES + page_bytes) + FRAME_HEADER_BYTES
+        if wal.read(page_bytes, offset) != database.read(page_bytes, (page - 1) * page_bytes):
             return f"its header is damaged, and frame {number} is not in the database"
     return ""
 
 
-def _committed_pages(frames: Iterator[_Frame], sums: _Sums) -> dict[int, int]:
+def _find_committed_pages(frames: Iterator[_WalFrame], checksum_map: _ChecksumMap) -> dict[int, int]:
     """Return the newest committed frame of each page, from the unbroken chain of frames that begins with the first one."""
     committed: dict[int, int] = {}
     pending: dict[int, int] = {}
-    last: _Frame | None = None
+    last: _WalFrame | None = None
     for frame in frames:
-        if last is not None and (frame.salts != last.salts or not sums.follows(last.total, frame)):
+        if last is not None and (frame.salts != last.salts or not checksum_map.matches_frame(last.checksum, frame)):
             break
         last = frame
         pending[frame.page] = frame.number
@@ -197,49 +208,59 @@ def _committed_pages(frames: Iterator[_Frame], sums: _Sums) -> dict[int, int]:
     return committed
 
 
-def _header(wal: Bytes) -> _Header | None:
+def _read_header(wal: ReadableFile) -> _WalHeader | None:
     data = wal.read(HEADER_BYTES, 0)
     if len(data) < HEADER_BYTES:
         return None
-    magic, _, page_bytes, _, salt, other_salt, total, other_total = _HEADER.unpack(data)
-    order = _MAGIC.get(magic)
-    if order is None or not _is_page_size(page_bytes):
+    magic, _, page_bytes, _, salt, other_salt, checksum, other_checksum = _HEADER.unpack(data)
+    byte_order = _BYTE_ORDER_BY_MAGIC.get(magic)
+    if byte_order is None or not _is_page_size(page_bytes):
         return None
-    found: Sum = (0, 0)
-    for first, second in struct.iter_unpack(f"{order}II", data[:24]):
-        found = _step(found, first, second)
-    if found != (total, other_total):
+    computed: WordPair = (0, 0)
+    for first, second in struct.iter_unpack(f"{byte_order}II", data[:24]):
+        computed = _advance_checksum(computed, first, second)
+    if computed != (checksum, other_checksum):
         return None
-    return _Header(order, page_bytes, (salt, other_salt), found)
+    return _WalHeader(byte_order, page_bytes, (salt, other_salt), computed)
 
 
 def _is_page_size(page_bytes: int) -> bool:
     return _PAGE_BYTES_MIN <= page_bytes <= _PAGE_BYTES_MAX and page_bytes & (page_bytes - 1) == 0
 
 
-def _frames(wal: Bytes, order: str, page_bytes: int) -> Iterator[_Frame]:
+def _iter_frames(wal: ReadableFile, byte_order: str, page_bytes: int) -> Iterator[_WalFrame]:
     """Yield all complete frames, valid or not."""
     frame_bytes = FRAME_HEADER_BYTES + page_bytes
-    weights = _sums(page_bytes).weights
+    weights = _build_checksum_map(page_bytes).weights
     number = 0
     while True:
         data = wal.read(_CHUNK_FRAMES * frame_bytes, HEADER_BYTES + number * frame_bytes)
-        amount = len(data) // frame_bytes
-        if amount == 0:
+        frame_count = len(data) // frame_bytes
+        if frame_count == 0:
             return
-        words = np.frombuffer(data, f"{order}u4", amount * frame_bytes // 4).reshape(amount, -1).astype(np.uint32)
-        adds = np.stack([(words * weight).sum(axis=1, dtype=np.uint32) for weight in weights], axis=1)
-        for at in range(amount):
-            page, pages, *rest = struct.unpack_from(">6I", data, at * frame_bytes)
+        words = (
+            np.frombuffer(data, f"{byte_order}u4", frame_count * frame_bytes // 4)
+            .reshape(frame_count, -1)
+            .astype(np.uint32)
+        )
+        contributions = np.stack([(words * weight).sum(axis=1, dtype=np.uint32) for weight in weights], axis=1)
+        for position in range(frame_count):
+            page, pages, *rest = struct.unpack_from(">6I", data, position * frame_bytes)
             number += 1
-            adds_here = int(adds[at, 0]), int(adds[at, 1])
-            yield _Frame(
-                number, page, pages, int(words[at, _PAGES_WORD]), (rest[0], rest[1]), (rest[2], rest[3]), adds_here
+            contribution = int(contributions[position, 0]), int(contributions[position, 1])
+            yield _WalFrame(
+                number,
+                page,
+                pages,
+                int(words[position, _PAGES_WORD]),
+                (rest[0], rest[1]),
+                (rest[2], rest[3]),
+                contribution,
             )
 
 
 @lru_cache(maxsize=8)
-def _sums(page_bytes: int) -> _Sums:
+def _build_checksum_map(page_bytes: int) -> _ChecksumMap:
     """Return the weights of a frame's words, which are Fibonacci numbers; those of its salts and checksum are 0."""
     pairs = 1 + page_bytes // 8
     (a, b), (c, d) = (1, 0), (0, 1)
@@ -249,9 +270,9 @@ def _sums(page_bytes: int) -> _Sums:
         weights[:, 2 * pair + 1] = b, d
         (a, b), (c, d) = ((a + b) & _MASK, (a + 2 * b) & _MASK), ((c + d) & _MASK, (c + 2 * d) & _MASK)
     unweighed = np.zeros((2, _HEADER_WORDS - 2), np.uint32)
-    return _Sums(np.concatenate([weights[:, :2], unweighed, weights[:, 2:]], axis=1), ((a, b), (c, d)))
+    return _ChecksumMap(np.concatenate([weights[:, :2], unweighed, weights[:, 2:]], axis=1), ((a, b), (c, d)))
 
 
-def _step(total: Sum, first: int, second: int) -> Sum:
-    begun = (total[0] + first + total[1]) & _MASK
-    return begun, (total[1] + second + begun) & _MASK
+def _advance_checksum(checksum: WordPair, first: int, second: int) -> WordPair:
+    first_sum = (checksum[0] + first + checksum[1]) & _MASK
+    return first_sum, (checksum[1] + second + first_sum) & _MASK

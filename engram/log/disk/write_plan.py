@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from engram.errors import ConfigError
-from engram.log.address_book import AddressBook, Member, decode_book, encode_book
+from engram.log.address_book import AddressBook, Member, decode_address_book, encode_address_book
 from engram.log.consensus.types import (
     Change,
     ChangeKind,
@@ -19,11 +19,11 @@ from engram.log.consensus.types import (
     Snapshot,
     encode_conf_change,
 )
-from engram.log.disk.rows import State
+from engram.log.disk.rows import LogState
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Append:
+class AppendRequest:
     """What Raft asks to make durable at once: entries, which replace those from their first index on, and its state."""
 
     entries: Sequence[Entry] = ()
@@ -36,10 +36,10 @@ class WritePlan:
 
     truncate_from: int | None
     entries: Sequence[Entry]
-    state: State
+    state: LogState
 
 
-def planned(state: State, appends: Iterable[Append]) -> WritePlan:
+def plan_appends(state: LogState, appends: Iterable[AppendRequest]) -> WritePlan:
     """Fold `appends` into one transaction: what an earlier one adds and a later one replaces is never written.
 
     Raises:
@@ -51,7 +51,7 @@ def planned(state: State, appends: Iterable[Append]) -> WritePlan:
     for append in appends:
         if append.entries:
             first = append.entries[0].index
-            _check_place(first, commit=commit, last_index=last_index)
+            _check_append_index(first, commit=commit, last_index=last_index)
             if first <= state.last_index:
                 truncate_from = first if truncate_from is None else min(first, truncate_from)
             if added and first <= last_index:
@@ -65,7 +65,7 @@ def planned(state: State, appends: Iterable[Append]) -> WritePlan:
         raise InvariantViolation(
             f"term {term} after {state.term}, commit {commit} of {last_index}: Raft never does this"
         )
-    after = replace(
+    new_state = replace(
         state,
         term=term,
         vote=vote,
@@ -73,10 +73,10 @@ def planned(state: State, appends: Iterable[Append]) -> WritePlan:
         last_index=last_index,
         rebuild_due=state.rebuild_due or truncate_from is not None,
     )
-    return WritePlan(truncate_from, added, after)
+    return WritePlan(truncate_from, added, new_state)
 
 
-def founded(state: State, cluster_id: str, members: ConfState, book: AddressBook) -> WritePlan:
+def plan_bootstrap(state: LogState, cluster_id: str, members: ConfState, address_book: AddressBook) -> WritePlan:
     """Return the first write of a new cluster: entry 1, with its members and their addresses, as the base.
 
     Raises:
@@ -84,8 +84,8 @@ def founded(state: State, cluster_id: str, members: ConfState, book: AddressBook
     """
     if state.last_index or state.cluster_id or state.base_members != ConfState():
         raise ConfigError("a cluster can only be created on a node whose log is empty and that is in no cluster yet")
-    entry = _founding(members, book)
-    after = replace(
+    entry = _build_bootstrap_entry(members, address_book)
+    new_state = replace(
         state,
         cluster_id=cluster_id,
         term=max(state.term, entry.term),
@@ -94,28 +94,28 @@ def founded(state: State, cluster_id: str, members: ConfState, book: AddressBook
         base_index=entry.index,
         base_term=entry.term,
         base_members=members,
-        base_book=dict(book),
+        base_book=dict(address_book),
     )
-    return WritePlan(None, [entry], after)
+    return WritePlan(None, [entry], new_state)
 
 
-def continuing(entries: Sequence[Entry], reached: int) -> Sequence[Entry]:
-    """Return those of `entries` that are beyond `reached`, to be staged.
+def select_entries_to_stage(entries: Sequence[Entry], staged_index: int) -> Sequence[Entry]:
+    """Return those of `entries` that are beyond `staged_index`, to be staged.
 
-    If `reached` is 0 the first may have any index: an empty log begins where the sender's history does.
+    If `staged_index` is 0 the first may have any index: an empty log begins where the sender's history does.
 
     Raises:
         InvariantViolation: They would leave a gap.
     """
-    news = [entry for entry in entries if entry.index > reached]
-    expected = reached + 1 if reached or not news else news[0].index
-    for index, entry in enumerate(news, expected):
+    new_entries = [entry for entry in entries if entry.index > staged_index]
+    expected = staged_index + 1 if staged_index or not new_entries else new_entries[0].index
+    for index, entry in enumerate(new_entries, expected):
         if entry.index != index:
             raise InvariantViolation(f"log entry {entry.index}: staged after {index - 1} would leave a gap")
-    return news
+    return new_entries
 
 
-def installed(state: State, snapshot: Snapshot, hard_state: HardState) -> State:
+def state_after_snapshot(state: LogState, snapshot: Snapshot, hard_state: HardState) -> LogState:
     """Return the state of a log that ends in `snapshot`.
 
     Raises:
@@ -137,12 +137,12 @@ def installed(state: State, snapshot: Snapshot, hard_state: HardState) -> State:
         base_index=meta.index,
         base_term=meta.term,
         base_members=meta.conf_state,
-        base_book=decode_book(snapshot.data),
+        base_book=decode_address_book(snapshot.data),
         rebuild_due=state.rebuild_due or state.last_index > state.commit,
     )
 
 
-def recovered(state: State, cluster_id: str, own: Member, last_term: int) -> State:
+def state_after_recovery(state: LogState, cluster_id: str, own_member: Member, last_term: int) -> LogState:
     """Return the state of the last node of a cluster as the only member of a new one: its whole log counts as committed."""
     return replace(
         state,
@@ -151,19 +151,19 @@ def recovered(state: State, cluster_id: str, own: Member, last_term: int) -> Sta
         base_index=state.last_index,
         base_term=last_term,
         base_members=ConfState(voters=(state.node_id,)),
-        base_book={state.node_id: own},
+        base_book={state.node_id: own_member},
     )
 
 
-def _check_place(first: int, *, commit: int, last_index: int) -> None:
+def _check_append_index(first: int, *, commit: int, last_index: int) -> None:
     if first <= commit:
         raise InvariantViolation(f"log entry {first}: committed, up to {commit}, and never to be replaced")
     if first > last_index + 1:
         raise InvariantViolation(f"log entry {first}: appended after {last_index} would leave a gap")
 
 
-def _founding(members: ConfState, book: AddressBook) -> Entry:
+def _build_bootstrap_entry(members: ConfState, address_book: AddressBook) -> Entry:
     kinds = {ChangeKind.ADD_VOTER: members.voters, ChangeKind.ADD_LEARNER: members.learners}
     changes = tuple(Change(kind, node_id) for kind, node_ids in kinds.items() for node_id in node_ids)
-    data = encode_conf_change(ConfChange(changes=changes, context=encode_book(book)))
+    data = encode_conf_change(ConfChange(changes=changes, context=encode_address_book(address_book)))
     return Entry(term=1, index=1, kind=EntryKind.CONF_CHANGE_V2, data=data)

@@ -8,25 +8,25 @@ from engram.errors import ConflictError, EngramError, InvalidError, NotReadyErro
 from engram.log.address_book import AddressBook, Member
 from engram.log.consensus.types import NO_NODE, ConfState
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.members.changes import CHANGE_S, MembershipChanges, wait
-from engram.log.members.join_checks import UnsettledError, check_forming, has_log, is_free
+from engram.log.members.changes import CHANGE_TIMEOUT_S, MembershipChanges, wait_until
+from engram.log.members.join_checks import FormationInProgressError, can_join_any_cluster, check_can_form, has_log
 from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Introduction
 from engram.log.wire.grpc_io import StreamError
-from engram.log.wire.handshake import FORMING
+from engram.log.wire.handshake import FORMING_CLUSTER_ID
 
-INTRODUCE_S = 3.0
+INTRODUCTION_TIMEOUT_S = 3.0
 """Timeout of a request for a node's introduction."""
 
-AT_ONCE_S = 2.0
+CONFLICT_RETRY_WINDOW_S = 2.0
 """How long a node retries while others seem to form a cluster, too: several may get the request at once."""
 
-AGAIN_S = 0.1
+RETRY_DELAY_S = 0.1
 """How long the node with the lowest id waits between two attempts; the next one twice as long, and so on."""
 
 
-async def introduced(exchange: TransportAdapter, node_id: int, address: str) -> Introduction:
+async def fetch_introduction(adapter: TransportAdapter, node_id: int, address: str) -> Introduction:
     """Return the introduction of node `node_id` at `address`.
 
     Raises:
@@ -34,7 +34,7 @@ async def introduced(exchange: TransportAdapter, node_id: int, address: str) -> 
         NotReadyError: No node does.
     """
     try:
-        introduction = await exchange.transport.introduce(node_id, address, INTRODUCE_S)
+        introduction = await adapter.transport.request_introduction(node_id, address, INTRODUCTION_TIMEOUT_S)
     except StreamError as error:
         raise NotReadyError(
             f"node {node_id} does not answer at {address}: {error}. Start it, or correct its address"
@@ -46,7 +46,7 @@ async def introduced(exchange: TransportAdapter, node_id: int, address: str) -> 
     return introduction
 
 
-def member_of(introduction: Introduction, address: str, http_address: str | None) -> Member:
+def build_member(introduction: Introduction, address: str, http_address: str | None) -> Member:
     """Return the entry in the address book for a node that was reached at `address`."""
     return Member(
         address=address, http_address=http_address or introduction.http_address, store_id=introduction.store_id
@@ -60,130 +60,150 @@ class ClusterBootstrap:
         self,
         replica: Replica,
         log: SqliteLog,
-        exchange: TransportAdapter,
-        membership: MembershipChanges,
+        adapter: TransportAdapter,
+        changes: MembershipChanges,
         peers: Mapping[int, str],
     ) -> None:
         self._replica = replica
         self._log = log
-        self._exchange = exchange
-        self._membership = membership
+        self._adapter = adapter
+        self._changes = changes
         self._peers = peers
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
-    async def form(self) -> None:
+    async def form_cluster(self) -> None:
         """Form the cluster, or continue an interrupted attempt; raises what `Cluster.initialize` does.
 
         Several nodes may be asked at once: one forms the cluster, and the others become members of it.
         """
-        async with self._turn:  # two requests at once would found two clusters
+        async with self._lock:  # two requests at once would found two clusters
             loop = asyncio.get_running_loop()
-            until_s = loop.time() + AT_ONCE_S
-            turn = 1 + sum(node_id < self._replica.node_id for node_id in self._peers)
+            deadline_s = loop.time() + CONFLICT_RETRY_WINDOW_S
+            rank = 1 + sum(node_id < self._replica.node_id for node_id in self._peers)
             while True:
                 try:
-                    await self._form()
-                except UnsettledError:
-                    if loop.time() >= until_s:
+                    await self._try_form_cluster()
+                except FormationInProgressError:
+                    if loop.time() >= deadline_s:
                         raise
                 else:
                     return
-                await asyncio.sleep(AGAIN_S * turn)
+                await asyncio.sleep(RETRY_DELAY_S * rank)
 
-    async def _form(self) -> None:
+    async def _try_form_cluster(self) -> None:
         if self._log.state.cluster_id:
-            await self._go_on()
+            await self._resume_formation()
             return
-        transport = self._exchange.transport
-        transport.join(FORMING)
+        transport = self._adapter.transport
+        transport.join_cluster(FORMING_CLUSTER_ID)
         try:
-            answers = await self._ask(self._peers)
-            introductions = [answer for answer in answers if isinstance(answer, Introduction)]
-            check_forming(transport.introduction(), introductions)
-            for answer in answers:
-                if isinstance(answer, EngramError):
-                    raise answer
-            book = {self._replica.node_id: self._exchange.own, **self._book(introductions)}
-            await self._found(book)
+            responses = await self._fetch_introductions(self._peers)
+            introductions = [response for response in responses if isinstance(response, Introduction)]
+            check_can_form(transport.build_introduction(), introductions)
+            for response in responses:
+                if isinstance(response, EngramError):
+                    raise response
+            address_book = {self._replica.node_id: self._adapter.own_member, **self._build_address_book(introductions)}
+            await self._create_cluster(address_book)
         finally:
-            transport.join(self._log.state.cluster_id)
-        await wait(self._is_settled, CHANGE_S, "no leader was elected")
-        if self._replica.roster.ids != frozenset(book) or self._replica.node_id not in self._replica.roster.book:
-            await self._bring_in(book)
+            transport.join_cluster(self._log.state.cluster_id)
+        await wait_until(self._is_leader_ready, CHANGE_TIMEOUT_S, "no leader was elected")
+        if (
+            self._replica.membership.ids != frozenset(address_book)
+            or self._replica.node_id not in self._replica.membership.address_book
+        ):
+            await self._add_and_promote_peers(address_book)
 
-    async def contradiction(self) -> str:
+    async def find_log_conflict(self) -> str:
         """Return why this standalone leader and its peers cannot form a cluster; empty if they can, or already have.
 
         Writes to such a node could be lost: only one of several logs can become that of a cluster.
         """
-        if self._log.state.cluster_id or not (self._peers and self._replica.roster.ids):
+        if self._log.state.cluster_id or not (self._peers and self._replica.membership.ids):
             return ""
-        answers = await self._ask(self._peers)
-        others = [one for one in answers if isinstance(one, Introduction) and one.cluster_id != FORMING]
-        own = self._exchange.transport.introduction()
+        responses = await self._fetch_introductions(self._peers)
+        others = [
+            response
+            for response in responses
+            if isinstance(response, Introduction) and response.cluster_id != FORMING_CLUSTER_ID
+        ]
+        own = self._adapter.transport.build_introduction()
         if not any(map(has_log, others)):
             return ""
         try:
-            check_forming(own, others)
+            check_can_form(own, others)
         except ConflictError as error:
             return "" if own.cluster_id else str(error)  # it may be forming one meanwhile
         return ""
 
-    async def _found(self, book: AddressBook) -> None:
+    async def _create_cluster(self, address_book: AddressBook) -> None:
         cluster_id = uuid.uuid4().hex
-        if self._replica.roster.ids:  # it ran alone, and keeps its log
-            await self._log.adopt_cluster(cluster_id)
+        if self._replica.membership.ids:  # it ran alone, and keeps its log
+            await self._log.join_cluster(cluster_id)
         else:
-            await self._replica.initialize(cluster_id, ConfState(voters=tuple(sorted(book))), book)
+            await self._replica.initialize(cluster_id, ConfState(voters=tuple(sorted(address_book))), address_book)
 
-    async def _bring_in(self, book: AddressBook) -> None:
-        """Replicate an existing log to all in `book`: they become learners first, and voters once they have it."""
-        roster = self._replica.roster
-        await self._membership.add_learners({node_id: book[node_id] for node_id in book.keys() - roster.ids})
-        voters = sorted(book.keys() | roster.voters)
-        if frozenset(voters) != roster.voters:
-            await self._membership.set_voters(voters, retain=False)
+    async def _add_and_promote_peers(self, address_book: AddressBook) -> None:
+        """Replicate an existing log to all in `address_book`: they become learners first, and voters once they have it."""
+        membership = self._replica.membership
+        await self._changes.add_learners(
+            {node_id: address_book[node_id] for node_id in address_book.keys() - membership.ids}
+        )
+        voters = sorted(address_book.keys() | membership.voters)
+        if frozenset(voters) != membership.voters:
+            await self._changes.set_voters(voters, retain=False)
 
-    async def _go_on(self) -> None:
+    async def _resume_formation(self) -> None:
         """Add and promote the peers that are not voters yet, if this node is still the only voter.
 
         This completes a formation that was interrupted while the log was replicated to the others.
         """
-        own_id, roster = self._replica.node_id, self._replica.roster
+        own_id, membership = self._replica.node_id, self._replica.membership
         cluster_id = self._log.state.cluster_id
-        if not roster.ids:
-            raise UnsettledError(
+        if not membership.ids:
+            raise FormationInProgressError(
                 f"node {own_id} is about to join cluster {cluster_id}, and waits for its log: try again in a moment. If that "
                 "cluster no longer exists, empty its data folder",
                 code="already_clustered",
             )
-        if own_id not in roster.ids or self._exchange.is_stranger:
+        if own_id not in membership.ids or self._adapter.is_unknown_to_peers:
             raise ConflictError(
                 f"node {own_id} was removed from cluster {cluster_id}: add it again there, or empty its data folder",
                 code="already_clustered",
             )
-        if roster.voters != {own_id} or not self._replica.is_leader:
+        if membership.voters != {own_id} or not self._replica.is_leader:
             return
-        answers = await self._ask({one: address for one, address in self._peers.items() if one not in roster.ids})
-        free = [answer for answer in answers if isinstance(answer, Introduction) and is_free(answer)]
-        learners = {node_id: roster.book[node_id] for node_id in self._peers.keys() & roster.book.keys()}
-        await self._bring_in({**learners, **(self._book(free) if len(free) == len(answers) else {})})
+        responses = await self._fetch_introductions(
+            {peer_id: address for peer_id, address in self._peers.items() if peer_id not in membership.ids}
+        )
+        unclaimed = [
+            response for response in responses if isinstance(response, Introduction) and can_join_any_cluster(response)
+        ]
+        learners = {
+            node_id: membership.address_book[node_id] for node_id in self._peers.keys() & membership.address_book.keys()
+        }
+        await self._add_and_promote_peers(
+            {**learners, **(self._build_address_book(unclaimed) if len(unclaimed) == len(responses) else {})}
+        )
 
-    async def _ask(self, peers: Mapping[int, str]) -> Sequence[Introduction | EngramError]:
+    async def _fetch_introductions(self, peers: Mapping[int, str]) -> Sequence[Introduction | EngramError]:
         """Return the introduction of each of `peers`, or the error."""
 
-        async def answer(node_id: int, address: str) -> Introduction | EngramError:
+        async def fetch(node_id: int, address: str) -> Introduction | EngramError:
             try:
-                return await introduced(self._exchange, node_id, address)
+                return await fetch_introduction(self._adapter, node_id, address)
             except (InvalidError, NotReadyError) as error:
                 return error
 
-        return await asyncio.gather(*(answer(node_id, peers[node_id]) for node_id in sorted(peers)))
+        return await asyncio.gather(*(fetch(node_id, peers[node_id]) for node_id in sorted(peers)))
 
-    def _book(self, introductions: Iterable[Introduction]) -> AddressBook:
-        return {one.node_id: member_of(one, self._peers[one.node_id], None) for one in introductions}
+    def _build_address_book(self, introductions: Iterable[Introduction]) -> AddressBook:
+        return {
+            introduction.node_id: build_member(introduction, self._peers[introduction.node_id], None)
+            for introduction in introductions
+        }
 
-    def _is_settled(self) -> bool:
+    def _is_leader_ready(self) -> bool:
         """Whether a leader is known, and, if it is this node, has committed all that it has."""
         status = self._replica.status()
         return status.leader_id != NO_NODE and status.applied_index == status.last_index

@@ -9,30 +9,32 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from engram.errors import ConfigError
-from engram.log.address_book import AddressBook, Member, Roster, decode_book
+from engram.log.address_book import AddressBook, ClusterMembership, Member, decode_address_book
 from engram.log.consensus.types import ChangeKind, decode_conf_change
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.wire.codec import Introduction
 from engram.log.wire.grpc_io import StreamError
-from engram.log.wire.transport import introduce
+from engram.log.wire.transport import request_introduction
 from engram.tls.nodes import NodeTls
 
-ANSWER_S = 3.0
+LIVENESS_TIMEOUT_S = 3.0
 """How long a node has to answer that it is alive."""
 
 
-class Recovered(NamedTuple):
+class RecoveryResult(NamedTuple):
     """The result of a recovery."""
 
     cluster_id: str
     last_index: int
     committed_index: int
     """Last index known to be committed in the old cluster; later entries may never have been acknowledged, and are kept."""
-    others: AddressBook
+    former_members: AddressBook
     """The former members, as far as this node knows."""
 
 
-async def recover(log: SqliteLog, own: Member, peers: Mapping[int, str], tls: NodeTls | None = None) -> Recovered:
+async def recover_cluster(
+    log: SqliteLog, own_member: Member, peers: Mapping[int, str], tls: NodeTls | None = None
+) -> RecoveryResult:
     """Turn the node of `log` into a single-node cluster, with the addresses of `own_member`.
 
     The other members are probed first, at their addresses in the log and in `peers`, using `tls` if given.
@@ -41,13 +43,13 @@ async def recover(log: SqliteLog, own: Member, peers: Mapping[int, str], tls: No
         ConfigError: It is in no cluster, or has no entries, or another member responds. Nothing was changed.
     """
     state = log.state
-    others = await _others(log)
+    others = await _read_other_members(log)
     check_recoverable(state.node_id, state.cluster_id, state.last_index)
-    alive = await _alive(state.cluster_id, others, peers, tls)
-    check_lost(state.node_id, state.last_index, alive, 1 + len(others))
+    alive = await _find_live_members(state.cluster_id, others, peers, tls)
+    check_no_survivors(state.node_id, state.last_index, alive, 1 + len(others))
     cluster_id = uuid.uuid4().hex
-    await log.recover(cluster_id, own)
-    return Recovered(cluster_id, state.last_index, state.commit, others)
+    await log.recover_as_single_node(cluster_id, own_member)
+    return RecoveryResult(cluster_id, state.last_index, state.commit, others)
 
 
 def check_recoverable(node_id: int, cluster_id: str, last_index: int) -> None:
@@ -62,7 +64,7 @@ def check_recoverable(node_id: int, cluster_id: str, last_index: int) -> None:
         raise ConfigError(f"node {node_id} has no entries yet: recover a node that has")
 
 
-def check_lost(node_id: int, last_index: int, alive: Collection[Introduction], size: int) -> None:
+def check_no_survivors(node_id: int, last_index: int, alive: Collection[Introduction], cluster_size: int) -> None:
     """Check that no other member of a cluster of `cluster_size` nodes is `alive`.
 
     Raises:
@@ -70,43 +72,49 @@ def check_lost(node_id: int, last_index: int, alive: Collection[Introduction], s
     """
     if not alive:
         return
-    named = ", ".join(f"node {one.node_id} at {one.address} with the log up to entry {one.last_index}" for one in alive)
-    if 2 * (1 + len(alive)) > size:
+    description = ", ".join(
+        f"node {node.node_id} at {node.address} with the log up to entry {node.last_index}" for node in alive
+    )
+    if 2 * (1 + len(alive)) > cluster_size:
         raise ConfigError(
-            f"the cluster is not lost: {named} answers, and with node {node_id} that is a majority. Start it"
+            f"the cluster is not lost: {description} answers, and with node {node_id} that is a majority. Start it"
         )
     raise ConfigError(
-        f"{named} answers; node {node_id} has the log up to entry {last_index}. Recover the node whose log is longest, once the "
+        f"{description} answers; node {node_id} has the log up to entry {last_index}. Recover the node whose log is longest, once the "
         "others are stopped; then empty their data folders, and add them"
     )
 
 
-async def _others(log: SqliteLog) -> AddressBook:
+async def _read_other_members(log: SqliteLog) -> AddressBook:
     """Return the other members of the cluster, according to this node's log."""
-    book = Roster(log.state.base_members, log.state.base_book).book
-    for entry in await log.membership_changes(log.state.last_index):
+    address_book = ClusterMembership(log.state.base_members, log.state.base_book).address_book
+    for entry in await log.read_membership_changes(log.state.last_index):
         change = decode_conf_change(entry)
-        book.update(decode_book(change.context))
-        for one in change.changes:
-            if one.kind is ChangeKind.REMOVE:
-                book.pop(one.node_id, None)
-    book.pop(log.state.node_id, None)
-    return book
+        address_book.update(decode_address_book(change.context))
+        for member_change in change.changes:
+            if member_change.kind is ChangeKind.REMOVE:
+                address_book.pop(member_change.node_id, None)
+    address_book.pop(log.state.node_id, None)
+    return address_book
 
 
-async def _alive(
+async def _find_live_members(
     cluster_id: str, others: AddressBook, peers: Mapping[int, str], tls: NodeTls | None
 ) -> Sequence[Introduction]:
     """Return those of `others` that answer, and belong to the cluster."""
-    places = {(node_id, member.address) for node_id, member in others.items()}
-    places |= {(node_id, peers[node_id]) for node_id in others.keys() & peers.keys()}
+    endpoints = {(node_id, member.address) for node_id, member in others.items()}
+    endpoints |= {(node_id, peers[node_id]) for node_id in others.keys() & peers.keys()}
 
-    async def answer(node_id: int, address: str) -> Introduction | None:
+    async def fetch(node_id: int, address: str) -> Introduction | None:
         try:
-            return await introduce(node_id, address, ANSWER_S, tls)
+            return await request_introduction(node_id, address, LIVENESS_TIMEOUT_S, tls)
         except StreamError:
             return None
 
-    answers = await asyncio.gather(*(answer(*place) for place in sorted(places)))
-    alive = {one.node_id: one for one in answers if one is not None and one.cluster_id == cluster_id}
+    introductions = await asyncio.gather(*(fetch(*endpoint) for endpoint in sorted(endpoints)))
+    alive = {
+        introduction.node_id: introduction
+        for introduction in introductions
+        if introduction is not None and introduction.cluster_id == cluster_id
+    }
     return [alive[node_id] for node_id in sorted(alive.keys() & others.keys())]

@@ -8,13 +8,13 @@ from collections.abc import Collection, Sequence
 
 from engram.errors import ConflictError
 from engram.log.wire.codec import Introduction
-from engram.log.wire.handshake import FORMING
+from engram.log.wire.handshake import FORMING_CLUSTER_ID
 
 HAS_MEMORIES = "has_memories"
 """Code of the refusal of a node that has entries of its own."""
 
 
-class UnsettledError(ConflictError):
+class FormationInProgressError(ConflictError):
     """Another node is forming a cluster, or has just done so: this one may become a member of it shortly."""
 
 
@@ -23,12 +23,12 @@ def has_log(node: Introduction) -> bool:
     return max(node.last_index, node.settled_index) > 0
 
 
-def is_free(node: Introduction) -> bool:
+def can_join_any_cluster(node: Introduction) -> bool:
     """Return whether `node` can become a member of any cluster: it is in none, has no entries, and no cluster claims it."""
     return not (node.cluster_id or node.claimed_by or has_log(node))
 
 
-def check_forming(own: Introduction, others: Sequence[Introduction]) -> None:
+def check_can_form(own: Introduction, others: Sequence[Introduction]) -> None:
     """Check that `own`, which is in no cluster, may form one with `others`.
 
     Raises:
@@ -45,49 +45,49 @@ def check_forming(own: Introduction, others: Sequence[Introduction]) -> None:
                 code="already_clustered",
             )
     for node in others:
-        if node.cluster_id == FORMING:
-            raise UnsettledError(
+        if node.cluster_id == FORMING_CLUSTER_ID:
+            raise FormationInProgressError(
                 f"node {node.node_id} at {node.address} is forming a cluster just now: try again in a moment",
                 code="already_clustered",
             )
         if node.cluster_id and not has_log(node):
-            raise UnsettledError(
+            raise FormationInProgressError(
                 f"node {node.node_id} at {node.address} is about to join cluster {node.cluster_id}, and has no log yet. If "
                 "that cluster no longer exists, empty its data folder and start it",
                 code="already_clustered",
             )
         if node.cluster_id:
-            emptied = "empty its data folder, start it, and " if has_log(own) else ""
-            kind = ConflictError if has_log(own) else UnsettledError
-            raise kind(
+            extra_steps = "empty its data folder, start it, and " if has_log(own) else ""
+            error_type = ConflictError if has_log(own) else FormationInProgressError
+            raise error_type(
                 f"node {node.node_id} at {node.address} belongs to a cluster already: to bring node {own.node_id} into that "
-                f"one, {emptied}run `engram cluster add {own.node_id} {own.address}` there",
+                f"one, {extra_steps}run `engram cluster add {own.node_id} {own.address}` there",
                 code="already_clustered",
             )
-    _check_one_log(own, others)
+    _check_single_log(own, others)
 
 
-def _check_one_log(own: Introduction, others: Sequence[Introduction]) -> None:
-    holders = [node for node in (own, *others) if has_log(node)]
-    if len(holders) > 1:
-        named = _listed([node.node_id for node in holders])
-        longest = max(holders, key=lambda node: (node.last_index, -node.node_id))
+def _check_single_log(own: Introduction, others: Sequence[Introduction]) -> None:
+    nodes_with_log = [node for node in (own, *others) if has_log(node)]
+    if len(nodes_with_log) > 1:
+        node_list = _format_node_ids([node.node_id for node in nodes_with_log])
+        longest = max(nodes_with_log, key=lambda node: (node.last_index, -node.node_id))
         raise ConflictError(
-            f"nodes {named} have memories of their own, and a cluster has one history: keep the data folder of one of them (that "
+            f"nodes {node_list} have memories of their own, and a cluster has one history: keep the data folder of one of them (that "
             f"of node {longest.node_id} has the longest log, up to entry {longest.last_index}), empty those of the others, start "
             "them, and send the request to the one with the memories",
             code=HAS_MEMORIES,
         )
-    if holders and holders[0] is not own:
-        [holder] = holders
-        where = f" at http://{holder.http_address}" if holder.http_address else ""
+    if nodes_with_log and nodes_with_log[0] is not own:
+        [node_with_log] = nodes_with_log
+        location = f" at http://{node_with_log.http_address}" if node_with_log.http_address else ""
         raise ConflictError(
-            f"node {holder.node_id} has memories: ask it{where} to form the cluster, and the others get them",
+            f"node {node_with_log.node_id} has memories: ask it{location} to form the cluster, and the others get them",
             code=HAS_MEMORIES,
         )
 
 
-def check_joining(node: Introduction, cluster_id: str) -> None:
+def check_can_join(node: Introduction, cluster_id: str) -> None:
     """Check that `node` may become a member of `cluster_id`, or is one.
 
     Raises:
@@ -109,7 +109,7 @@ def check_joining(node: Introduction, cluster_id: str) -> None:
         )
 
 
-def check_disk(node: Introduction, store_id: str, connected_at: str = "") -> None:
+def check_same_disk(node: Introduction, store_id: str, connected_at: str = "") -> None:
     """Check that `node` has the disk `store_id`, which the cluster has on record for this member; empty: none is on record.
 
     `connected_at` is the address where the member with that disk responds; empty: it does not.
@@ -125,20 +125,20 @@ def check_disk(node: Introduction, store_id: str, connected_at: str = "") -> Non
             "a NODE_ID that no member has, and add it with that one",
             code="member_conflict",
         )
-    emptied = "empty its data folder, start it, and add it again" if has_log(node) else "then add it again"
+    extra_steps = "empty its data folder, start it, and add it again" if has_log(node) else "then add it again"
     raise ConflictError(
         f"node {node.node_id} is a member, but the node at {node.address} has another disk: its votes and acknowledgements are lost. "
-        f"Remove node {node.node_id} first, {emptied}",
+        f"Remove node {node.node_id} first, {extra_steps}",
         code="member_conflict",
     )
 
 
-def is_emptied(node: Introduction, cluster_id: str, store_id: str) -> bool:
+def has_lost_disk(node: Introduction, cluster_id: str, store_id: str) -> bool:
     """Return whether `node` is a member of `cluster_id` that had the disk `store_id`, and comes back with an empty one."""
-    is_looked_for = node.claimed_by == cluster_id and node.store_id not in {"", store_id}
-    return is_looked_for and not node.cluster_id and not has_log(node)
+    is_claimed = node.claimed_by == cluster_id and node.store_id not in {"", store_id}
+    return is_claimed and not node.cluster_id and not has_log(node)
 
 
-def _listed(node_ids: Collection[int]) -> str:
-    *most, last = map(str, sorted(node_ids))
-    return f"{', '.join(most)} and {last}"
+def _format_node_ids(node_ids: Collection[int]) -> str:
+    *leading, last = map(str, sorted(node_ids))
+    return f"{', '.join(leading)} and {last}"

@@ -14,7 +14,7 @@ from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
 
 from engram.log.consensus.types import (
     LOCAL_APPLY_THREAD,
-    LOCAL_ONLY,
+    LOCAL_ONLY_TYPES,
     NO_NODE,
     ConfState,
     Entry,
@@ -31,11 +31,11 @@ MESSAGE_OVERHEAD_BYTES = 128
 
 ENTRY_OVERHEAD_BYTES = 40
 
-_Flat = TypeVar("_Flat", bound=msgspec.Struct)
-Encoded = TypeVar("Encoded", bound=protobuf.Message)
+_FlatStruct = TypeVar("_FlatStruct", bound=msgspec.Struct)
+ProtoMessage = TypeVar("ProtoMessage", bound=protobuf.Message)
 
-_TYPES = {int(kind): kind for kind in MessageType if kind not in LOCAL_ONLY}
-_KINDS = {int(kind): kind for kind in EntryKind}
+_NETWORK_MESSAGE_TYPES = {int(kind): kind for kind in MessageType if kind not in LOCAL_ONLY_TYPES}
+_ENTRY_KINDS = {int(kind): kind for kind in EntryKind}
 
 
 class MalformedMessageError(Exception):
@@ -105,7 +105,7 @@ class Introduction(msgspec.Struct, frozen=True, kw_only=True):
     """Digest of the state that it built from the log up to there: equal on all healthy nodes."""
 
 
-class Batch(msgspec.Struct, frozen=True):
+class MessageBatch(msgspec.Struct, frozen=True):
     """One frame. The first of a stream has a `hello`, no other has."""
 
     hello: Hello | None
@@ -131,7 +131,7 @@ class SnapshotFrame(msgspec.Struct, frozen=True, kw_only=True):
     part: SnapshotPart | None = None
 
 
-class SnapshotAnswer(msgspec.Struct, frozen=True, kw_only=True):
+class SnapshotResponse(msgspec.Struct, frozen=True, kw_only=True):
     """An answer of the receiver of a transfer: first `welcome`, then `after`, at the end `is_installed`."""
 
     welcome: Welcome | None = None
@@ -140,13 +140,13 @@ class SnapshotAnswer(msgspec.Struct, frozen=True, kw_only=True):
     is_installed: bool = False
 
 
-def message_bytes(message: Message) -> int:
+def estimate_message_bytes(message: Message) -> int:
     """Return an upper bound of the encoded size of `message`, which is nearly exact for large messages."""
     size = MESSAGE_OVERHEAD_BYTES + len(message.context)
     for entry in message.entries:
         size += ENTRY_OVERHEAD_BYTES + len(entry.data)
     if message.snapshot is not None:
-        size += _snapshot_bytes(message.snapshot)
+        size += _estimate_snapshot_bytes(message.snapshot)
     return size
 
 
@@ -160,19 +160,21 @@ def encode_batch(messages: Sequence[Message], hello: Hello | None = None) -> byt
     if hello is not None:
         batch.hello.CopyFrom(wire.Hello(**msgspec.structs.asdict(hello)))
     for message in messages:
-        _fill(batch.messages.add(), message)  # in place: protobuf copies what is made elsewhere, by way of its bytes
+        _fill_message(
+            batch.messages.add(), message
+        )  # in place: protobuf copies what is made elsewhere, by way of its bytes
     return batch.SerializeToString()
 
 
-def decode_batch(data: bytes) -> Batch:
+def decode_batch(data: bytes) -> MessageBatch:
     """Return what `encode_batch` was given.
 
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    batch = _parsed(wire.Batch, data)
-    hello = _fields(Hello, batch.hello) if batch.HasField("hello") else None
-    return Batch(hello, [_message(message) for message in batch.messages])
+    batch = _parse_protobuf(wire.Batch, data)
+    hello = _protobuf_to_struct(Hello, batch.hello) if batch.HasField("hello") else None
+    return MessageBatch(hello, [_decode_message(message) for message in batch.messages])
 
 
 def encode_welcome(welcome: Welcome) -> bytes:
@@ -186,7 +188,7 @@ def decode_welcome(data: bytes) -> Welcome:
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    return _fields(Welcome, _parsed(wire.Welcome, data))
+    return _protobuf_to_struct(Welcome, _parse_protobuf(wire.Welcome, data))
 
 
 def encode_introduction(introduction: Introduction) -> bytes:
@@ -200,7 +202,7 @@ def decode_introduction(data: bytes) -> Introduction:
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    return _fields(Introduction, _parsed(wire.Introduction, data))
+    return _protobuf_to_struct(Introduction, _parse_protobuf(wire.Introduction, data))
 
 
 def encode_rows(entries: Sequence[Entry]) -> bytes:
@@ -216,10 +218,10 @@ def decode_rows(data: bytes) -> Sequence[Entry]:
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    return [_entry(entry) for entry in _parsed(wire.Rows, data).entries]
+    return [_decode_entry(entry) for entry in _parse_protobuf(wire.Rows, data).entries]
 
 
-def encode_frame(frame: SnapshotFrame) -> bytes:
+def encode_snapshot_frame(frame: SnapshotFrame) -> bytes:
     """Return `frame`, its part with a checksum.
 
     Raises:
@@ -229,7 +231,7 @@ def encode_frame(frame: SnapshotFrame) -> bytes:
     if frame.hello is not None:
         encoded.hello.CopyFrom(wire.Hello(**msgspec.structs.asdict(frame.hello)))
     if frame.offer is not None:
-        _fill(encoded.offer, frame.offer)
+        _fill_message(encoded.offer, frame.offer)
     if frame.part is not None:
         part = encoded.part
         part.rows = frame.part.rows
@@ -239,100 +241,102 @@ def encode_frame(frame: SnapshotFrame) -> bytes:
     return encoded.SerializeToString()
 
 
-def decode_frame(data: bytes) -> SnapshotFrame:
-    """Return what `encode_frame` was given.
+def decode_snapshot_frame(data: bytes) -> SnapshotFrame:
+    """Return what `encode_snapshot_frame` was given.
 
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    frame = _parsed(wire.SnapshotFrame, data)
+    frame = _parse_protobuf(wire.SnapshotFrame, data)
     return SnapshotFrame(
-        hello=_fields(Hello, frame.hello) if frame.HasField("hello") else None,
-        offer=_message(frame.offer) if frame.HasField("offer") else None,
-        part=_part(frame.part) if frame.HasField("part") else None,
+        hello=_protobuf_to_struct(Hello, frame.hello) if frame.HasField("hello") else None,
+        offer=_decode_message(frame.offer) if frame.HasField("offer") else None,
+        part=_decode_snapshot_part(frame.part) if frame.HasField("part") else None,
     )
 
 
-def encode_answer(answer: SnapshotAnswer) -> bytes:
+def encode_snapshot_response(response: SnapshotResponse) -> bytes:
     """Encode a response of the receiver of a snapshot transfer."""
-    welcome = None if answer.welcome is None else wire.Welcome(**msgspec.structs.asdict(answer.welcome))
-    encoded = wire.SnapshotAnswer(welcome=welcome, after=answer.after, is_installed=answer.is_installed)
+    welcome = None if response.welcome is None else wire.Welcome(**msgspec.structs.asdict(response.welcome))
+    encoded = wire.SnapshotAnswer(welcome=welcome, after=response.after, is_installed=response.is_installed)
     return encoded.SerializeToString()
 
 
-def decode_answer(data: bytes) -> SnapshotAnswer:
-    """Return what `encode_answer` was given.
+def decode_snapshot_response(data: bytes) -> SnapshotResponse:
+    """Return what `encode_snapshot_response` was given.
 
     Raises:
         MalformedMessageError: `data` is invalid.
     """
-    answer = _parsed(wire.SnapshotAnswer, data)
-    return SnapshotAnswer(
-        welcome=_fields(Welcome, answer.welcome) if answer.HasField("welcome") else None,
-        after=answer.after if answer.HasField("after") else None,
-        is_installed=answer.is_installed,
+    response = _parse_protobuf(wire.SnapshotAnswer, data)
+    return SnapshotResponse(
+        welcome=_protobuf_to_struct(Welcome, response.welcome) if response.HasField("welcome") else None,
+        after=response.after if response.HasField("after") else None,
+        is_installed=response.is_installed,
     )
 
 
-def _parsed(kind: type[Encoded], data: bytes) -> Encoded:
-    into = kind()
+def _parse_protobuf(kind: type[ProtoMessage], data: bytes) -> ProtoMessage:
+    proto = kind()
     try:
-        into.ParseFromString(data)
+        proto.ParseFromString(data)
     except protobuf.DecodeError as error:
         raise MalformedMessageError(f"undecodable {kind.__name__} of {len(data)} bytes: {error}") from error
-    return into
+    return proto
 
 
-def _fill(into: wire.Message, message: Message) -> None:
-    if complaint := _complaint(message.type, message.sender, message.to) or (message.responses and "responses"):
-        raise ValueError(f"{message.type.name} is not for the network: {complaint}")
-    into.type = message.type
-    into.to = message.to
-    into.sender = message.sender
-    into.term = message.term
-    into.log_term = message.log_term
-    into.index = message.index
-    into.commit = message.commit
-    into.session = message.session
+def _fill_message(proto: wire.Message, message: Message) -> None:
+    if problem := _explain_not_sendable(message.type, message.sender, message.to) or (
+        message.responses and "responses"
+    ):
+        raise ValueError(f"{message.type.name} is not for the network: {problem}")
+    proto.type = message.type
+    proto.to = message.to
+    proto.sender = message.sender
+    proto.term = message.term
+    proto.log_term = message.log_term
+    proto.index = message.index
+    proto.commit = message.commit
+    proto.session = message.session
     if message.vote or message.reject or message.reject_hint or message.context:  # few messages have any of these
-        into.vote = message.vote
-        into.reject = message.reject
-        into.reject_hint = message.reject_hint
-        into.context = message.context
-    _fill_entries(into.entries, message.entries)
+        proto.vote = message.vote
+        proto.reject = message.reject
+        proto.reject_hint = message.reject_hint
+        proto.context = message.context
+    _fill_entries(proto.entries, message.entries)
     if message.snapshot is not None:
-        _fill_snapshot(into.snapshot, message.snapshot)
+        _fill_snapshot(proto.snapshot, message.snapshot)
 
 
-def _fill_entries(into: "RepeatedCompositeFieldContainer[wire.Entry]", entries: Sequence[Entry]) -> None:
+def _fill_entries(proto_entries: "RepeatedCompositeFieldContainer[wire.Entry]", entries: Sequence[Entry]) -> None:
     for entry in entries:
-        added = into.add()
-        added.term = entry.term
-        added.index = entry.index
-        added.kind = entry.kind
-        added.data = entry.data
+        proto_entry = proto_entries.add()
+        proto_entry.term = entry.term
+        proto_entry.index = entry.index
+        proto_entry.kind = entry.kind
+        proto_entry.data = entry.data
 
 
-def _fill_snapshot(into: wire.Snapshot, snapshot: Snapshot) -> None:
-    members = into.conf_state
+def _fill_snapshot(proto: wire.Snapshot, snapshot: Snapshot) -> None:
+    members = proto.conf_state
     members.SetInParent()
     for name, value in msgspec.structs.asdict(snapshot.meta.conf_state).items():
         if isinstance(value, bool):
             setattr(members, name, value)
         else:
             getattr(members, name).extend(value)
-    into.index = snapshot.meta.index
-    into.term = snapshot.meta.term
-    into.data = snapshot.data
-    into.SetInParent()
+    proto.index = snapshot.meta.index
+    proto.term = snapshot.meta.term
+    proto.data = snapshot.data
+    proto.SetInParent()
 
 
-def _message(message: wire.Message) -> Message:
-    kind = _TYPES.get(message.type)
+def _decode_message(message: wire.Message) -> Message:
+    kind = _NETWORK_MESSAGE_TYPES.get(message.type)
     if kind is None:
         raise MalformedMessageError(f"message type {message.type} does not exist, or must not come from a network")
-    if complaint := _complaint(kind, message.sender, message.to):
-        raise MalformedMessageError(f"{kind.name}: {complaint}")
+    if problem := _explain_not_sendable(kind, message.sender, message.to):
+        raise MalformedMessageError(f"{kind.name}: {problem}")
     return Message(
         type=kind,
         to=message.to,
@@ -340,10 +344,10 @@ def _message(message: wire.Message) -> Message:
         term=message.term,
         log_term=message.log_term,
         index=message.index,
-        entries=tuple([_entry(entry) for entry in message.entries]),
+        entries=tuple([_decode_entry(entry) for entry in message.entries]),
         commit=message.commit,
         vote=message.vote,
-        snapshot=_snapshot(message.snapshot) if message.HasField("snapshot") else None,
+        snapshot=_decode_snapshot(message.snapshot) if message.HasField("snapshot") else None,
         reject=message.reject,
         reject_hint=message.reject_hint,
         context=message.context,
@@ -351,14 +355,14 @@ def _message(message: wire.Message) -> Message:
     )
 
 
-def _entry(entry: wire.Entry) -> Entry:
-    kind = _KINDS.get(entry.kind)
+def _decode_entry(entry: wire.Entry) -> Entry:
+    kind = _ENTRY_KINDS.get(entry.kind)
     if kind is None:
         raise MalformedMessageError(f"entry {entry.index}: kind {entry.kind} does not exist")
     return Entry(entry.term, entry.index, kind, entry.data)
 
 
-def _snapshot(snapshot: wire.Snapshot) -> Snapshot:
+def _decode_snapshot(snapshot: wire.Snapshot) -> Snapshot:
     members = snapshot.conf_state
     conf_state = ConfState(
         voters=tuple(members.voters),
@@ -370,26 +374,26 @@ def _snapshot(snapshot: wire.Snapshot) -> Snapshot:
     return Snapshot(SnapshotMeta(snapshot.index, snapshot.term, conf_state), snapshot.data)
 
 
-def _snapshot_bytes(snapshot: Snapshot) -> int:
+def _estimate_snapshot_bytes(snapshot: Snapshot) -> int:
     members = snapshot.meta.conf_state
-    listed = (members.voters, members.learners, members.voters_outgoing, members.learners_next)
-    return MESSAGE_OVERHEAD_BYTES + len(snapshot.data) + 10 * sum(map(len, listed))
+    id_lists = (members.voters, members.learners, members.voters_outgoing, members.learners_next)
+    return MESSAGE_OVERHEAD_BYTES + len(snapshot.data) + 10 * sum(map(len, id_lists))
 
 
-def _fields(of: type[_Flat], message: protobuf.Message) -> _Flat:
-    """Return the struct `of` with the fields of `message`, none of them nested."""
-    return of(**{name: getattr(message, name) for name in of.__struct_fields__})
+def _protobuf_to_struct(struct_type: type[_FlatStruct], message: protobuf.Message) -> _FlatStruct:
+    """Return the struct `struct_type` with the fields of `message`, none of them nested."""
+    return struct_type(**{name: getattr(message, name) for name in struct_type.__struct_fields__})
 
 
-def _part(part: wire.SnapshotPart) -> SnapshotPart:
+def _decode_snapshot_part(part: wire.SnapshotPart) -> SnapshotPart:
     if google_crc32c.value(part.rows) != part.crc32c:
         raise MalformedMessageError(f"a part of {len(part.rows)} bytes fails its checksum")
     return SnapshotPart(rows=part.rows, sha256=part.sha256, is_last=part.is_last)
 
 
-def _complaint(kind: MessageType, sender: int, to: int) -> str:
+def _explain_not_sendable(kind: MessageType, sender: int, to: int) -> str:
     """Return why such a message is not for the network; empty if it is."""
-    if kind in LOCAL_ONLY:
+    if kind in LOCAL_ONLY_TYPES:
         return "it never leaves a node"
     if not NO_NODE < sender < LOCAL_APPLY_THREAD:
         return f"sender {sender} is no node"

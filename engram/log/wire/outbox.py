@@ -9,7 +9,7 @@ from collections import deque
 import msgspec
 
 from engram.log.consensus.types import Message, MessageType
-from engram.log.wire.codec import message_bytes
+from engram.log.wire.codec import estimate_message_bytes
 
 RESERVE_MESSAGES = 1_024
 RESERVE_BYTES = 1024 * 1024
@@ -18,9 +18,9 @@ RESERVE_BYTES = 1024 * 1024
 MERGED_BYTES_MAX = 256 * 1024
 """Larger messages are not merged: the other end can begin with the first."""
 
-_BULK = frozenset({MessageType.APPEND, MessageType.PROPOSE})
+_BULK_TYPES = frozenset({MessageType.APPEND, MessageType.PROPOSE})
 
-_PULSES = frozenset({MessageType.HEARTBEAT, MessageType.HEARTBEAT_RESPONSE})
+_HEARTBEAT_TYPES = frozenset({MessageType.HEARTBEAT, MessageType.HEARTBEAT_RESPONSE})
 """Duplicates of these are not queued."""
 
 
@@ -41,114 +41,114 @@ class Outbox:
         self._messages_max = messages_max
         self._bytes_max = bytes_max
         self._message_bytes_max = message_bytes_max
-        self._waiting: deque[tuple[Message, int]] = deque()
-        self._pulses: set[tuple[MessageType, int, bytes]] = set()
-        self._acknowledged: tuple[int, int, int] | None = None
+        self._queue: deque[tuple[Message, int]] = deque()
+        self._queued_heartbeats: set[tuple[MessageType, int, bytes]] = set()
+        self._last_acknowledgement: tuple[int, int, int] | None = None
         """The last acknowledgement that was taken: term, session, index."""
 
     def __len__(self) -> int:
-        return len(self._waiting)
+        return len(self._queue)
 
     def add(self, message: Message) -> bool:
         """Queue `message`, unless it is a heartbeat that equals a queued one; return False if it was dropped."""
-        if message.type in _PULSES:
-            pulse = _pulse(message)
-            if pulse in self._pulses:
+        if message.type in _HEARTBEAT_TYPES:
+            key = _heartbeat_key(message)
+            if key in self._queued_heartbeats:
                 return True
-        size = message_bytes(message)
-        if self._merge(message, size):
+        size = estimate_message_bytes(message)
+        if self._try_merge(message, size):
             return True
         if not self._fits(message, size):
             self.dropped += 1
             return False
-        if message.type in _PULSES:
-            self._pulses.add(_pulse(message))
-        self._waiting.append((message, size))
+        if message.type in _HEARTBEAT_TYPES:
+            self._queued_heartbeats.add(_heartbeat_key(message))
+        self._queue.append((message, size))
         self.bytes += size
         return True
 
-    def repeats(self, message: Message) -> bool:
+    def is_repeated_acknowledgement(self, message: Message) -> bool:
         """Return whether `message` repeats the last acknowledgement, and so may be delayed.
 
         A follower answers each append, also one that has only a commit index.
         """
-        acknowledged = _acknowledgement(message)
-        return acknowledged is not None and acknowledged == self._acknowledged
+        acknowledged = _acknowledgement_key(message)
+        return acknowledged is not None and acknowledged == self._last_acknowledgement
 
-    def take(self, bytes_max: int) -> list[Message]:
+    def pop_batch(self, bytes_max: int) -> list[Message]:
         """Remove and return the oldest messages, as many as fit `bytes_max`; at least one if there is any."""
-        taken: list[Message] = []
-        taken_bytes = 0
-        while self._waiting and (not taken or taken_bytes + self._waiting[0][1] <= bytes_max):
-            message, size = self._waiting.popleft()
-            taken.append(message)
-            taken_bytes += size
-            if message.type in _PULSES:
-                self._pulses.discard(_pulse(message))
-            self._acknowledged = _acknowledgement(message) or self._acknowledged
-        self.bytes -= taken_bytes
-        return taken
+        batch: list[Message] = []
+        batch_bytes = 0
+        while self._queue and (not batch or batch_bytes + self._queue[0][1] <= bytes_max):
+            message, size = self._queue.popleft()
+            batch.append(message)
+            batch_bytes += size
+            if message.type in _HEARTBEAT_TYPES:
+                self._queued_heartbeats.discard(_heartbeat_key(message))
+            self._last_acknowledgement = _acknowledgement_key(message) or self._last_acknowledgement
+        self.bytes -= batch_bytes
+        return batch
 
     def drop_all(self) -> int:
         """Drop everything that waits, and return how many messages that was. What was taken may be lost, too."""
-        count = len(self._waiting)
-        self._acknowledged = None
-        self._waiting.clear()
-        self._pulses.clear()
+        count = len(self._queue)
+        self._last_acknowledgement = None
+        self._queue.clear()
+        self._queued_heartbeats.clear()
         self.bytes = 0
         self.dropped += count
         return count
 
-    def _merge(self, message: Message, size: int) -> bool:
+    def _try_merge(self, message: Message, size: int) -> bool:
         """Merge `message` into the newest queued one, if possible; return whether it was."""
-        if not self._waiting:
+        if not self._queue:
             return False
-        newest, newest_size = self._waiting[-1]
-        both = merged(newest, message) if newest_size + size <= MERGED_BYTES_MAX else None
-        if both is None:
+        newest, newest_size = self._queue[-1]
+        combined = merge_messages(newest, message) if newest_size + size <= MERGED_BYTES_MAX else None
+        if combined is None:
             return False
-        both_size = message_bytes(both)
-        if self.bytes - newest_size + both_size > self._bytes_max:
+        combined_size = estimate_message_bytes(combined)
+        if self.bytes - newest_size + combined_size > self._bytes_max:
             return False
-        self._waiting[-1] = (both, both_size)
-        self.bytes += both_size - newest_size
+        self._queue[-1] = (combined, combined_size)
+        self.bytes += combined_size - newest_size
         return True
 
     def _fits(self, message: Message, size: int) -> bool:
         if size > self._message_bytes_max:
             return False
-        if not self._waiting:
+        if not self._queue:
             return True
-        is_bulk = message.type in _BULK
+        is_bulk = message.type in _BULK_TYPES
         messages_max = self._messages_max + (0 if is_bulk else RESERVE_MESSAGES)
         bytes_max = self._bytes_max + (0 if is_bulk else RESERVE_BYTES)
-        return len(self._waiting) < messages_max and self.bytes + size <= bytes_max
+        return len(self._queue) < messages_max and self.bytes + size <= bytes_max
 
 
-def _acknowledgement(message: Message) -> tuple[int, int, int] | None:
+def _acknowledgement_key(message: Message) -> tuple[int, int, int] | None:
     if message.type is not MessageType.APPEND_RESPONSE or message.reject:
         return None
     return message.term, message.session, message.index
 
 
-def _pulse(message: Message) -> tuple[MessageType, int, bytes]:
+def _heartbeat_key(message: Message) -> tuple[MessageType, int, bytes]:
     return message.type, message.term, message.context
 
 
-def merged(earlier: Message, later: Message) -> Message | None:
+def merge_messages(earlier: Message, later: Message) -> Message | None:
     """Return one message with the effect of `earlier` and then `later`, both for the same node; None if there is none."""
     if later.type is not earlier.type or (later.term, later.session) != (earlier.term, earlier.session):
         return None
     match later.type:
         case MessageType.APPEND:
-            return _appends(earlier, later)
+            return _merge_appends(earlier, later)
         case MessageType.APPEND_RESPONSE:
             return None if earlier.reject or later.reject or later.index < earlier.index else later
         case _:
             return None
 
 
-def _appends(earlier: Message, later: Message) -> Message | None:
+def _merge_appends(earlier: Message, later: Message) -> Message | None:
     end_index, end_term = earlier.index, earlier.log_term
     if earlier.entries:
         end_index, end_term = earlier.entries[-1].index, earlier.entries[-1].term

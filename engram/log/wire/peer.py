@@ -9,8 +9,8 @@ from typing import Protocol
 from engram.log.consensus.types import Message, MessageType
 from engram.log.wire import codec
 from engram.log.wire.codec import Hello, MalformedMessageError, Welcome
-from engram.log.wire.grpc_io import MESSAGE_BYTES_MAX, Outgoing, StreamError
-from engram.log.wire.handshake import Refusal, RefusedError
+from engram.log.wire.grpc_io import MESSAGE_BYTES_MAX, OutgoingStream, StreamError
+from engram.log.wire.handshake import RefusalReason, StreamRefusedError
 from engram.log.wire.outbox import Outbox
 
 BATCH_BYTES_MAX = 1024 * 1024
@@ -28,14 +28,14 @@ class PeerOptions:
     """Before the second attempt to connect; doubled before each further one."""
     backoff_max_s: float = 0.130
     """With its jitter a node that is back is connected within 0.2 s."""
-    greeting_s: float = 1.0
+    handshake_timeout_s: float = 1.0
     """Timeout for a connection with its hello and welcome."""
-    steady_s: float = 1.0
+    backoff_reset_s: float = 1.0
     """A stream that lasted this long ends the backoff."""
-    repeat_s: float = 0.020
+    repeated_ack_delay_s: float = 0.020
     """How long a repeated acknowledgement may be delayed to share a frame with the next message, which comes sooner while there
     are writes. A frame of its own would wake up both ends for nothing."""
-    notice_s: float = 0.003
+    commit_notice_delay_s: float = 0.003
     """Delay of a commit notice while appends are frequent: it is sent with the next append."""
     drain_s: float = 0.3
     """How long queued messages are still sent after `stop`."""
@@ -62,19 +62,19 @@ class PeerStatus:
     """Messages that were never sent."""
     streams: int
     """How often it was connected."""
-    refusal: Refusal | None
+    refusal: RefusalReason | None
     """Why it, or this node, refused the last attempt; None once connected."""
     last_error: str
     """Why the last stream ended, or the last attempt failed; empty if none did."""
 
 
 class PeerTransport(Protocol):
-    """What a `Peer` needs from the transport that owns it."""
+    """What a `PeerConnection` needs from the transport that owns it."""
 
-    def dial(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+    def dial(self, node_id: int, address: str) -> AbstractAsyncContextManager[OutgoingStream]:
         """Open a message stream to a node."""
 
-    def hello(self, node_id: int) -> Hello:
+    def build_hello(self, node_id: int) -> Hello:
         """Return the first message of a new stream to a node."""
 
     def check_welcome(self, node_id: int, welcome: Welcome) -> None:
@@ -90,18 +90,18 @@ class PeerTransport(Protocol):
         """Report that messages were dropped."""
 
 
-class Peer:
+class PeerConnection:
     """The outgoing connection to one node at one address; it is replaced when the node moves.
 
     If `fallback_address` is given, the two addresses are tried in turn while no node, or the wrong one, responds.
     """
 
     def __init__(
-        self, transport: PeerTransport, options: PeerOptions, node_id: int, address: str, other_address: str = ""
+        self, transport: PeerTransport, options: PeerOptions, node_id: int, address: str, fallback_address: str = ""
     ) -> None:
         self.address = address
         """The address in use, or tried now."""
-        self._other_address = other_address or address
+        self._fallback_address = fallback_address or address
         self._transport = transport
         self._options = options
         self._node_id = node_id
@@ -112,18 +112,18 @@ class Peer:
         )
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._waking: asyncio.TimerHandle | None = None
-        self._noticed_s = -inf
-        self._is_followed = False
-        """Whether an append followed the last commit notice within `notice_s`."""
+        self._wake_timer: asyncio.TimerHandle | None = None
+        self._last_commit_notice_s = -inf
+        self._appends_are_frequent = False
+        """Whether an append followed the last commit notice within `commit_notice_delay_s`."""
         self._is_closing = False
-        self._is_outdated = False
+        self._needs_reconnect = False
         self._is_connected = False
         self._is_full = False
         self._sent_messages = 0
         self._sent_frames = 0
         self._streams = 0
-        self._refusal: Refusal | None = None
+        self._refusal: RefusalReason | None = None
         self._last_error = ""
 
     def start(self, group: asyncio.TaskGroup) -> None:
@@ -142,15 +142,15 @@ class Peer:
         if self._task is not None:
             self._task.cancel()
 
-    def greet_again(self) -> None:
+    def reconnect(self) -> None:
         """Replace the open stream by a new one, whose welcome has the other node's current state."""
         if self._is_connected:
-            self._is_outdated = True
+            self._needs_reconnect = True
             self._wake.set()
 
     def send(self, message: Message) -> None:
         """Queue `message`, or drop it and report that."""
-        delay_s = self._delay_s(message)
+        delay_s = self._batching_delay_s(message)
         if self._outbox.add(message):
             if delay_s:
                 self._wake_within(delay_s)
@@ -175,104 +175,104 @@ class Peer:
             last_error=self._last_error,
         )
 
-    def _delay_s(self, message: Message) -> float:
+    def _batching_delay_s(self, message: Message) -> float:
         """Return how long `message` may be delayed to be merged; updates the statistics for that."""
         if message.type is not MessageType.APPEND:
-            return self._options.repeat_s if self._outbox.repeats(message) else 0
+            return self._options.repeated_ack_delay_s if self._outbox.is_repeated_acknowledgement(message) else 0
         now_s = asyncio.get_running_loop().time()
         if message.entries:
-            self._is_followed = now_s - self._noticed_s <= self._options.notice_s
+            self._appends_are_frequent = now_s - self._last_commit_notice_s <= self._options.commit_notice_delay_s
             return 0
-        self._noticed_s = now_s
-        return self._options.notice_s if self._is_followed else 0
+        self._last_commit_notice_s = now_s
+        return self._options.commit_notice_delay_s if self._appends_are_frequent else 0
 
     def _wake_within(self, seconds: float) -> None:
         loop = asyncio.get_running_loop()
-        if self._waking is not None:
-            if self._waking.when() <= loop.time() + seconds:
+        if self._wake_timer is not None:
+            if self._wake_timer.when() <= loop.time() + seconds:
                 return
-            self._waking.cancel()
-        self._waking = loop.call_later(seconds, self._wake.set)
+            self._wake_timer.cancel()
+        self._wake_timer = loop.call_later(seconds, self._wake.set)
 
-    def _stay_asleep(self) -> None:
+    def _cancel_wake_timer(self) -> None:
         """Cancel the wake-up for messages that are sent by now."""
-        if self._waking is not None:
-            self._waking.cancel()
-            self._waking = None
+        if self._wake_timer is not None:
+            self._wake_timer.cancel()
+            self._wake_timer = None
 
     async def _run(self) -> None:
         loop = asyncio.get_running_loop()
         failures = 0
         while True:
             started_s, streams = loop.time(), self._streams
-            await self._attempt()
+            await self._connect_and_send()
             if self._streams == streams:
-                self.address, self._other_address = self._other_address, self.address
+                self.address, self._fallback_address = self._fallback_address, self.address
             self._is_full = False
             if self._outbox.drop_all():
                 self._transport.report_unreachable(self._node_id)
             if self._is_closing:
                 return
-            was_steady = loop.time() - started_s >= self._options.steady_s and not self._refusal
+            was_steady = loop.time() - started_s >= self._options.backoff_reset_s and not self._refusal
             failures = 1 if was_steady else failures + 1
             await asyncio.sleep(self._transport.backoff_s(failures))
 
-    async def _attempt(self) -> None:
+    async def _connect_and_send(self) -> None:
         """Open a stream and send until it ends; the status has the reason then."""
         try:
             async with self._transport.dial(self._node_id, self.address) as stream:
-                stream.on_end(self._wake.set)
-                await self._greet(stream)
-                await self._deliver(stream)
-        except (StreamError, RefusedError) as error:
-            self._note(str(error), error.refusal)
+                stream.on_close(self._wake.set)
+                await self._handshake(stream)
+                await self._send_loop(stream)
+        except (StreamError, StreamRefusedError) as error:
+            self._record_error(str(error), error.refusal)
         except MalformedMessageError as error:
-            self._note(str(error), Refusal.MALFORMED)
+            self._record_error(str(error), RefusalReason.MALFORMED)
         except TimeoutError:
-            self._note(f"not welcomed within {self._options.greeting_s} s", None)
+            self._record_error(f"not welcomed within {self._options.handshake_timeout_s} s", None)
         finally:
             if self._is_connected:
                 self._is_connected = False
                 if not self._is_closing:
                     self._transport.report_broken(self._node_id)
 
-    async def _greet(self, stream: Outgoing) -> None:
-        async with asyncio.timeout(self._options.greeting_s):
-            await stream.write(codec.encode_batch((), self._transport.hello(self._node_id)))
+    async def _handshake(self, stream: OutgoingStream) -> None:
+        async with asyncio.timeout(self._options.handshake_timeout_s):
+            await stream.write(codec.encode_batch((), self._transport.build_hello(self._node_id)))
             welcome = codec.decode_welcome(await stream.read())
         self._transport.check_welcome(self._node_id, welcome)
         self._is_connected = True
-        self._is_outdated = False
+        self._needs_reconnect = False
         self._streams += 1
         self._refusal = None
 
-    async def _deliver(self, stream: Outgoing) -> None:
-        while not stream.is_over:
-            if self._is_outdated:
+    async def _send_loop(self, stream: OutgoingStream) -> None:
+        while not stream.is_closed:
+            if self._needs_reconnect:
                 return
-            messages = self._outbox.take(BATCH_BYTES_MAX)
-            self._stay_asleep()
+            messages = self._outbox.pop_batch(BATCH_BYTES_MAX)
+            self._cancel_wake_timer()
             if messages:
                 self._is_full = False
                 await stream.write(codec.encode_batch(messages))
                 self._sent_messages += len(messages)
                 self._sent_frames += 1
             elif self._is_closing:
-                await stream.finish()
-                await self._wait_end(stream)
+                await stream.close_send()
+                await self._wait_stream_closed(stream)
                 return
             else:
                 self._wake.clear()
                 await self._wake.wait()
-        await stream.check()
+        await stream.raise_for_status()
         raise StreamError("the other end closed the stream")
 
-    async def _wait_end(self, stream: Outgoing) -> None:
+    async def _wait_stream_closed(self, stream: OutgoingStream) -> None:
         """Wait until the other end has read everything: closing the connection earlier would discard the rest."""
-        while not stream.is_over:
+        while not stream.is_closed:
             self._wake.clear()
             await self._wake.wait()
 
-    def _note(self, error: str, refusal: Refusal | None) -> None:
+    def _record_error(self, error: str, refusal: RefusalReason | None) -> None:
         self._last_error = error
         self._refusal = refusal

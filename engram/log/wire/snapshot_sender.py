@@ -17,9 +17,9 @@ from typing import Any, Protocol
 
 from engram.log.consensus.types import Entry, Message, entry_bytes
 from engram.log.wire import codec
-from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotAnswer, SnapshotFrame, SnapshotPart, Welcome
-from engram.log.wire.grpc_io import Outgoing, StreamError
-from engram.log.wire.handshake import RefusedError
+from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotFrame, SnapshotPart, SnapshotResponse, Welcome
+from engram.log.wire.grpc_io import OutgoingStream, StreamError
+from engram.log.wire.handshake import StreamRefusedError
 from engram.log.wire.peer import PeerOptions
 
 PART_BYTES_MAX = 512 * 1024
@@ -47,26 +47,26 @@ class SnapshotProgress:
 class SenderTransport(Protocol):
     """What the sender of snapshots needs from the transport that owns it."""
 
-    def address_of(self, node_id: int) -> str | None:
+    def get_peer_address(self, node_id: int) -> str | None:
         """Return the address of a peer; None if the node is not a peer."""
 
-    def dial_snapshot(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+    def dial_snapshot(self, node_id: int, address: str) -> AbstractAsyncContextManager[OutgoingStream]:
         """Open a snapshot stream to a node."""
 
-    def hello(self, node_id: int) -> Hello:
+    def build_hello(self, node_id: int) -> Hello:
         """Return the first message of a new stream to a node."""
 
     def check_welcome(self, node_id: int, welcome: Welcome) -> None:
         """Raise RefusedError unless `welcome` comes from that node."""
 
-    async def read_rows(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         """Return the first rows of (after, up_to]; raises StreamError if they cannot be read."""
 
     def report_snapshot(self, node_id: int, *, ok: bool) -> None:
         """Report the outcome of a transfer."""
 
 
-class Sender:
+class SnapshotSender:
     """Sends snapshots to one node at a time; the others wait."""
 
     def __init__(self, transport: SenderTransport, options: PeerOptions) -> None:
@@ -77,7 +77,7 @@ class Sender:
         self._wake = asyncio.Event()
         self._current: Message | None = None
         self._transfer: asyncio.Task[str] | None = None
-        self._reports: dict[int, asyncio.TimerHandle] = {}
+        self._report_timers: dict[int, asyncio.TimerHandle] = {}
         self._progress: dict[int, SnapshotProgress] = {}
         self._next_part_s = 0.0
 
@@ -87,26 +87,26 @@ class Sender:
 
     def cancel(self) -> None:
         """End now, and report nothing more."""
-        for report in self._reports.values():
-            report.cancel()
+        for timer in self._report_timers.values():
+            timer.cancel()
         if self._task is not None:
             self._task.cancel()
-        self._interrupt()
+        self._cancel_current()
 
-    def forget(self, node_id: int) -> None:
+    def forget_peer(self, node_id: int) -> None:
         """Cancel the transfers to `node_id`, without a report."""
-        self._withdraw(node_id)
+        self._cancel_pending(node_id)
         self._progress.pop(node_id, None)
         if self._current is not None and self._current.to == node_id:
-            self._interrupt()
+            self._cancel_current()
 
     def send(self, message: Message) -> None:
         """Send the rows that `message` needs, then `message`; an earlier transfer to the same node is cancelled."""
         if self._current is not None and self._current.to == message.to:
             if self._current == message:
                 return
-            self._interrupt()
-        self._withdraw(message.to)
+            self._cancel_current()
+        self._cancel_pending(message.to)
         self._waiting[message.to] = message
         self._wake.set()
 
@@ -114,13 +114,13 @@ class Sender:
         """Return the progress of the transfers, by receiver."""
         return dict(self._progress)
 
-    def _withdraw(self, node_id: int) -> None:
+    def _cancel_pending(self, node_id: int) -> None:
         self._waiting.pop(node_id, None)
-        report = self._reports.pop(node_id, None)
-        if report is not None:
-            report.cancel()
+        timer = self._report_timers.pop(node_id, None)
+        if timer is not None:
+            timer.cancel()
 
-    def _interrupt(self) -> None:
+    def _cancel_current(self) -> None:
         self._current = None
         if self._transfer is not None:
             self._transfer.cancel()
@@ -131,22 +131,24 @@ class Sender:
                 self._wake.clear()
                 await self._wake.wait()
             message = self._current = self._waiting.pop(next(iter(self._waiting)))
-            transfer = self._transfer = group.create_task(self._attempt(message))
+            transfer = self._transfer = group.create_task(self._try_transfer(message))
             await asyncio.wait([transfer])
             if self._current is message:  # else it was interrupted
-                self._end(message.to, transfer.result())
+                self._finish_transfer(message.to, transfer.result())
             self._current = self._transfer = None
 
-    def _end(self, node_id: int, error: str) -> None:
-        self._advance(node_id, is_running=False, last_error=error)
+    def _finish_transfer(self, node_id: int, error: str) -> None:
+        self._update_progress(node_id, is_running=False, last_error=error)
         pause_s = self._options.snapshot_pause_s if error else 0
-        self._reports[node_id] = asyncio.get_running_loop().call_later(pause_s, self._report, node_id, not error)
+        self._report_timers[node_id] = asyncio.get_running_loop().call_later(
+            pause_s, self._report_outcome, node_id, not error
+        )
 
-    def _report(self, node_id: int, ok: bool) -> None:  # noqa: FBT001  only the timer calls it
-        del self._reports[node_id]
+    def _report_outcome(self, node_id: int, ok: bool) -> None:  # noqa: FBT001  only the timer calls it
+        del self._report_timers[node_id]
         self._transport.report_snapshot(node_id, ok=ok)
 
-    async def _attempt(self, message: Message) -> str:
+    async def _try_transfer(self, message: Message) -> str:
         """Send the rows and the message; return the error, empty on success."""
         assert message.snapshot is not None
         self._progress[message.to] = SnapshotProgress(
@@ -159,87 +161,87 @@ class Sender:
             last_error="",
         )
         try:
-            await self._deliver(message)
-        except (StreamError, RefusedError, MalformedMessageError) as error:
+            await self._transfer_snapshot(message)
+        except (StreamError, StreamRefusedError, MalformedMessageError) as error:
             return str(error)
         except TimeoutError:
             return "no progress in time"
         return ""
 
-    async def _deliver(self, message: Message) -> None:
-        address = self._transport.address_of(message.to)
+    async def _transfer_snapshot(self, message: Message) -> None:
+        address = self._transport.get_peer_address(message.to)
         if address is None:
             raise StreamError(f"node {message.to} is not a peer")
         async with self._transport.dial_snapshot(message.to, address) as stream:
-            after = await self._offer(stream, message)
-            self._advance(message.to, index=after)
+            after = await self._send_offer(stream, message)
+            self._update_progress(message.to, index=after)
             digest = await self._send_rows(stream, message, after)
-            await self._write(stream, SnapshotPart(rows=b"", sha256=digest, is_last=True))
-            await stream.finish()
-            if not (await self._answer(stream, self._options.snapshot_progress_s)).is_installed:
+            await self._write_part(stream, SnapshotPart(rows=b"", sha256=digest, is_last=True))
+            await stream.close_send()
+            if not (await self._read_response(stream, self._options.snapshot_progress_s)).is_installed:
                 raise MalformedMessageError("the receiver did not confirm the installation")
 
-    async def _offer(self, stream: Outgoing, message: Message) -> int:
-        greeting = SnapshotFrame(hello=self._transport.hello(message.to), offer=message)
-        async with asyncio.timeout(self._options.greeting_s):
-            await stream.write(codec.encode_frame(greeting))
-        welcome = (await self._answer(stream, self._options.greeting_s)).welcome
+    async def _send_offer(self, stream: OutgoingStream, message: Message) -> int:
+        first_frame = SnapshotFrame(hello=self._transport.build_hello(message.to), offer=message)
+        async with asyncio.timeout(self._options.handshake_timeout_s):
+            await stream.write(codec.encode_snapshot_frame(first_frame))
+        welcome = (await self._read_response(stream, self._options.handshake_timeout_s)).welcome
         if welcome is None:
             raise MalformedMessageError("the receiver sent no welcome")
         self._transport.check_welcome(message.to, welcome)
-        after = (await self._answer(stream, self._options.snapshot_progress_s)).after
+        after = (await self._read_response(stream, self._options.snapshot_progress_s)).after
         if after is None:
             raise MalformedMessageError("the receiver sent no index to resume from")
         return after
 
-    async def _send_rows(self, stream: Outgoing, message: Message, after: int) -> bytes:
+    async def _send_rows(self, stream: OutgoingStream, message: Message, after: int) -> bytes:
         """Send the rows after `after`, and return their digest."""
         assert message.snapshot is not None
         up_to = message.snapshot.meta.index
         digest = hashlib.sha256()
         while after < up_to:
-            entries = await self._transport.read_rows(after, up_to)
-            _check_complete(entries, after)
-            for part in _parts(entries):
+            entries = await self._transport.read_snapshot_rows(after, up_to)
+            _check_rows_contiguous(entries, after)
+            for part in _split_into_parts(entries):
                 rows = codec.encode_rows(part)
                 digest.update(rows)
-                await self._pace(len(rows))
-                await self._write(stream, SnapshotPart(rows=rows, sha256=digest.digest(), is_last=False))
+                await self._throttle(len(rows))
+                await self._write_part(stream, SnapshotPart(rows=rows, sha256=digest.digest(), is_last=False))
                 after = part[-1].index
-                self._count(message.to, part, len(rows))
+                self._record_sent_part(message.to, part, len(rows))
         return digest.digest()
 
-    async def _pace(self, size: int) -> None:
+    async def _throttle(self, size: int) -> None:
         now_s = asyncio.get_running_loop().time()
         due_s = max(now_s, self._next_part_s)
         self._next_part_s = due_s + size / self._options.snapshot_bytes_per_s
         await asyncio.sleep(due_s - now_s)
 
-    async def _write(self, stream: Outgoing, part: SnapshotPart) -> None:
+    async def _write_part(self, stream: OutgoingStream, part: SnapshotPart) -> None:
         async with asyncio.timeout(self._options.snapshot_progress_s):
-            await stream.write(codec.encode_frame(SnapshotFrame(part=part)))
+            await stream.write(codec.encode_snapshot_frame(SnapshotFrame(part=part)))
 
-    async def _answer(self, stream: Outgoing, timeout_s: float) -> SnapshotAnswer:
+    async def _read_response(self, stream: OutgoingStream, timeout_s: float) -> SnapshotResponse:
         async with asyncio.timeout(timeout_s):
-            return codec.decode_answer(await stream.read())
+            return codec.decode_snapshot_response(await stream.read())
 
-    def _count(self, node_id: int, part: Sequence[Entry], size: int) -> None:
-        known = self._progress.get(node_id)
-        if known is not None:
-            self._advance(
+    def _record_sent_part(self, node_id: int, part: Sequence[Entry], size: int) -> None:
+        progress = self._progress.get(node_id)
+        if progress is not None:
+            self._update_progress(
                 node_id,
                 index=part[-1].index,
-                sent_rows=known.sent_rows + len(part),
-                sent_bytes=known.sent_bytes + size,
+                sent_rows=progress.sent_rows + len(part),
+                sent_bytes=progress.sent_bytes + size,
             )
 
-    def _advance(self, node_id: int, **changes: Any) -> None:
-        known = self._progress.get(node_id)
-        if known is not None:  # else it was forgotten
-            self._progress[node_id] = replace(known, **changes)
+    def _update_progress(self, node_id: int, **changes: Any) -> None:
+        progress = self._progress.get(node_id)
+        if progress is not None:  # else it was forgotten
+            self._progress[node_id] = replace(progress, **changes)
 
 
-def _check_complete(entries: Sequence[Entry], after: int) -> None:
+def _check_rows_contiguous(entries: Sequence[Entry], after: int) -> None:
     for index, entry in enumerate(entries, after + 1):
         if entry.index != index:
             raise StreamError(f"row {index} is not in the log of this node any more")
@@ -247,7 +249,7 @@ def _check_complete(entries: Sequence[Entry], after: int) -> None:
         raise StreamError(f"row {after + 1} is not in the log of this node any more")
 
 
-def _parts(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
+def _split_into_parts(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
     part: list[Entry] = []
     size = 0
     for entry in entries:

@@ -6,14 +6,14 @@ from typing import Final
 
 from engram.errors import AddressError
 
-HANDSHAKE: Final = b"\x16"
+TLS_HANDSHAKE_BYTE: Final = b"\x16"
 """What every TLS connection begins with; one without begins with the `PRI` of HTTP/2."""
 
-FIRST_BYTE_S: Final = 10.0
-PART_BYTES: Final = 64 * 1024
+FIRST_BYTE_TIMEOUT_S: Final = 10.0
+CHUNK_BYTES: Final = 64 * 1024
 
-HERE: Final = "127.0.0.1"
-ALL: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
+LOOPBACK_HOST: Final = "127.0.0.1"
+WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104 - compared with, not bound to
 
 
 class TlsMultiplexer:
@@ -32,9 +32,11 @@ class TlsMultiplexer:
             AddressError: That is not possible.
         """
         host, _, port = address.rpartition(":")
-        bare = host.removeprefix("[").removesuffix("]")
+        bare_host = host.removeprefix("[").removesuffix("]")
         try:
-            self._server = await asyncio.start_server(self._take, None if bare in ALL else bare, int(port))
+            self._server = await asyncio.start_server(
+                self._handle_connection, None if bare_host in WILDCARD_HOSTS else bare_host, int(port)
+            )
         except OSError as error:
             raise AddressError(f"cannot listen at {address}: {error.strerror}") from error
         return int(self._server.sockets[0].getsockname()[1])
@@ -52,39 +54,42 @@ class TlsMultiplexer:
         if self._connections:
             await asyncio.wait(self._connections)
 
-    async def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _handle_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         assert task is not None, "a server makes one for each connection"
         self._connections.add(task)
         try:
             with suppress(OSError, asyncio.CancelledError):  # one end is gone, or this node stops
                 if self._server is not None:
-                    await self._pass_on(reader, writer)
+                    await self._proxy_connection(reader, writer)
         finally:
             self._connections.discard(task)
             writer.close()
 
-    async def _pass_on(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        async with asyncio.timeout(FIRST_BYTE_S):  # TimeoutError is an OSError
-            first = await reader.read(1)
-        if not first:
+    async def _proxy_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async with asyncio.timeout(FIRST_BYTE_TIMEOUT_S):  # TimeoutError is an OSError
+            first_byte = await reader.read(1)
+        if not first_byte:
             return
-        port = self._tls_port if first == HANDSHAKE else self._plain_port
-        inner_reader, inner_writer = await asyncio.open_connection(HERE, port)
+        port = self._tls_port if first_byte == TLS_HANDSHAKE_BYTE else self._plain_port
+        inner_reader, inner_writer = await asyncio.open_connection(LOOPBACK_HOST, port)
         try:
-            inner_writer.write(first)
+            inner_writer.write(first_byte)
             async with asyncio.TaskGroup() as group:
-                ways = [group.create_task(_pump(reader, inner_writer)), group.create_task(_pump(inner_reader, writer))]
-                await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-                for way in ways:
-                    way.cancel()
+                tasks = [
+                    group.create_task(_copy_stream(reader, inner_writer)),
+                    group.create_task(_copy_stream(inner_reader, writer)),
+                ]
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for task in tasks:
+                    task.cancel()
         finally:
             inner_writer.close()
 
 
-async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Carry what one end sends to the other, until one of them is gone."""
     with suppress(OSError):
-        while part := await reader.read(PART_BYTES):
-            writer.write(part)
+        while chunk := await reader.read(CHUNK_BYTES):
+            writer.write(chunk)
             await writer.drain()

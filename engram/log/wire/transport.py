@@ -20,19 +20,19 @@ from typing import Any, NamedTuple, TypeVar
 from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.wire import codec
 from engram.log.wire.codec import Hello, Introduction, MalformedMessageError, Welcome
-from engram.log.wire.grpc_io import GrpcServer, Incoming, Outgoing, StreamError, ask, dial
+from engram.log.wire.grpc_io import GrpcServer, IncomingStream, OutgoingStream, StreamError, call_unary, dial
 from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import (
     HandshakeValidator,
-    Identity,
-    Refusal,
-    RefusedError,
+    NodeIdentity,
+    RefusalReason,
+    StreamRefusedError,
     check_batch,
     check_certificate,
 )
-from engram.log.wire.peer import Peer, PeerOptions, PeerStatus
-from engram.log.wire.snapshot_receiver import Receiver
-from engram.log.wire.snapshot_sender import Sender, SnapshotProgress
+from engram.log.wire.peer import PeerConnection, PeerOptions, PeerStatus
+from engram.log.wire.snapshot_receiver import SnapshotReceiver
+from engram.log.wire.snapshot_sender import SnapshotProgress, SnapshotSender
 from engram.tls.nodes import NodeTls
 from engram.util.backoff import backoff_s
 
@@ -45,16 +45,16 @@ class ShieldedTasks:
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[Any]] = set()
 
-    async def complete(self, group: asyncio.TaskGroup | None, work: Coroutine[Any, Any, T]) -> T:
+    async def run(self, group: asyncio.TaskGroup | None, work: Coroutine[Any, Any, T]) -> T:
         """Complete `work` as a task of `group`, even if the caller is cancelled; without a group this node is stopping."""
         if group is None:
             work.close()
             raise StreamError("this node is stopping")
-        outcome_of_work = _outcome(work)
+        wrapped = _capture_error(work)
         try:
-            task = group.create_task(outcome_of_work)
+            task = group.create_task(wrapped)
         except RuntimeError:  # the group is ending, and does not close the coroutine that it refuses
-            outcome_of_work.close()
+            wrapped.close()
             work.close()
             raise StreamError("this node is stopping") from None
         self._tasks.add(task)
@@ -62,7 +62,7 @@ class ShieldedTasks:
         task.add_done_callback(lambda _: work.close())  # or, cancelled before it began, it would never be awaited
         await asyncio.wait([task])
         outcome = task.result()
-        if isinstance(outcome, _Failed):
+        if isinstance(outcome, _CapturedError):
             raise outcome.error
         return outcome
 
@@ -72,16 +72,16 @@ class ShieldedTasks:
             task.cancel()
 
 
-class _Failed(NamedTuple):
+class _CapturedError(NamedTuple):
     error: Exception
 
 
-async def _outcome(work: Awaitable[T]) -> T | _Failed:
+async def _capture_error(work: Awaitable[T]) -> T | _CapturedError:
     """Return an error of `work` instead of raising it: a task that raises would end its group."""
     try:
         return await work
     except Exception as error:  # noqa: BLE001  the caller gets it
-        return _Failed(error)
+        return _CapturedError(error)
 
 
 class Transport:
@@ -98,40 +98,42 @@ class Transport:
 
     def __init__(
         self,
-        identity: Identity,
+        identity: NodeIdentity,
         *,
         listen: str,
-        exchange: TransportHandler,
+        handler: TransportHandler,
         rng: random.Random,
         options: PeerOptions | None = None,
         tls: NodeTls | None = None,
     ) -> None:
         self.port = 0
         """The port it listens on, once it is ready."""
-        self.refused: Counter[Refusal] = Counter()
+        self.refusal_counts: Counter[RefusalReason] = Counter()
         """Incoming streams that were refused, or ended because of an invalid message."""
-        self.unaddressed = 0
+        self.unroutable_count = 0
         """Dropped messages for nodes that are no peers."""
-        self.plain_peers: set[int] = set()
+        self.plaintext_peers: set[int] = set()
         """Nodes whose last stream came without TLS."""
         self._tls = tls
         self._listen = listen
-        self._exchange = exchange
+        self._handler = handler
         self._rng = rng
         self._options = options or PeerOptions()
-        self._door = HandshakeValidator(identity, exchange.store_of, exchange.known_up_to, exchange.last_index)
-        self._greeting = asyncio.Lock()
-        self._sender = Sender(self, self._options)
-        self._receiver = Receiver(self, exchange, self._options)
-        self._peers: dict[int, Peer] = {}
+        self._validator = HandshakeValidator(
+            identity, handler.expected_store_id, handler.store_id_log_index, handler.last_index
+        )
+        self._handshake_lock = asyncio.Lock()
+        self._sender = SnapshotSender(self, self._options)
+        self._receiver = SnapshotReceiver(self, handler, self._options)
+        self._peers: dict[int, PeerConnection] = {}
         self._streams = 0
         self._group: asyncio.TaskGroup | None = None
-        self._works = ShieldedTasks()
+        self._shielded_tasks = ShieldedTasks()
         self._failure: Exception | None = None
-        self._answer: Callable[[bytes], Awaitable[bytes]] | None = None
+        self._forwarded_request_handler: Callable[[bytes], Awaitable[bytes]] | None = None
         self._is_ready = asyncio.Event()
         self._is_stopping = asyncio.Event()
-        self._is_over = asyncio.Event()
+        self._is_stopped = asyncio.Event()
 
     async def run(self) -> None:
         """Send and receive until `stop`.
@@ -141,8 +143,11 @@ class Transport:
             Exception: What the handler raised.
         """
         server = GrpcServer(
-            {"Messages": partial(self._serve, self._receive), "Snapshot": partial(self._serve, self._receiver.serve)},
-            {"Introduce": self._introduced, "PassOn": self._passed_on},
+            {
+                "Messages": partial(self._serve_stream, self._receive_messages),
+                "Snapshot": partial(self._serve_stream, self._receiver.receive_snapshot),
+            },
+            {"Introduce": self._handle_introduce, "PassOn": self._handle_forwarded_request},
             self._tls,
         )
         try:
@@ -154,15 +159,15 @@ class Transport:
                 self._sender.start(group)
                 self._is_ready.set()
                 await self._is_stopping.wait()
-                await self._drain()
+                await self._drain_outboxes()
                 await server.stop()
-                self._works.cancel()
+                self._shielded_tasks.cancel()
         finally:
             self._group = None
             self._is_stopping.set()
             self._sender.cancel()
             await server.stop()
-            self._is_over.set()
+            self._is_stopped.set()
         if self._failure is not None:
             raise self._failure
 
@@ -173,21 +178,21 @@ class Transport:
     async def stop(self) -> None:
         """Drain the outboxes, within `drain_s`, and end; return when `run` is about to."""
         self._is_stopping.set()
-        await self._is_over.wait()
+        await self._is_stopped.wait()
 
-    def join(self, cluster_id: str) -> None:
+    def join_cluster(self, cluster_id: str) -> None:
         """State from now on that this node is in cluster `cluster_id`.
 
         Raises:
             ValueError: It is in another.
         """
-        self._door.join(cluster_id)
+        self._validator.join_cluster(cluster_id)
 
-    def introduction(self) -> Introduction:
+    def build_introduction(self) -> Introduction:
         """Return this node's introduction."""
-        return self._exchange.introduction(self._door.identity)
+        return self._handler.build_introduction(self._validator.identity)
 
-    async def introduce(self, node_id: int, address: str, timeout_s: float) -> Introduction:
+    async def request_introduction(self, node_id: int, address: str, timeout_s: float) -> Introduction:
         """Return the introduction of the node at `address`, of any cluster; it learns nothing of this node.
 
         With TLS it has to be node `node_id`; without, another may answer.
@@ -195,61 +200,61 @@ class Transport:
         Raises:
             StreamError: There was no answer within `timeout_s`, or none that makes sense.
         """
-        return await introduce(node_id, address, timeout_s, self._tls)
+        return await request_introduction(node_id, address, timeout_s, self._tls)
 
-    def take_requests(self, answer: Callable[[bytes], Awaitable[bytes]]) -> None:
+    def set_forwarded_request_handler(self, handler: Callable[[bytes], Awaitable[bytes]]) -> None:
         """Set the handler of client requests that other nodes forward."""
-        self._answer = answer
+        self._forwarded_request_handler = handler
 
-    async def pass_on(self, node_id: int, address: str, request: bytes, timeout_s: float) -> bytes:
+    async def forward_request(self, node_id: int, address: str, request: bytes, timeout_s: float) -> bytes:
         """Forward a client's request to node `node_id` at `address`, and return the answer.
 
         Raises:
             UnansweredError: It takes none; nothing was done.
             StreamError: There was no answer within `timeout_s`.
         """
-        return await ask(address, "PassOn", request, timeout_s, node_id, self._tls)
+        return await call_unary(address, "PassOn", request, timeout_s, node_id, self._tls)
 
-    def add_peer(self, node_id: int, address: str, other_address: str = "") -> None:
-        """Send to `node_id` at `address` from now on, or at `other_address` where it is not at the first.
+    def add_peer(self, node_id: int, address: str, fallback_address: str = "") -> None:
+        """Send to `node_id` at `address` from now on, or at `fallback_address` where it is not at the first.
 
         Messages queued for its former address are dropped.
         """
-        known = self._peers.get(node_id)
-        if known is not None:
-            if known.address == address:
+        existing = self._peers.get(node_id)
+        if existing is not None:
+            if existing.address == address:
                 return
-            known.cancel()
-        peer = self._peers[node_id] = Peer(self, self._options, node_id, address, other_address)
+            existing.cancel()
+        peer = self._peers[node_id] = PeerConnection(self, self._options, node_id, address, fallback_address)
         if self._group is not None:
             peer.start(self._group)
 
     def remove_peer(self, node_id: int) -> None:
         """Stop sending to `node_id`, and refuse its messages unless the handler accepts a new hello from it."""
-        self._door.forget(node_id)
-        self.plain_peers.discard(node_id)
-        self._sender.forget(node_id)
-        self._receiver.forget(node_id)
+        self._validator.forget_peer(node_id)
+        self.plaintext_peers.discard(node_id)
+        self._sender.forget_peer(node_id)
+        self._receiver.forget_peer(node_id)
         peer = self._peers.pop(node_id, None)
         if peer is not None:
             peer.cancel()
 
-    def greet_again(self) -> None:
+    def reconnect_peers(self) -> None:
         """Reopen the streams to all connected peers, to get a new welcome from each."""
         for peer in self._peers.values():
-            peer.greet_again()
+            peer.reconnect()
 
     def send(self, messages: Iterable[Message]) -> None:
         """Queue `messages`, each for the peer it is addressed to. Never waits; what cannot be queued is dropped.
 
-        A snapshot replaces the earlier one for the same node; `TransportHandler.snapshot_sent` gets the outcome.
+        A snapshot replaces the earlier one for the same node; `TransportHandler.on_snapshot_sent` gets the outcome.
         """
         for message in messages:
             peer = self._peers.get(message.to)
             if message.type is MessageType.SNAPSHOT:
                 self._sender.send(message)
             elif peer is None:
-                self.unaddressed += 1
+                self.unroutable_count += 1
             else:
                 peer.send(message)
 
@@ -257,29 +262,29 @@ class Transport:
         """Return the state of the connection to each peer."""
         return {node_id: self._peers[node_id].status() for node_id in sorted(self._peers)}
 
-    def snapshots(self) -> Mapping[int, SnapshotProgress]:
+    def snapshot_progress(self) -> Mapping[int, SnapshotProgress]:
         """Return the progress of the snapshot transfers, by receiver."""
         return self._sender.progress()
 
     # For peers, and for the sender and the receiver of snapshots.
 
-    def dial(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+    def dial(self, node_id: int, address: str) -> AbstractAsyncContextManager[OutgoingStream]:
         """Open a stream for messages to a node at `address`, over a connection of its own."""
         return dial(address, "Messages", node_id, self._tls)
 
-    def dial_snapshot(self, node_id: int, address: str) -> AbstractAsyncContextManager[Outgoing]:
+    def dial_snapshot(self, node_id: int, address: str) -> AbstractAsyncContextManager[OutgoingStream]:
         """Open a stream for rows to a node at `address`, over a connection of its own."""
         return dial(address, "Snapshot", node_id, self._tls)
 
-    def address_of(self, node_id: int) -> str | None:
+    def get_peer_address(self, node_id: int) -> str | None:
         """Return where a peer is; None if it is no peer."""
         peer = self._peers.get(node_id)
         return None if peer is None else peer.address
 
-    def hello(self, node_id: int) -> Hello:
+    def build_hello(self, node_id: int) -> Hello:
         """Return the greeting of a new stream to `node_id`."""
         self._streams += 1
-        identity = self._door.identity
+        identity = self._validator.identity
         return Hello(
             cluster_id=identity.cluster_id,
             sender=identity.node_id,
@@ -288,24 +293,24 @@ class Transport:
             stream=self._streams,
             address=identity.address,
             store_id=identity.store_id,
-            to_store_id=self._exchange.store_of(node_id),
+            to_store_id=self._handler.expected_store_id(node_id),
             http_address=identity.http_address,
-            applied_index=self._exchange.member_index(),
+            applied_index=self._handler.applied_index_if_member(),
         )
 
     def check_welcome(self, node_id: int, welcome: Welcome) -> None:
         """Check that a welcome comes from node `node_id`, and pass it to the handler."""
-        self._door.check_welcome(node_id, welcome)
-        self._tell(partial(self._exchange.welcomed, node_id, welcome))
+        self._validator.check_welcome(node_id, welcome)
+        self._notify_handler(partial(self._handler.on_welcome, node_id, welcome))
 
-    async def let_in(self, hello: Hello, stream: Incoming) -> Welcome:
+    async def accept_stream(self, hello: Hello, stream: IncomingStream) -> Welcome:
         """Return the answer to `hello`, which opened `stream`; raises RefusedError if its sender may not send."""
-        check_certificate(stream.named, hello.sender)
-        return await self.complete(self._let_in(hello))
+        check_certificate(stream.certificate_node_ids, hello.sender)
+        return await self.run_shielded(self._validate_hello(hello))
 
-    async def read_rows(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         """Return the first rows of (after, up_to]; raises StreamError if the handler fails."""
-        return await self.call_exchange(self._exchange.snapshot_read(after, up_to))
+        return await self.call_handler(self._handler.read_snapshot_rows(after, up_to))
 
     def backoff_s(self, failures: int) -> float:
         """Return how long to wait after so many failed attempts in a row."""
@@ -313,36 +318,36 @@ class Transport:
 
     def report_broken(self, node_id: int) -> None:
         """Notify the handler in the next iteration of the loop, never within one of its own calls."""
-        self._tell_soon(partial(self._exchange.broken, node_id))
+        self._notify_handler_soon(partial(self._handler.on_stream_broken, node_id))
 
     def report_unreachable(self, node_id: int) -> None:
         """Notify the handler in the next iteration of the loop, never within one of its own calls."""
-        self._tell_soon(partial(self._exchange.unreachable, node_id))
+        self._notify_handler_soon(partial(self._handler.on_messages_dropped, node_id))
 
     def report_snapshot(self, node_id: int, *, ok: bool) -> None:
         """Notify the handler; only timers call this."""
-        self._tell(partial(self._exchange.snapshot_sent, node_id, ok=ok))
+        self._notify_handler(partial(self._handler.on_snapshot_sent, node_id, ok=ok))
 
-    async def call_exchange(self, answer: Awaitable[T]) -> T:
+    async def call_handler(self, handler_call: Awaitable[T]) -> T:
         """Await a call of the handler; raises StreamError if it fails, which stops this transport."""
         try:
-            return await answer
+            return await handler_call
         except Exception as error:
             self._fail(error)  # whatever its class, it is no fault of the stream
             raise StreamError("this node failed") from error
 
-    async def complete(self, work: Coroutine[Any, Any, T]) -> T:
+    async def run_shielded(self, work: Coroutine[Any, Any, T]) -> T:
         """Complete `work` even if the caller is cancelled because the stream broke."""
-        return await self._works.complete(self._group, work)
+        return await self._shielded_tasks.run(self._group, work)
 
     # Ending.
 
-    def _tell_soon(self, report: Callable[[], None]) -> None:
-        asyncio.get_running_loop().call_soon(self._tell, report)
+    def _notify_handler_soon(self, callback: Callable[[], None]) -> None:
+        asyncio.get_running_loop().call_soon(self._notify_handler, callback)
 
-    def _tell(self, report: Callable[[], None]) -> None:
+    def _notify_handler(self, callback: Callable[[], None]) -> None:
         try:
-            report()
+            callback()
         except Exception as error:  # noqa: BLE001  a task boundary: the loop would only log it
             self._fail(error)
 
@@ -350,7 +355,7 @@ class Transport:
         self._failure = self._failure or error
         self._is_stopping.set()
 
-    async def _drain(self) -> None:
+    async def _drain_outboxes(self) -> None:
         self._sender.cancel()
         tasks = [task for peer in self._peers.values() if (task := peer.close()) is not None]
         if tasks:
@@ -358,19 +363,19 @@ class Transport:
         for peer in self._peers.values():
             peer.cancel()
 
-    async def _passed_on(self, request: bytes) -> bytes | None:
-        return None if self._answer is None else await self._answer(request)
+    async def _handle_forwarded_request(self, request: bytes) -> bytes | None:
+        return None if self._forwarded_request_handler is None else await self._forwarded_request_handler(request)
 
-    async def _introduced(self, _: bytes) -> bytes:
-        return codec.encode_introduction(self.introduction())
+    async def _handle_introduce(self, _: bytes) -> bytes:
+        return codec.encode_introduction(self.build_introduction())
 
-    async def _serve(self, take: Callable[[Incoming], Awaitable[None]], stream: Incoming) -> None:
+    async def _serve_stream(self, receive: Callable[[IncomingStream], Awaitable[None]], stream: IncomingStream) -> None:
         try:
-            await take(stream)
-        except RefusedError as error:
+            await receive(stream)
+        except StreamRefusedError as error:
             refusal, detail = error.refusal, str(error)
         except MalformedMessageError as error:
-            refusal, detail = Refusal.MALFORMED, str(error)
+            refusal, detail = RefusalReason.MALFORMED, str(error)
         except StreamError:
             return  # one end is gone or stopping: no refusal can be sent
         except Exception as error:
@@ -378,55 +383,57 @@ class Transport:
             raise
         else:
             return
-        self.refused[refusal] += 1
-        await stream.refuse(refusal, f"node {self._door.identity.node_id} refuses: {detail}")
+        self.refusal_counts[refusal] += 1
+        await stream.refuse(refusal, f"node {self._validator.identity.node_id} refuses: {detail}")
 
-    async def _receive(self, stream: Incoming) -> None:
-        first = await self._first(stream)
+    async def _receive_messages(self, stream: IncomingStream) -> None:
+        first = await self._read_first_frame(stream)
         if first is None:
             return
         batch = codec.decode_batch(first)
         hello = batch.hello
         if hello is None or batch.messages:
             raise MalformedMessageError("a stream starts with a hello, and nothing else")
-        welcome = await self.let_in(hello, stream)
-        self._door.admit(hello)
-        (self.plain_peers.add if stream.named is None else self.plain_peers.discard)(hello.sender)
+        welcome = await self.accept_stream(hello, stream)
+        self._validator.register_stream(hello)
+        (self.plaintext_peers.add if stream.certificate_node_ids is None else self.plaintext_peers.discard)(
+            hello.sender
+        )
         await stream.write(codec.encode_welcome(welcome))
         while (frame := await stream.read()) is not None:
-            self._door.check_current(hello)
+            self._validator.check_stream_is_current(hello)
             batch = codec.decode_batch(frame)
             check_batch(hello, batch)
-            await self.call_exchange(self._exchange.received(batch.messages))
+            await self.call_handler(self._handler.on_messages(batch.messages))
 
-    async def _first(self, stream: Incoming) -> bytes | None:
+    async def _read_first_frame(self, stream: IncomingStream) -> bytes | None:
         try:
-            async with asyncio.timeout(self._options.greeting_s):
+            async with asyncio.timeout(self._options.handshake_timeout_s):
                 return await stream.read()
         except TimeoutError:
-            raise MalformedMessageError(f"no hello within {self._options.greeting_s} s") from None
+            raise MalformedMessageError(f"no hello within {self._options.handshake_timeout_s} s") from None
 
-    async def _let_in(self, hello: Hello) -> Welcome:
-        async with self._greeting:  # one at a time: only one cluster can be the first
+    async def _validate_hello(self, hello: Hello) -> Welcome:
+        async with self._handshake_lock:  # one at a time: only one cluster can be the first
             try:
-                self._door.check(hello)
-            except RefusedError as error:
-                self._exchange.hello_refused(hello, error.refusal)
+                self._validator.check_hello(hello)
+            except StreamRefusedError as error:
+                self._handler.on_hello_refused(hello, error.refusal)
                 raise
-            if copied := await self.call_exchange(self._exchange.copied(hello)):
-                raise RefusedError(Refusal.COPY, copied)
-            if not await self.call_exchange(self._exchange.greeted(hello)):
-                raise RefusedError(Refusal.STRANGER, f"node {hello.sender} is not a peer")
-            self._door.check(hello)  # this node may have formed a cluster meanwhile
-            self._door.join(hello.cluster_id)
-            self._door.note(hello)
-        return self._exchange.welcome(self._door.identity, hello)
+            if duplicate_error := await self.call_handler(self._handler.detect_duplicate_node(hello)):
+                raise StreamRefusedError(RefusalReason.COPY, duplicate_error)
+            if not await self.call_handler(self._handler.accept_hello(hello)):
+                raise StreamRefusedError(RefusalReason.STRANGER, f"node {hello.sender} is not a peer")
+            self._validator.check_hello(hello)  # this node may have formed a cluster meanwhile
+            self._validator.join_cluster(hello.cluster_id)
+            self._validator.record_sender_boot(hello)
+        return self._handler.build_welcome(self._validator.identity, hello)
 
 
-async def introduce(node_id: int, address: str, timeout_s: float, tls: NodeTls | None) -> Introduction:
+async def request_introduction(node_id: int, address: str, timeout_s: float, tls: NodeTls | None) -> Introduction:
     """Return the introduction of the node at `address`; raises StreamError without an answer in time."""
-    answer = await ask(address, "Introduce", b"", timeout_s, node_id, tls)
+    response = await call_unary(address, "Introduce", b"", timeout_s, node_id, tls)
     try:
-        return codec.decode_introduction(answer)
+        return codec.decode_introduction(response)
     except MalformedMessageError as error:
         raise StreamError(str(error)) from error

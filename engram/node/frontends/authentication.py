@@ -7,54 +7,54 @@ from typing import Final
 
 from aiohttp import hdrs
 
-from engram.api.auth.authenticator import NO_KEYS, NOBODY, TENANT_HEADER, Authenticator, Principal
-from engram.node.frontends.main_client import SharedReads
+from engram.api.auth.authenticator import ANONYMOUS, EMPTY_KEYRING, TENANT_HEADER, Authenticator, Principal
+from engram.node.frontends.main_client import FrontendReads
 from engram.node.frontends.shared_state import SharedState
 from engram.projections.primary import keyring
 from engram.projections.primary.keyring import Keyring
 from engram.util.clock import Clock
 
-_NONE: Final[Mapping[str, str]] = {}
+_NO_HEADERS: Final[Mapping[str, str]] = {}
 
 
-class FrontEntrance(Authenticator):
+class FrontendAuthenticator(Authenticator):
     """Authenticates with the keys in the read models, and reloads them when the main process reports a change."""
 
-    def __init__(self, reads: SharedReads, board: SharedState, clock: Clock) -> None:
-        super().__init__(self._current, clock=clock)
+    def __init__(self, reads: FrontendReads, shared_state: SharedState, clock: Clock) -> None:
+        super().__init__(self._current_keyring, clock=clock)
         self._reads = reads
-        self._board = board
-        self._keys: Keyring = NO_KEYS
-        self._reading = asyncio.Lock()
-        self._last: tuple[Mapping[str, str], Principal] = (_NONE, NOBODY)
+        self._shared_state = shared_state
+        self._keys: Keyring = EMPTY_KEYRING
+        self._reload_lock = asyncio.Lock()
+        self._last_result: tuple[Mapping[str, str], Principal] = (_NO_HEADERS, ANONYMOUS)
 
     @property
-    def is_current(self) -> bool:
+    def has_current_keys(self) -> bool:
         """Whether the loaded keys are up to date, or not needed."""
-        return self._board.is_open or self._keys.keys_index >= self._board.keys_index
+        return self._shared_state.is_open_to_all or self._keys.keys_index >= self._shared_state.keys_index
 
-    async def catch_up(self) -> None:
+    async def reload_keys_if_stale(self) -> None:
         """Reload the keys if some have changed; all requests that wait for it share one reload."""
-        async with self._reading:
-            if not self.is_current:
-                await self.renew()
+        async with self._reload_lock:
+            if not self.has_current_keys:
+                await self.reload_keys()
 
-    async def renew(self) -> None:
+    async def reload_keys(self) -> None:
         """Load the valid keys only: the number of ended ones keeps growing, and the main process decides on requests with them."""
-        self._keys = await self._reads.ask(partial(keyring.read, good_at_ms=self._clock.now_ms()))
+        self._keys = await self._reads.run_query(partial(keyring.read_keyring, valid_at_ms=self._clock.now_ms()))
 
-    def visitor(self, headers: Mapping[str, str], method: str = hdrs.METH_GET) -> Principal:
+    def authenticate_cached(self, headers: Mapping[str, str], method: str = hdrs.METH_GET) -> Principal:
         """Return who sent a request. The last result is cached: it is needed to choose the process, and again to check rights."""
-        if self._last[0] is not headers:
-            self._last = headers, super().visitor(headers, method)
-        return self._last[1]
+        if self._last_result[0] is not headers:
+            self._last_result = headers, super().authenticate_cached(headers, method)
+        return self._last_result[1]
 
-    def counts(self, visitor: Principal, headers: Mapping[str, str]) -> bool:
+    def has_rate_limit(self, principal: Principal, headers: Mapping[str, str]) -> bool:
         """Return whether the tenant of a request has a rate limit: the main process counts its requests for all frontends."""
-        if visitor.access is None:
+        if principal.access is None:
             return False
-        tenant = self._keys.tenants.get(headers.get(TENANT_HEADER, visitor.access.tenant))
+        tenant = self._keys.tenants.get(headers.get(TENANT_HEADER, principal.access.tenant))
         return tenant is not None and tenant.limits.requests_per_s is not None
 
-    def _current(self) -> Keyring:
-        return NO_KEYS if self._board.is_open else self._keys
+    def _current_keyring(self) -> Keyring:
+        return EMPTY_KEYRING if self._shared_state.is_open_to_all else self._keys

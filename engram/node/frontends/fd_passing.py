@@ -11,54 +11,54 @@ SECURE: Final = b"s"
 """For a connection over TLS, or one that passes on a request that came over TLS."""
 
 
-class Handed(NamedTuple):
+class ReceivedConnection(NamedTuple):
     """A connection that was handed over."""
 
     connection: socket.socket
     is_secure: bool
 
 
-def send(end: socket.socket, number: int, *, is_secure: bool = False) -> None:
-    """Send a duplicate of the file descriptor `number`.
+def send_fd(sock: socket.socket, fd: int, *, is_secure: bool = False) -> None:
+    """Send a duplicate of the file descriptor `fd`.
 
     Raises:
         OSError: The other process is gone, or takes none now (BlockingIOError).
     """
-    socket.send_fds(end, [SECURE if is_secure else PLAIN], [number])
+    socket.send_fds(sock, [SECURE if is_secure else PLAIN], [fd])
 
 
-def receive(end: socket.socket) -> tuple[list[int], bool]:
+def receive_fd(sock: socket.socket) -> tuple[list[int], bool]:
     """Return the file descriptor that was sent, and whether it `is_secure`; no descriptor when the other process is gone.
 
     Raises:
         BlockingIOError: There is none now.
     """
-    mark, numbers, _, _ = socket.recv_fds(end, len(PLAIN), 1)
-    for number in numbers:
-        os.set_inheritable(number, False)  # noqa: FBT003 - it takes no name
-    return numbers, mark == SECURE
+    mark, fds, _, _ = socket.recv_fds(sock, len(PLAIN), 1)
+    for fd in fds:
+        os.set_inheritable(fd, False)  # noqa: FBT003 - it takes no name
+    return fds, mark == SECURE
 
 
-async def handed_over(end: socket.socket) -> AsyncIterator[Handed]:
-    """Yield the connections that come over `end`, which does not block."""
+async def receive_connections(sock: socket.socket) -> AsyncIterator[ReceivedConnection]:
+    """Yield the connections that come over `sock`, which does not block."""
     loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
-    loop.add_reader(end, is_readable.set)
+    loop.add_reader(sock, is_readable.set)
     try:
         while True:
             await is_readable.wait()
             is_readable.clear()
-            for handed in _waiting(end):
-                yield handed
+            for received in _receive_pending(sock):
+                yield received
     finally:
-        loop.remove_reader(end)
+        loop.remove_reader(sock)
 
 
-def _waiting(end: socket.socket) -> list[Handed]:
-    found: list[Handed] = []
+def _receive_pending(sock: socket.socket) -> list[ReceivedConnection]:
+    connections: list[ReceivedConnection] = []
     try:
-        while (received := receive(end))[0]:
-            numbers, is_secure = received
-            found += [Handed(socket.socket(fileno=number), is_secure) for number in numbers]
+        while (received := receive_fd(sock))[0]:
+            fds, is_secure = received
+            connections += [ReceivedConnection(socket.socket(fileno=fd), is_secure) for fd in fds]
     except OSError:  # there are no more, or the other process is gone
         pass
-    return found
+    return connections

@@ -6,52 +6,57 @@ from typing import Final, Never
 import numpy as np
 import numpy.typing as npt
 
-from engram.api.handler_services import Dependency
+from engram.api.handler_services import DependencyStatus
 from engram.disk.database import Connection
-from engram.disk.inline_queries import Reader
+from engram.disk.inline_queries import InlineReader
 from engram.errors import FatalError, UnavailableError
 from engram.events import Event, encode
 from engram.inference import builtin
-from engram.node.frontends.rpc_methods import CATCH_UP, RECORD, RERANK, VECTORS, WAIT
+from engram.node.frontends.rpc_methods import CATCH_UP, EMBED_QUERY, RECORD, RERANK, WAIT_APPLIED
 from engram.node.frontends.shared_state import SharedState
 from engram.observability import tracing
-from engram.processes.rpc import Channel
+from engram.processes.rpc import RpcChannel
 from engram.projections.entries import LogEntry
 from engram.projections.feeds.rpc_methods import NEAREST
-from engram.projections.lance.feed import Nearest
-from engram.projections.lance.rows import Scope
+from engram.projections.lance.feed import NearestChunks
+from engram.projections.lance.rows import SearchScope
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import Space
-from engram.recall.ranking.query_vectors import FAILED, QUERY_CHARS_MAX, Pools, QueryVectors
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.ranking.query_vectors import (
+    FAILED_REMOTE_EMBEDDINGS,
+    QUERY_CHARS_MAX,
+    QueryEmbedder,
+    RemoteEmbeddings,
+)
 from engram.recorder import Receipt
 from engram.util.clock import Clock
 
-FOREVER: Final = 2**62
+UNREACHABLE_INDEX: Final = 2**62
 
 
-class SharedReads(PrimaryReads):
+class FrontendReads(PrimaryReads):
     """The read models, in a file that the main process writes."""
 
-    def __init__(self, reader: Reader, board: SharedState) -> None:
+    def __init__(self, reader: InlineReader, shared_state: SharedState) -> None:
         super().__init__(reader)
-        self._board = board
+        self._shared_state = shared_state
 
     @property
     def applied_index(self) -> int:
         """Index of the last log entry that reads which begin now see."""
-        return self._board.applied_index
+        return self._shared_state.applied_index
 
-    async def renew(self) -> None:
+    async def drop_caches(self) -> None:
         """Return when all earlier reads have ended, and nothing that they read is cached."""
-        await self.ask(_look)
-        self._remembered.forget()
+        await self.run_query(_refresh_page_cache)
+        self._cache.clear()
 
-    async def turn_to(self, reader: Reader) -> None:
+    async def switch_reader(self, reader: InlineReader) -> None:
         """Switch to `reader`; return when earlier reads are answered and the old file is closed."""
-        await self._turn_to(reader).close()
+        await self._swap_reader(reader).close()
 
 
-def _look(connection: Connection) -> None:
+def _refresh_page_cache(connection: Connection) -> None:
     """Begin a read: SQLite drops its pages when it finds that the file has changed."""
     connection.execute("SELECT applied_index FROM state").fetchall()
 
@@ -59,7 +64,7 @@ def _look(connection: Connection) -> None:
 class RecorderStub:
     """Records events through the main process."""
 
-    def __init__(self, channel: Channel, clock: Clock) -> None:
+    def __init__(self, channel: RpcChannel, clock: Clock) -> None:
         self._channel = channel
         self._clock = clock
 
@@ -69,24 +74,24 @@ class RecorderStub:
 
     async def record(self, events: Sequence[Event]) -> Receipt:
         """Record `events`, all of one session, as one atomic entry; see `Recorder.record`."""
-        return await self._channel.ask(RECORD, encode(events))
+        return await self._channel.call(RECORD, encode(events))
 
 
 class AppliedIndexStub:
     """Waits for entries. On a follower every read asks the main process to catch up."""
 
-    def __init__(self, channel: Channel, board: SharedState) -> None:
+    def __init__(self, channel: RpcChannel, shared_state: SharedState) -> None:
         self._channel = channel
-        self._board = board
+        self._shared_state = shared_state
 
     @property
-    def due_index(self) -> int:
+    def catch_up_index(self) -> int:
         """The entry that a read should wait for briefly; 0: none."""
-        return 0 if self._board.leads else FOREVER
+        return 0 if self._shared_state.is_leader else UNREACHABLE_INDEX
 
     async def catch_up(self) -> None:
         """Wait briefly until all committed entries are applied."""
-        await self._channel.ask(CATCH_UP)
+        await self._channel.call(CATCH_UP)
 
     async def wait_applied(self, index: int, timeout_s: float) -> None:
         """Return when reads see the entry at `index`.
@@ -94,72 +99,74 @@ class AppliedIndexStub:
         Raises:
             NotReadyError: They did not within `timeout_s`.
         """
-        if index > self._board.applied_index:
-            await self._channel.ask(WAIT, (index, timeout_s))
+        if index > self._shared_state.applied_index:
+            await self._channel.call(WAIT_APPLIED, (index, timeout_s))
 
 
 class NeighboursStub:
     """The long-term store, which only the main process has open."""
 
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: RpcChannel) -> None:
         self._channel = channel
-        self.space = Space(builtin.MODEL, builtin.DIMENSION)
+        self.space = EmbeddingSpace(builtin.MODEL, builtin.DIMENSION)
         """The vector space of the store; the frontend sets it when the main process reports a change."""
 
-    async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
+    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer."""
-        return await self._channel.ask(NEAREST, (vector, scope, k))
+        return await self._channel.call(NEAREST, (vector, scope, k))
 
 
-class QueryVectorsStub(QueryVectors):
+class QueryVectorsStub(QueryEmbedder):
     """The vectors of queries; the main process makes those that the built-in embedder does not."""
 
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: RpcChannel) -> None:
         super().__init__([])
         self.channel = channel
 
-    async def ask(self, query: str, tenant: str) -> Pools:
+    async def embed_remotely(self, query: str, tenant: str) -> RemoteEmbeddings:
         """Let the main process ask the remote embedders. It caches their answers."""
         try:
-            pools = await self.channel.ask(VECTORS, (query[:QUERY_CHARS_MAX], tenant, tracing.headers()))
+            pools = await self.channel.call(
+                EMBED_QUERY, (query[:QUERY_CHARS_MAX], tenant, tracing.propagation_headers())
+            )
         except UnavailableError:  # too many queries wait there
-            return FAILED
+            return FAILED_REMOTE_EMBEDDINGS
         return pools
 
 
 class RerankerStub:
     """The reranker, which only the main process has loaded."""
 
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: RpcChannel) -> None:
         self._channel = channel
 
     async def logits(self, query: str, texts: Sequence[str]) -> Sequence[float]:
         """Return for each text how well it answers the query."""
-        return await self._channel.ask(RERANK, (query, list(texts)))
+        return await self._channel.call(RERANK, (query, list(texts)))
 
     def close(self) -> None:
         """Do nothing: the main process closes it."""
 
 
-def asking_models(channel: Channel, *, reads_again: bool) -> tuple[QueryVectorsStub, RerankerStub | None]:
-    """Return what a frontend searches with; `reads_again`: the main process has a reranker."""
-    return QueryVectorsStub(channel), RerankerStub(channel) if reads_again else None
+def create_model_stubs(channel: RpcChannel, *, has_reranker: bool) -> tuple[QueryVectorsStub, RerankerStub | None]:
+    """Return what a frontend searches with; `has_reranker`: the main process has a reranker."""
+    return QueryVectorsStub(channel), RerankerStub(channel) if has_reranker else None
 
 
-class OnlyInCore:
+class MainOnlyStub:
     """Placeholder for parts that exist only in the main process. Requests that need them are proxied, so a call is a bug."""
 
     async def read(self, after: int, limit: int) -> Sequence[LogEntry]:  # noqa: ARG002
         """Refuse."""
-        self._refuse()
+        self._raise_main_only()
 
     async def wait_erased(self, index: int) -> None:  # noqa: ARG002
         """Refuse."""
-        self._refuse()
+        self._raise_main_only()
 
-    async def readiness(self) -> Sequence[Dependency]:
+    async def readiness(self) -> Sequence[DependencyStatus]:
         """Refuse."""
-        self._refuse()
+        self._raise_main_only()
 
-    def _refuse(self) -> Never:
+    def _raise_main_only(self) -> Never:
         raise FatalError("a frontend was called for a part that only the main process has")

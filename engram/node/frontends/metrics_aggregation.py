@@ -9,25 +9,25 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.samples import Exemplar as Noted
 from prometheus_client.samples import Sample as Exposed
 
-from engram.node.frontends.rpc_methods import Exemplar, Sample
+from engram.node.frontends.rpc_methods import Exemplar, MetricSample
 
-ADDED: Final = frozenset({"counter", "histogram"})
+SUMMED_TYPES: Final = frozenset({"counter", "histogram"})
 """Types of metrics that are summed over all processes. Gauges and infos are those of the main process."""
 
-OF_PROCESSES: Final = frozenset(
+SUMMED_GAUGES: Final = frozenset(
     {"engram_http_at_work", "process_resident_memory_bytes", "process_virtual_memory_bytes", "process_open_fds"}
 )
 """Gauges that are summed as well."""
 
-Key = tuple[str, tuple[tuple[str, str], ...]]
+SampleKey = tuple[str, tuple[tuple[str, str], ...]]
 
 
-def samples_of(registry: CollectorRegistry) -> list[Sample]:
+def collect_samples(registry: CollectorRegistry) -> list[MetricSample]:
     """Return what a frontend adds to the metrics of its node."""
     return [
-        Sample(metric.name, sample.name, sample.labels, sample.value, _exemplar(sample.exemplar))
+        MetricSample(metric.name, sample.name, sample.labels, sample.value, _convert_exemplar(sample.exemplar))
         for metric in registry.collect()
-        if metric.type in ADDED or metric.name in OF_PROCESSES
+        if metric.type in SUMMED_TYPES or metric.name in SUMMED_GAUGES
         for sample in metric.samples
     ]
 
@@ -38,60 +38,66 @@ class AggregatedMetrics(CollectorRegistry):
     def __init__(self, registry: CollectorRegistry) -> None:
         super().__init__()
         self._registry = registry
-        self._ended: Counter[tuple[str, Key]] = Counter()
-        self._running: dict[int, Mapping[tuple[str, Key], float]] = {}
-        self._exemplars: dict[Key, Exemplar] = {}
+        self._exited_totals: Counter[tuple[str, SampleKey]] = Counter()
+        self._values_by_frontend: dict[int, Mapping[tuple[str, SampleKey], float]] = {}
+        self._exemplars: dict[SampleKey, Exemplar] = {}
         """The latest exemplars of the frontends."""
 
-    def note(self, front: int, samples: Sequence[Sample]) -> None:
+    def update_frontend(self, frontend: int, samples: Sequence[MetricSample]) -> None:
         """Store the current samples of a frontend."""
-        said: dict[tuple[str, Key], float] = {}
-        for each in samples:
-            key = _key(each.name, each.labels)
-            said[each.family, key] = each.value
-            if each.exemplar is not None:
-                self._exemplars[key] = _later(each.exemplar, self._exemplars.get(key))
-        self._running[front] = said
+        values: dict[tuple[str, SampleKey], float] = {}
+        for sample in samples:
+            key = _sample_key(sample.name, sample.labels)
+            values[sample.family, key] = sample.value
+            if sample.exemplar is not None:
+                self._exemplars[key] = _newer_exemplar(sample.exemplar, self._exemplars.get(key))
+        self._values_by_frontend[frontend] = values
 
-    def end(self, front: int) -> None:
+    def retire_frontend(self, frontend: int) -> None:
         """Note that a frontend has ended."""
-        for (family, key), value in self._running.pop(front, {}).items():
-            if family not in OF_PROCESSES:
-                self._ended[family, key] += value  # type: ignore[assignment]  # floats, too
+        for (family, key), value in self._values_by_frontend.pop(frontend, {}).items():
+            if family not in SUMMED_GAUGES:
+                self._exited_totals[family, key] += value  # type: ignore[assignment]  # floats, too
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics of the node."""
-        added: dict[str, Counter[Key]] = {}
-        for said in (self._ended, *self._running.values()):
-            for (family, key), value in said.items():
+        added: dict[str, Counter[SampleKey]] = {}
+        for values in (self._exited_totals, *self._values_by_frontend.values()):
+            for (family, key), value in values.items():
                 added.setdefault(family, Counter())[key] += value  # type: ignore[assignment]
         for metric in self._registry.collect():
-            yield self._sum(metric, added[metric.name]) if metric.name in added else metric
+            yield self._add_frontend_values(metric, added[metric.name]) if metric.name in added else metric
 
-    def _sum(self, metric: Metric, added: Mapping[Key, float]) -> Metric:
-        left, summed = dict(added), Metric(metric.name, metric.documentation, metric.type, metric.unit)
+    def _add_frontend_values(self, metric: Metric, added: Mapping[SampleKey, float]) -> Metric:
+        remaining, summed = dict(added), Metric(metric.name, metric.documentation, metric.type, metric.unit)
         for sample in metric.samples:
-            key = _key(sample.name, sample.labels)
+            key = _sample_key(sample.name, sample.labels)
             summed.samples.append(
-                sample._replace(value=sample.value + left.pop(key, 0), exemplar=self._exemplar(key, sample.exemplar))
+                sample._replace(
+                    value=sample.value + remaining.pop(key, 0), exemplar=self._latest_exemplar(key, sample.exemplar)
+                )
             )
-        for (name, labels), value in left.items():
-            exemplar = self._exemplar((name, labels), None)
+        for (name, labels), value in remaining.items():
+            exemplar = self._latest_exemplar((name, labels), None)
             summed.samples.append(Exposed(name, dict(labels), value, exemplar=exemplar))
         return summed
 
-    def _exemplar(self, key: Key, of_core: Noted | None) -> Noted | None:
-        of_front = self._exemplars.get(key)
-        return of_core if of_front is None else Noted(*_later(of_front, _exemplar(of_core)))
+    def _latest_exemplar(self, key: SampleKey, main_exemplar: Noted | None) -> Noted | None:
+        frontend_exemplar = self._exemplars.get(key)
+        return (
+            main_exemplar
+            if frontend_exemplar is None
+            else Noted(*_newer_exemplar(frontend_exemplar, _convert_exemplar(main_exemplar)))
+        )
 
 
-def _exemplar(noted: Noted | None) -> Exemplar | None:
-    return None if noted is None else Exemplar(noted.labels, noted.value, float(noted.timestamp or 0))
+def _convert_exemplar(exemplar: Noted | None) -> Exemplar | None:
+    return None if exemplar is None else Exemplar(exemplar.labels, exemplar.value, float(exemplar.timestamp or 0))
 
 
-def _later(one: Exemplar, other: Exemplar | None) -> Exemplar:
+def _newer_exemplar(one: Exemplar, other: Exemplar | None) -> Exemplar:
     return one if other is None or one.timestamp >= other.timestamp else other
 
 
-def _key(name: str, labels: Mapping[str, str]) -> Key:
+def _sample_key(name: str, labels: Mapping[str, str]) -> SampleKey:
     return name, tuple(sorted(labels.items()))

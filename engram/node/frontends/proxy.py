@@ -13,11 +13,11 @@ from typing import Final, NamedTuple
 from aiohttp import hdrs, web
 from multidict import CIMultiDict
 
-from engram.api.auth.login import CLIENT
-from engram.api.http.bodies import meet_expectation
-from engram.api.http.open_streams import ENDLESS, LOOK_S
+from engram.api.auth.login import CLIENT_ADDRESS_HEADER
+from engram.api.http.bodies import send_100_continue
+from engram.api.http.open_streams import ENDLESS_STREAM_KEY, POLL_INTERVAL_S
 from engram.errors import OverloadedError, first_of
-from engram.node.frontends.fd_passing import send
+from engram.node.frontends.fd_passing import send_fd
 
 HEAD_BYTES_MAX: Final = 1024 * 1024
 """Limit for the head of an answer; the main process never writes nearly as much."""
@@ -25,41 +25,41 @@ HEAD_BYTES_MAX: Final = 1024 * 1024
 PIECE_BYTES: Final = 256 * 1024
 
 CONTINUE: Final = 100
-EMPTY: Final = frozenset({204, 304})
+BODYLESS_STATUSES: Final = frozenset({204, 304})
 
-_CLIENT: Final = CLIENT.lower().encode()
-_NOT_PASSED: Final = frozenset({b"connection", b"keep-alive", b"upgrade", _CLIENT})
+_CLIENT: Final = CLIENT_ADDRESS_HEADER.lower().encode()
+_DROPPED_HEADERS: Final = frozenset({b"connection", b"keep-alive", b"upgrade", _CLIENT})
 """Headers about the client's own connection, and the one that only a frontend may set."""
 
 
-class _Head(NamedTuple):
+class _ResponseHead(NamedTuple):
     status: int
     reason: str
     headers: CIMultiDict[str]
 
 
 class ReverseProxy:
-    """The proxy to the main process: `end` is the socket over which the main process takes connections."""
+    """The proxy to the main process: `stop` is the socket over which the main process takes connections."""
 
-    def __init__(self, end: socket.socket) -> None:
-        self._end = end
+    def __init__(self, fd_socket: socket.socket) -> None:
+        self._fd_socket = fd_socket
 
-    async def __call__(self, request: web.BaseRequest, *, closes: bool = False) -> web.StreamResponse:
-        """Answer `request` with what the main process answers; `closes` ends the connection after it.
+    async def __call__(self, request: web.BaseRequest, *, close_connection: bool = False) -> web.StreamResponse:
+        """Answer `request` with what the main process answers; `close_connection` ends the connection after it.
 
         Raises:
             OverloadedError: The main process takes no more connections now.
             ConnectionError: The client is gone, or the answer broke off.
         """
         reader, writer = await self._connect(is_secure=request.secure)
-        watch = _Watch(request, writer)
+        watcher = _DisconnectWatcher(request, writer)
         try:
             async with asyncio.TaskGroup() as tasks:
-                response = await _pass_on(request, reader, writer, tasks, closes=closes)
+                response = await _forward_request(request, reader, writer, tasks, close_connection=close_connection)
         except BaseExceptionGroup as errors:
             raise first_of(errors) from None
         finally:
-            watch.end()
+            watcher.stop()
             writer.transport.abort()
         if response is None:
             raise ConnectionError("the client is gone, or the answer broke off")
@@ -69,36 +69,41 @@ class ReverseProxy:
         ours, theirs = socket.socketpair()
         with theirs:
             try:
-                send(self._end, theirs.fileno(), is_secure=is_secure)
+                send_fd(self._fd_socket, theirs.fileno(), is_secure=is_secure)
             except OSError as error:
                 ours.close()
                 raise OverloadedError("too many requests wait for the node's main process") from error
         return await asyncio.open_unix_connection(sock=ours, limit=HEAD_BYTES_MAX)
 
 
-class _Watch:
+class _DisconnectWatcher:
     """Ends the connection to the main process when the client is gone, as soon as a stream in the main process would notice."""
 
     def __init__(self, request: web.BaseRequest, writer: StreamWriter) -> None:
         self._request = request
         self._writer = writer
         self._loop = asyncio.get_running_loop()
-        self._next = self._loop.call_later(LOOK_S, self._look)
+        self._timer = self._loop.call_later(POLL_INTERVAL_S, self._check_client)
 
-    def end(self) -> None:
+    def stop(self) -> None:
         """Stop looking."""
-        self._next.cancel()
+        self._timer.cancel()
 
-    def _look(self) -> None:
+    def _check_client(self) -> None:
         transport = self._request.transport
         if transport is None or transport.is_closing():
             self._writer.transport.abort()
         else:
-            self._next = self._loop.call_later(LOOK_S, self._look)
+            self._timer = self._loop.call_later(POLL_INTERVAL_S, self._check_client)
 
 
-async def _pass_on(
-    request: web.BaseRequest, reader: StreamReader, writer: StreamWriter, tasks: asyncio.TaskGroup, *, closes: bool
+async def _forward_request(
+    request: web.BaseRequest,
+    reader: StreamReader,
+    writer: StreamWriter,
+    tasks: asyncio.TaskGroup,
+    *,
+    close_connection: bool,
 ) -> web.StreamResponse | None:
     """Return the answer when all of it is passed on; None: the client is gone, or the answer broke off.
 
@@ -106,15 +111,15 @@ async def _pass_on(
     """
     uploading = None
     try:
-        writer.write(_head_of(request))
+        writer.write(_format_request_head(request))
         if hdrs.EXPECT not in request.headers:
-            uploading = tasks.create_task(_upload(request, writer))
-        head = await _read_head(reader)
+            uploading = tasks.create_task(_forward_request_body(request, writer))
+        head = await _read_response_head(reader)
         while head.status == CONTINUE:
-            await meet_expectation(request)
-            uploading = tasks.create_task(_upload(request, writer))
-            head = await _read_head(reader)
-        return await _answer(request, head, reader, closes=closes)
+            await send_100_continue(request)
+            uploading = tasks.create_task(_forward_request_body(request, writer))
+            head = await _read_response_head(reader)
+        return await _stream_response(request, head, reader, close_connection=close_connection)
     except (ConnectionError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
         return None
     finally:
@@ -122,15 +127,15 @@ async def _pass_on(
             uploading.cancel()  # the main process has answered without the rest
 
 
-def _head_of(request: web.BaseRequest) -> bytes:
+def _format_request_head(request: web.BaseRequest) -> bytes:
     """Return the head as the client sent it, without headers about its own connection, and with the client's address."""
     target = request.raw_path.encode("utf-8", "surrogateescape")
     lines = [b"%s %s HTTP/1.1" % (request.method.encode(), target)]
-    lines += [b"%s: %s" % (name, value) for name, value in request.raw_headers if name.lower() not in _NOT_PASSED]
+    lines += [b"%s: %s" % (name, value) for name, value in request.raw_headers if name.lower() not in _DROPPED_HEADERS]
     return b"\r\n".join([*lines, b"%s: %s" % (_CLIENT, (request.remote or "").encode()), b"", b""])
 
 
-async def _upload(request: web.BaseRequest, writer: StreamWriter) -> None:
+async def _forward_request_body(request: web.BaseRequest, writer: StreamWriter) -> None:
     content, is_chunked = request.content, hdrs.TRANSFER_ENCODING in request.headers
     try:
         while part := await content.readany():
@@ -144,32 +149,38 @@ async def _upload(request: web.BaseRequest, writer: StreamWriter) -> None:
         pass  # the main process has answered, and reads no more
 
 
-async def _read_head(reader: StreamReader) -> _Head:
+async def _read_response_head(reader: StreamReader) -> _ResponseHead:
     lines = (await reader.readuntil(b"\r\n\r\n")).decode("utf-8", "surrogateescape").split("\r\n")
     _, status, *reason = lines[0].split(" ", 2)
     fields = (line.partition(":") for line in lines[1:] if line)
-    return _Head(int(status), "".join(reason), CIMultiDict((name, value.strip()) for name, _, value in fields))
+    return _ResponseHead(int(status), "".join(reason), CIMultiDict((name, value.strip()) for name, _, value in fields))
 
 
-async def _answer(request: web.BaseRequest, head: _Head, reader: StreamReader, *, closes: bool) -> web.StreamResponse:
+async def _stream_response(
+    request: web.BaseRequest, head: _ResponseHead, reader: StreamReader, *, close_connection: bool
+) -> web.StreamResponse:
     headers = head.headers
     is_chunked = headers.pop(hdrs.TRANSFER_ENCODING, None) is not None
-    closes = headers.pop(hdrs.CONNECTION, "").lower() == "close" or closes
+    close_connection = headers.pop(hdrs.CONNECTION, "").lower() == "close" or close_connection
     response = web.StreamResponse(status=head.status, reason=head.reason, headers=headers)
-    if closes:
+    if close_connection:
         response.force_close()
     if headers.get(hdrs.CONTENT_TYPE, "").startswith("text/event-stream"):
-        request[ENDLESS] = True
+        request[ENDLESS_STREAM_KEY] = True
     await response.prepare(request)
-    if request.method != hdrs.METH_HEAD and head.status not in EMPTY:
-        parts = _chunks(reader) if is_chunked else _pieces(reader, int(headers.get(hdrs.CONTENT_LENGTH, "0")))
+    if request.method != hdrs.METH_HEAD and head.status not in BODYLESS_STATUSES:
+        parts = (
+            _read_chunked_body(reader)
+            if is_chunked
+            else _read_sized_body(reader, int(headers.get(hdrs.CONTENT_LENGTH, "0")))
+        )
         async for part in parts:
             await response.write(part)
     await response.write_eof()
     return response
 
 
-async def _pieces(reader: StreamReader, length: int) -> AsyncIterator[bytes]:
+async def _read_sized_body(reader: StreamReader, length: int) -> AsyncIterator[bytes]:
     while length:
         part = await reader.read(min(length, PIECE_BYTES))
         if not part:
@@ -178,8 +189,8 @@ async def _pieces(reader: StreamReader, length: int) -> AsyncIterator[bytes]:
         yield part
 
 
-async def _chunks(reader: StreamReader) -> AsyncIterator[bytes]:
+async def _read_chunked_body(reader: StreamReader) -> AsyncIterator[bytes]:
     while length := int(await reader.readuntil(b"\r\n"), 16):
-        async for part in _pieces(reader, length):
+        async for part in _read_sized_body(reader, length):
             yield part
         await reader.readexactly(2)

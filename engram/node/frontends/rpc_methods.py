@@ -9,15 +9,15 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.api.recall_history import Recall
-from engram.observability.tracing import Collector
+from engram.api.recall_history import RecallRecord
+from engram.observability.tracing import CollectorConfig
 from engram.processes.rpc_method import RpcMethod
-from engram.projections.primary.rows import RecallBlob, Space
-from engram.recall.ranking.query_vectors import Pools
+from engram.projections.primary.rows import EmbeddingSpace, RecallBlob
+from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recorder import Receipt
 
 
-class Embedding(NamedTuple):
+class EmbeddingState(NamedTuple):
     """The embedders that are in use."""
 
     is_inline: bool
@@ -27,11 +27,11 @@ class Embedding(NamedTuple):
     has_others: bool
     lacks: bool
     """Whether some vectors are of a model that has no embedder here; every answer reports that."""
-    nearest: Space
+    nearest: EmbeddingSpace
     """The space of the vectors in the long-term store."""
 
 
-class FrontPlan(msgspec.Struct, frozen=True):
+class FrontendConfig(msgspec.Struct, frozen=True):
     """The settings that a frontend starts with."""
 
     number: int
@@ -53,7 +53,7 @@ class FrontPlan(msgspec.Struct, frozen=True):
     """Whether the main process has a reranker."""
     finds_knowledge: bool = True
     """Whether rules find knowledge in messages."""
-    collector: Collector | None = None
+    collector: CollectorConfig | None = None
     """Where traces go; None: nowhere."""
 
 
@@ -65,7 +65,7 @@ class Exemplar(NamedTuple):
     timestamp: float
 
 
-class Sample(msgspec.Struct, frozen=True, array_like=True):
+class MetricSample(msgspec.Struct, frozen=True, array_like=True):
     """A value of a metric."""
 
     family: str
@@ -75,14 +75,14 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
     exemplar: Exemplar | None = None
 
 
-BEGIN: Final = RpcMethod("begin", FrontPlan, bool)
+LOAD_RESOURCES: Final = RpcMethod("begin", FrontendConfig, bool)
 """Load the parts that take long. The answer says whether the frontend has a certificate for TLS."""
-OPEN: Final = RpcMethod("open", NoneType, NoneType)
+OPEN_STORE: Final = RpcMethod("open", NoneType, NoneType)
 """Open the file of the read models, for the first time or because it was replaced."""
-USE: Final = RpcMethod("use", Embedding, NoneType)
-FORGET: Final = RpcMethod("forget", list[int], NoneType)
+SET_EMBEDDING_STATE: Final = RpcMethod("use", EmbeddingState, NoneType)
+FORGET_SESSIONS: Final = RpcMethod("forget", list[int], NoneType)
 """Forget deleted data of these sessions, named by their keys. Answered when none of it is left in memory."""
-COUNT: Final = RpcMethod("count", NoneType, list[Sample])
+COLLECT_METRICS: Final = RpcMethod("count", NoneType, list[MetricSample])
 """Return the frontend's metrics."""
 DRAIN: Final = RpcMethod("drain", NoneType, NoneType)
 STOP: Final = RpcMethod("stop", NoneType, NoneType)
@@ -90,19 +90,19 @@ STOP: Final = RpcMethod("stop", NoneType, NoneType)
 
 RECORD: Final = RpcMethod("record", bytes, Receipt)
 """The events of one entry, encoded."""
-WAIT: Final = RpcMethod("wait", tuple[int, float], NoneType)
+WAIT_APPLIED: Final = RpcMethod("wait", tuple[int, float], NoneType)
 """The index of an entry, and for how many seconds; answered when it is applied."""
 CATCH_UP: Final = RpcMethod("catch up", NoneType, NoneType)
 """To a follower; answered when all committed entries are applied, or after a short timeout."""
-VECTORS: Final = RpcMethod("vectors", tuple[str, str, dict[str, str]], Pools)
+EMBED_QUERY: Final = RpcMethod("vectors", tuple[str, str, dict[str, str]], RemoteEmbeddings)
 """Embed a query with the embedders that a frontend does not have: the query, its tenant, and the headers of the trace."""
 RERANK: Final = RpcMethod("rerank", tuple[str, list[str]], list[float])
 """Compare a query with texts by the reranker, which only the main process has."""
-BUILT: Final = RpcMethod("built", tuple[int, RecallBlob], NoneType)
+SAVE_INDEX: Final = RpcMethod("built", tuple[int, RecallBlob], NoneType)
 """Store the index that a search had to build for a session: the session's key, and the index."""
-RECALLED: Final = RpcMethod("recalled", Recall, NoneType)
+REPORT_RECALL: Final = RpcMethod("recalled", RecallRecord, NoneType)
 """Store a record of a context or search that a frontend answered."""
-USED: Final = RpcMethod("used", list[str], NoneType)
+REPORT_KEY_USAGE: Final = RpcMethod("used", list[str], NoneType)
 """Ids of keys whose use today is not yet in the log."""
 REDIRECT: Final = RpcMethod("redirect", bytes, NoneType)
 """The path of a request that only the leader answers; the answer is the error that redirects there."""

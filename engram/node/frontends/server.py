@@ -12,16 +12,16 @@ from aiohttp import web
 from engram.api.app import Application
 from engram.api.http.connection_limits import BACKLOG
 from engram.api.http.tls import TlsAddress
-from engram.api.server import HttpConnections, HttpServer
+from engram.api.server import HttpConnectionRunner, HttpServer
 from engram.node.frontends.pool import FrontendPool
 
-PAUSE_S: Final = 1.0
+ACCEPT_RETRY_S: Final = 1.0
 """Wait after an error of the system such as too many open files: asyncio's own servers do the same."""
 
-GIVE_S: Final = 0.1
+HANDOVER_INTERVAL_S: Final = 0.1
 """How often this process tries to hand over the connections that it serves itself."""
 
-_GONE: Final = frozenset({errno.ECONNABORTED, errno.EPROTO, errno.EINTR})
+_TRANSIENT_ACCEPT_ERRORS: Final = frozenset({errno.ECONNABORTED, errno.EPROTO, errno.EINTR})
 """Errors of `accept` after which the next connection can be accepted at once, such as a client that is gone."""
 
 _log = logging.getLogger(__name__)
@@ -37,7 +37,7 @@ class ListeningSite(web.BaseSite):
         self.tls = tls
         """TLS configuration of this address; None: plain HTTP."""
         self._host = host
-        self._waiting_max = backlog
+        self._listen_backlog = backlog
         self.port = port
         """The port it listens on."""
         self.listeners: list[socket.socket] = []
@@ -51,7 +51,7 @@ class ListeningSite(web.BaseSite):
     async def start(self) -> None:
         """Listen; raises OSError where that is not possible."""
         await super().start()
-        self.listeners = await asyncio.to_thread(_listen, self._host, self.port, self._waiting_max)
+        self.listeners = await asyncio.to_thread(_create_listeners, self._host, self.port, self._listen_backlog)
         self.port = self.listeners[0].getsockname()[1]
 
     async def stop(self) -> None:
@@ -61,14 +61,14 @@ class ListeningSite(web.BaseSite):
             listener.close()
 
 
-class FrontedServer(HttpServer):
+class DispatchingServer(HttpServer):
     """Serves the requests that frontends pass on, and clients that connect while no frontend is ready, until one is."""
 
     def __init__(
         self,
         application: Application,
         direct: Application,
-        fronts: FrontendPool,
+        frontends: FrontendPool,
         *,
         host: str,
         port: int,
@@ -78,19 +78,19 @@ class FrontedServer(HttpServer):
         """`direct` is an application for those clients."""
         super().__init__(
             application, host=host, port=port, stop_s=stop_s, tls=tls,
-            make_site=self._listening, make_tls_site=self._listening_for_tls,
+            make_site=self._create_site, make_tls_site=self._create_tls_site,
         )  # fmt: skip
-        self._direct = HttpConnections(direct, stop_s=stop_s)
-        self._fronts = fronts
+        self._direct = HttpConnectionRunner(direct, stop_s=stop_s)
+        self._frontends = frontends
         self._sites: list[ListeningSite] = []
-        self._is_asked = asyncio.Event()
+        self._handover_needed = asyncio.Event()
         """Set when this process has connections that a frontend should have."""
-        self._accepting: list[asyncio.Task[None]] = []
+        self._accept_tasks: list[asyncio.Task[None]] = []
 
     @property
-    def connections(self) -> int:
+    def connection_count(self) -> int:
         """Number of open connections, those of the frontends included."""
-        return super().connections + self._direct.connections + self._fronts.connections
+        return super().connection_count + self._direct.connection_count + self._frontends.connections
 
     async def start(self) -> None:
         """Listen. Connections are accepted by `run`."""
@@ -100,76 +100,82 @@ class FrontedServer(HttpServer):
     async def run(self) -> Never:
         """Accept connections, and keep the frontends running, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            self._accepting = [
-                tasks.create_task(self._accept(listener, site.tls, tasks))
+            self._accept_tasks = [
+                tasks.create_task(self._accept_connections(listener, site.tls, tasks))
                 for site in self._sites
                 for listener in site.listeners
             ]
-            tasks.create_task(self._give_away())
-            await self._fronts.run(self, lambda: self._direct.connections)
+            tasks.create_task(self._hand_over_direct_connections())
+            await self._frontends.run(self, lambda: self._direct.connection_count)
         raise AssertionError("it was cancelled")
 
     async def drain(self, seconds: float) -> None:
         """Send `Connection: close` with each answer for that long."""
-        self._fronts.drain()
+        self._frontends.drain()
         await super().drain(seconds)
 
     async def stop(self) -> None:
         """Stop accepting, let requests in flight finish within the deadline, then close every connection."""
-        for accepting in self._accepting:
-            accepting.cancel()
-        if self._accepting:
-            await asyncio.wait(self._accepting)  # before the listener is closed: its file descriptor may be reused then
+        for task in self._accept_tasks:
+            task.cancel()
+        if self._accept_tasks:
+            await asyncio.wait(
+                self._accept_tasks
+            )  # before the listener is closed: its file descriptor may be reused then
         for site in self._sites:
             await site.stop()
         self._application.end_streams()
-        await self._fronts.stop(self._stop_s)
+        await self._frontends.stop(self._stop_timeout_s)
         await self._direct.stop()
         await super().stop()
 
-    def _listening(self, runner: web.BaseRunner, host: str, port: int, *, backlog: int) -> ListeningSite:
+    def _create_site(self, runner: web.BaseRunner, host: str, port: int, *, backlog: int) -> ListeningSite:
         self._sites.append(ListeningSite(runner, host, port, backlog=backlog))
         return self._sites[-1]
 
-    def _listening_for_tls(self, runner: web.BaseRunner, address: TlsAddress) -> ListeningSite:
+    def _create_tls_site(self, runner: web.BaseRunner, address: TlsAddress) -> ListeningSite:
         host, port, context = address
         self._sites.append(ListeningSite(runner, host, port, backlog=BACKLOG, tls=context))
         return self._sites[-1]
 
-    async def _give_away(self) -> Never:
+    async def _hand_over_direct_connections(self) -> Never:
         """Hand over connections that this process serves, between two requests."""
         while True:
-            await self._is_asked.wait()
-            await self._fronts.wait_begun()
-            self._is_asked.clear()
-            while self._direct.connections:
-                self._direct.give_away(self._fronts.hand_over, ends_secure=self._fronts.take_secure)
-                await asyncio.sleep(GIVE_S)
+            await self._handover_needed.wait()
+            await self._frontends.wait_started()
+            self._handover_needed.clear()
+            while self._direct.connection_count:
+                self._direct.hand_over_idle_connections(
+                    self._frontends.dispatch_connection, close_tls=self._frontends.can_serve_tls
+                )
+                await asyncio.sleep(HANDOVER_INTERVAL_S)
 
-    async def _accept(self, listener: socket.socket, tls: ssl.SSLContext | None, tasks: asyncio.TaskGroup) -> None:
+    async def _accept_connections(
+        self, listener: socket.socket, tls: ssl.SSLContext | None, tasks: asyncio.TaskGroup
+    ) -> None:
         loop = asyncio.get_running_loop()
         while listener.fileno() >= 0:  # a node may be told to stop before this has begun
             try:
                 connection, _ = await loop.sock_accept(listener)
             except OSError as error:
-                if error.errno not in _GONE:
+                if error.errno not in _TRANSIENT_ACCEPT_ERRORS:
                     _log.error("no connection can be accepted now: %s", error.strerror)
-                    await asyncio.sleep(PAUSE_S)
+                    await asyncio.sleep(ACCEPT_RETRY_S)
                 continue
-            if self._fronts.hand_over(connection, is_secure=tls is not None):
+            if self._frontends.dispatch_connection(connection, is_secure=tls is not None):
                 continue
-            taking = tasks.create_task(self._direct.take(connection, tls))
+            task = tasks.create_task(self._direct.serve_socket(connection, tls))
             if tls is None:  # a TLS handshake may take long
-                await asyncio.shield(taking)  # a node that stops still answers accepted connections
-            self._is_asked.set()
+                await asyncio.shield(task)  # a node that stops still answers accepted connections
+            self._handover_needed.set()
 
 
-def _listen(host: str, port: int, backlog: int) -> list[socket.socket]:
+def _create_listeners(host: str, port: int, backlog: int) -> list[socket.socket]:
     """Return a listener for each address that `host` has."""
-    found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    addresses = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     listeners: list[socket.socket] = []
     try:
-        for family, address in dict.fromkeys((family, address) for family, _, _, _, address in found):
+        for family, address in dict.fromkeys((family, address) for family, _, _, _, address in addresses):
             listener = socket.create_server(address, family=family, backlog=backlog)
             listener.settimeout(0)
             listeners.append(listener)

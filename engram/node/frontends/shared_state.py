@@ -8,36 +8,36 @@ import socket
 from mmap import mmap
 from typing import Final, Self
 
-from engram.node.frontends.fd_passing import send
-from engram.processes.shared_memory import new_memory
+from engram.node.frontends.fd_passing import send_fd
+from engram.processes.shared_memory import create_shared_memory
 
-FRONTS_MAX: Final = 64
+FRONTENDS_MAX: Final = 64
 
 _APPLIED: Final = 0
-_LEADS: Final = 1
+_IS_LEADER: Final = 1
 _IS_OPEN: Final = 2
 _KEYS: Final = 3
 _CLOSED: Final = 4
-_VALUES: Final = _CLOSED + FRONTS_MAX
+_VALUES: Final = _CLOSED + FRONTENDS_MAX
 _VALUE_BYTES: Final = 8
 
 
 class SharedState:
     """64-bit integers, each written by one process. The CPU reads and writes each atomically."""
 
-    def __init__(self, number: int) -> None:
-        """Map the file with the descriptor `number`, which stays open."""
-        self._number = number
-        self._values = memoryview(mmap(number, _VALUES * _VALUE_BYTES)).cast("q")
+    def __init__(self, fd: int) -> None:
+        """Map the file with the descriptor `fd`, which stays open."""
+        self._fd = fd
+        self._values = memoryview(mmap(fd, _VALUES * _VALUE_BYTES)).cast("q")
 
     @classmethod
-    def make(cls) -> Self:
+    def create(cls) -> Self:
         """Create new shared state, filled with zeros."""
-        return cls(new_memory(_VALUES * _VALUE_BYTES))
+        return cls(create_shared_memory(_VALUES * _VALUE_BYTES))
 
-    def show(self, end: socket.socket) -> None:
+    def send_to_process(self, sock: socket.socket) -> None:
         """Send this state's file descriptor to the process at the other end of a socket."""
-        send(end, self._number)
+        send_fd(sock, self._fd)
 
     @property
     def applied_index(self) -> int:
@@ -49,21 +49,21 @@ class SharedState:
         self._values[_APPLIED] = index
 
     @property
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether the node leads, as far as it knows."""
-        return bool(self._values[_LEADS])
+        return bool(self._values[_IS_LEADER])
 
-    @leads.setter
-    def leads(self, leads: bool) -> None:
-        self._values[_LEADS] = leads
+    @is_leader.setter
+    def is_leader(self, is_leader: bool) -> None:
+        self._values[_IS_LEADER] = is_leader
 
     @property
-    def is_open(self) -> bool:
+    def is_open_to_all(self) -> bool:
         """Whether all requests have the same rights. Else a frontend serves only valid keys, and leaves the rest to the main process."""
         return bool(self._values[_IS_OPEN])
 
-    @is_open.setter
-    def is_open(self, is_open: bool) -> None:
+    @is_open_to_all.setter
+    def is_open_to_all(self, is_open: bool) -> None:
         self._values[_IS_OPEN] = is_open
 
     @property
@@ -75,14 +75,14 @@ class SharedState:
     def keys_index(self, index: int) -> None:
         self._values[_KEYS] = index
 
-    def closed(self, front: int) -> int:
+    def closed_connections(self, frontend: int) -> int:
         """Return how many connections that were handed to a frontend have ended."""
-        return self._values[_CLOSED + front]
+        return self._values[_CLOSED + frontend]
 
-    def reopen(self, front: int) -> None:
+    def reset_closed_connections(self, frontend: int) -> None:
         """Reset the count of a frontend that is restarted."""
-        self._values[_CLOSED + front] = 0
+        self._values[_CLOSED + frontend] = 0
 
-    def count_closed(self, front: int) -> None:
+    def count_closed_connection(self, frontend: int) -> None:
         """Count one more closed connection; called only by the frontend itself."""
-        self._values[_CLOSED + front] += 1
+        self._values[_CLOSED + frontend] += 1

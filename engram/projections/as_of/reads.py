@@ -12,18 +12,18 @@ from typing import Final, NamedTuple, TypeVar
 from engram.disk.database import Connection
 from engram.events import Event, MessageEmbedded, WorkAbandoned
 from engram.projections.as_of import records
-from engram.projections.entries import Log, decoded, entries_at
-from engram.projections.primary.queries import EVERY, snapshot
+from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.reads import SessionReads
 from engram.projections.primary.rows import EmbeddingStatus, MessageRow, RecordRow, SessionRow, VectorRow
-from engram.projections.state_machine.erasures import message_subject
-from engram.projections.state_machine.state import first_slot, log_index_of
+from engram.projections.state_machine.erasures import message_trace_subject
+from engram.projections.state_machine.state import first_slot, slot_log_index
 
-_DOUBTS: Final = """
+_UNRESOLVED_IN_RANGE: Final = """
 SELECT ordinal, message_id, slot FROM messages
 WHERE session_key = ?1 AND ordinal >= ?2 AND ordinal < ?3 AND (vectors_index > ?4 OR embedding = 2)
 """
-_ALL_DOUBTS: Final = """
+_UNRESOLVED_IN_SESSION: Final = """
 SELECT ordinal, message_id, slot FROM messages INDEXED BY messages_revised
 WHERE session_key = ?1 AND ordinal < ?2 AND vectors_index > ?3 AND vectors_index > slot >> 20
 UNION ALL SELECT ordinal, message_id, slot FROM messages INDEXED BY messages_abandoned
@@ -35,7 +35,7 @@ _TRACES: Final = """
 SELECT r.log_index FROM traces r JOIN timeline t ON t.session_key = r.session_key AND t.log_index = r.log_index
 WHERE r.session_key = ? AND r.subject = ? AND r.log_index <= ?
 """
-_MOMENT: Final = """
+_TIMELINE_ROW: Final = """
 SELECT t.log_index, t.updated_at_ms, t.is_shared, t.message_count, t.token_count, t.deletions = s.deletions, s.pending_embeddings
 FROM timeline t JOIN sessions s ON s.session_key = t.session_key
 WHERE t.session_key = ? AND t.log_index <= ? ORDER BY t.log_index DESC LIMIT 1
@@ -44,7 +44,7 @@ _COUNTS: Final = "SELECT count(*), coalesce(sum(tokens), 0) FROM messages WHERE 
 _PENDING: Final = "SELECT count(*) FROM messages WHERE session_key = ? AND ordinal < ? AND embedding = 1"
 _FACTS: Final = "SELECT count(*) FROM facts WHERE session_key = ? AND session_key > 0 AND slot < ?"
 
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 
 class UnresolvedEmbedding(NamedTuple):
@@ -54,11 +54,11 @@ class UnresolvedEmbedding(NamedTuple):
     message_id: str
     source_index: int
     """The entry that it was appended by."""
-    told_index: Sequence[int]
+    entry_indexes: Sequence[int]
     """Log indexes of entries that had an effect, and may have added its vectors or abandoned its embedding."""
 
 
-class EmbeddingThen(NamedTuple):
+class PastEmbedding(NamedTuple):
     """The embedding status of a message at the horizon, and the vectors that it had then."""
 
     status: EmbeddingStatus
@@ -66,7 +66,7 @@ class EmbeddingThen(NamedTuple):
     vectors: Sequence[VectorRow]
 
 
-class Cut(NamedTuple):
+class RecallIndexRewind(NamedTuple):
     """What to hide from, and restore in, a session's recall index to search the past."""
 
     next_ordinal: int
@@ -82,26 +82,26 @@ class Cut(NamedTuple):
 class PastReads(SessionReads):
     """The primary store's reads as of one log index. Creating one is free."""
 
-    def __init__(self, reads: SessionReads, log: Log, log_index: int) -> None:
+    def __init__(self, reads: SessionReads, log: ReadableLog, log_index: int) -> None:
         assert log_index <= reads.applied_index, "the horizon must be an applied entry"
         self.present = reads
         self.log = log
         self.horizon = log_index
 
-    async def ask(self, question: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
+    async def run_query(self, query: Callable[[Connection], ResultT], *, is_small: bool = False) -> ResultT:
         """Run a read-only `query` on the store's connection, and return its result."""
-        return await self.present.ask(question, is_small=is_small)
+        return await self.present.run_query(query, is_small=is_small)
 
     @property
     def applied_index(self) -> int:
         """The log index as of which reads answer."""
         return self.horizon
 
-    async def whole_session(self, row: SessionRow) -> SessionRow:
+    async def session_with_past_counts(self, row: SessionRow) -> SessionRow:
         """Return a session that was read here with every column as of the horizon."""
-        counted = await self.ask(partial(_counted, horizon=self.horizon, row=row))
-        found = await self._embeddings(row)
-        states = [embedding.status for embedding in found.values()]
+        counted = await self.run_query(partial(_with_past_counts, horizon=self.horizon, row=row))
+        embeddings = await self._past_embeddings(row)
+        states = [embedding.status for embedding in embeddings.values()]
         return counted._replace(
             pending_embeddings=counted.pending_embeddings + states.count("pending"),
             abandoned_embeddings=states.count("abandoned"),
@@ -112,135 +112,149 @@ class PastReads(SessionReads):
     ) -> list[MessageRow]:
         """Return messages by ordinal, after the ordinal `after`."""
         rows = await super().messages(session_key, after=after, limit=limit, descending=descending)
-        return await self._as_embedded_then(session_key, rows)
+        return await self._with_past_embedding_status(session_key, rows)
 
     async def message(self, session_key: int, message_id: str) -> MessageRow | None:
         """Return a message; None when it was not there, or was deleted since."""
         row = await super().message(session_key, message_id)
-        return None if row is None else (await self._as_embedded_then(session_key, [row]))[0]
+        return None if row is None else (await self._with_past_embedding_status(session_key, [row]))[0]
 
     async def record_row(self, session_key: int, name: str) -> RecordRow | None:
         """Return a record; None when it was not there, or was deleted since."""
-        found = await self._records(session_key, name)
-        return found[0] if found else None
+        rows = await self._records_as_of(session_key, name)
+        return rows[0] if rows else None
 
     async def record_rows(
         self, session_key: int, *, after: int = 0, limit: int, descending: bool = False
     ) -> list[RecordRow]:
         """Return the records of a session in order of their last change, after the slot `after`, or down from it."""
-        found = await self._records(session_key)
-        found.sort(key=lambda row: row.slot, reverse=descending)
-        page = [row for row in found if not after or (row.slot < after if descending else row.slot > after)]
-        return page if limit == EVERY else page[:limit]
+        rows = await self._records_as_of(session_key)
+        rows.sort(key=lambda row: row.slot, reverse=descending)
+        page = [row for row in rows if not after or (row.slot < after if descending else row.slot > after)]
+        return page if limit == NO_LIMIT else page[:limit]
 
-    async def _records(self, session_key: int, name: str | None = None) -> list[RecordRow]:
-        asked = partial(records.versions, horizon=self.horizon, session_key=session_key, name=name)
-        there = await self.ask(asked, is_small=name is not None)
-        return [*there.standing, *await records.replaced_rows(self.log, session_key, there.replaced)]
+    async def _records_as_of(self, session_key: int, name: str | None = None) -> list[RecordRow]:
+        query = partial(records.find_past_records, horizon=self.horizon, session_key=session_key, name=name)
+        versions = await self.run_query(query, is_small=name is not None)
+        return [*versions.unchanged, *await records.read_old_versions(self.log, session_key, versions.replaced)]
 
-    async def cut(self, row: SessionRow) -> Cut:
+    async def recall_index_rewind(self, row: SessionRow) -> RecallIndexRewind:
         """Return what to hide from, and restore in, the recall index of a session that was read here."""
-        found = await self._embeddings(row)
-        return Cut(
+        embeddings = await self._past_embeddings(row)
+        return RecallIndexRewind(
             next_ordinal=row.next_ordinal,
-            hidden=sorted(found),
-            vectors=[vector for ordinal in sorted(found) for vector in found[ordinal].vectors],
-            models=frozenset(each.model for each in found.values() if each.model is not None),
+            hidden=sorted(embeddings),
+            vectors=[vector for ordinal in sorted(embeddings) for vector in embeddings[ordinal].vectors],
+            models=frozenset(each.model for each in embeddings.values() if each.model is not None),
         )
 
-    async def _as_embedded_then(self, session_key: int, rows: list[MessageRow]) -> list[MessageRow]:
+    async def _with_past_embedding_status(self, session_key: int, rows: list[MessageRow]) -> list[MessageRow]:
         if not rows:
             return rows
         ordinals = [row.ordinal for row in rows]
-        of_page = partial(
-            _doubts, horizon=self.horizon, session_key=session_key, first=min(ordinals), end=max(ordinals) + 1
+        query = partial(
+            _find_unresolved_in_range,
+            horizon=self.horizon,
+            session_key=session_key,
+            first=min(ordinals),
+            end=max(ordinals) + 1,
         )
-        found = await self._resolved(await self.ask(of_page, is_small=True))
-        return [row._replace(embedding=found[row.ordinal].status) if row.ordinal in found else row for row in rows]
+        embeddings = await self._resolve_from_log(await self.run_query(query, is_small=True))
+        return [
+            row._replace(embedding=embeddings[row.ordinal].status) if row.ordinal in embeddings else row for row in rows
+        ]
 
-    async def _embeddings(self, row: SessionRow) -> dict[int, EmbeddingThen]:
+    async def _past_embeddings(self, row: SessionRow) -> dict[int, PastEmbedding]:
         """Return the embeddings that may have differed from the present ones, by ordinal."""
         if row.vectors_index <= self.horizon and not row.abandoned_embeddings:
             return {}
-        return await self._resolved(await self.ask(partial(_all_doubts, horizon=self.horizon, row=row)))
+        return await self._resolve_from_log(
+            await self.run_query(partial(_find_unresolved_in_session, horizon=self.horizon, row=row))
+        )
 
-    async def _resolved(self, doubts: Sequence[UnresolvedEmbedding]) -> dict[int, EmbeddingThen]:
-        if not doubts:
+    async def _resolve_from_log(self, unresolved: Sequence[UnresolvedEmbedding]) -> dict[int, PastEmbedding]:
+        if not unresolved:
             return {}
-        wanted = sorted({index for doubt in doubts for index in doubt.told_index})
-        told: dict[int, Sequence[Event]] = {}
-        async for entry in entries_at(self.log, wanted):
-            told[entry.index] = decoded(entry).events
-        return {doubt.ordinal: _embedding(doubt, told) for doubt in doubts}
+        indexes = sorted({index for message in unresolved for index in message.entry_indexes})
+        events_by_index: dict[int, Sequence[Event]] = {}
+        async for entry in read_entries_at(self.log, indexes):
+            events_by_index[entry.index] = decode_entry(entry).events
+        return {message.ordinal: _replay_embedding_events(message, events_by_index) for message in unresolved}
 
 
-def _embedding(doubt: UnresolvedEmbedding, told: Mapping[int, Sequence[Event]]) -> EmbeddingThen:
+def _replay_embedding_events(
+    message: UnresolvedEmbedding, events_by_index: Mapping[int, Sequence[Event]]
+) -> PastEmbedding:
     """Return the embedding that a message had after the entries in its `entry_indexes`."""
-    standing = EmbeddingThen("pending", None, ())
-    for index in doubt.told_index:
-        for event in told.get(index, ()):
+    embedding = PastEmbedding("pending", None, ())
+    for index in message.entry_indexes:
+        for event in events_by_index.get(index, ()):
             match event:
                 case MessageEmbedded() if (
-                    event.message_id == doubt.message_id and (event.source_index or index) == doubt.source_index
+                    event.message_id == message.message_id and (event.source_index or index) == message.source_index
                 ):
                     rows = [
-                        VectorRow(doubt.ordinal, chunk.start, chunk.end, chunk.vector, event.model)
+                        VectorRow(message.ordinal, chunk.start, chunk.end, chunk.vector, event.model)
                         for chunk in event.chunks
                     ]
-                    standing = EmbeddingThen("done", event.model, rows)
-                case WorkAbandoned(work="embedding") if event.message_id == doubt.message_id:
-                    if standing.status == "pending":
-                        standing = EmbeddingThen("abandoned", None, ())
+                    embedding = PastEmbedding("done", event.model, rows)
+                case WorkAbandoned(work="embedding") if event.message_id == message.message_id:
+                    if embedding.status == "pending":
+                        embedding = PastEmbedding("abandoned", None, ())
                 case _:
                     pass
-    return standing
+    return embedding
 
 
-def _doubts(connection: Connection, horizon: int, session_key: int, first: int, end: int) -> list[UnresolvedEmbedding]:
+def _find_unresolved_in_range(
+    connection: Connection, horizon: int, session_key: int, first: int, end: int
+) -> list[UnresolvedEmbedding]:
     """Return the messages with ordinals from `first` up to, not including, `end` whose embedding may have differed at the horizon."""
     with snapshot(connection):
-        rows = connection.execute(_DOUBTS, (session_key, first, end, horizon)).fetchall()
-        return [_doubt(connection, horizon, session_key, *row) for row in rows]
+        rows = connection.execute(_UNRESOLVED_IN_RANGE, (session_key, first, end, horizon)).fetchall()
+        return [_build_unresolved_embedding(connection, horizon, session_key, *row) for row in rows]
 
 
-def _all_doubts(connection: Connection, horizon: int, row: SessionRow) -> list[UnresolvedEmbedding]:
+def _find_unresolved_in_session(connection: Connection, horizon: int, row: SessionRow) -> list[UnresolvedEmbedding]:
     """Return all such messages of a session; `row` is as of the horizon."""
     with snapshot(connection):
-        rows = connection.execute(_ALL_DOUBTS, (row.session_key, row.next_ordinal, horizon)).fetchall()
-        return [_doubt(connection, horizon, row.session_key, *each) for each in rows]
+        rows = connection.execute(_UNRESOLVED_IN_SESSION, (row.session_key, row.next_ordinal, horizon)).fetchall()
+        return [_build_unresolved_embedding(connection, horizon, row.session_key, *each) for each in rows]
 
 
-def _doubt(
+def _build_unresolved_embedding(
     connection: Connection, horizon: int, session_key: int, ordinal: int, message_id: str, slot: int
 ) -> UnresolvedEmbedding:
-    told_index = _traces(connection, session_key, message_id, slot, horizon)
-    return UnresolvedEmbedding(ordinal, message_id, log_index_of(slot), told_index)
+    entry_indexes = _message_entry_indexes(connection, session_key, message_id, slot, horizon)
+    return UnresolvedEmbedding(ordinal, message_id, slot_log_index(slot), entry_indexes)
 
 
-def _counted(connection: Connection, horizon: int, row: SessionRow) -> SessionRow:
+def _with_past_counts(connection: Connection, horizon: int, row: SessionRow) -> SessionRow:
     """Return a session with its counts as of the horizon. Pending embeddings are counted as of now."""
-    place = (row.session_key, row.next_ordinal)
+    parameters = (row.session_key, row.next_ordinal)
     with snapshot(connection):
-        found = connection.execute(_MOMENT, (row.session_key, horizon)).fetchone()
-        if found is None:  # it was deleted a moment ago
+        timeline_row = connection.execute(_TIMELINE_ROW, (row.session_key, horizon)).fetchone()
+        if timeline_row is None:  # it was deleted a moment ago
             return row
-        changed, updated_at_ms, is_shared, messages_there, tokens, has_lost_none, is_pending = found
-        if not has_lost_none:
-            messages_there, tokens = connection.execute(_COUNTS, place).fetchone()
-        (pending,) = connection.execute(_PENDING, place).fetchone() if is_pending else (0,)
-        (facts_there,) = connection.execute(_FACTS, (row.session_key, first_slot(horizon + 1))).fetchone()
+        updated_index, updated_at_ms, is_shared, message_count, tokens, has_no_new_deletions, is_pending = timeline_row
+        if not has_no_new_deletions:
+            message_count, tokens = connection.execute(_COUNTS, parameters).fetchone()
+        (pending,) = connection.execute(_PENDING, parameters).fetchone() if is_pending else (0,)
+        (fact_count,) = connection.execute(_FACTS, (row.session_key, first_slot(horizon + 1))).fetchone()
     return row._replace(
-        message_count=messages_there,
+        message_count=message_count,
         token_count=tokens,
-        fact_count=facts_there,
+        fact_count=fact_count,
         pending_embeddings=pending,
-        updated_index=changed,
+        updated_index=updated_index,
         updated_at_ms=updated_at_ms,
         visibility="shared" if is_shared else "private",
     )
 
 
-def _traces(connection: Connection, session_key: int, message_id: str, slot: int, horizon: int) -> list[int]:
-    subject = message_subject(message_id)
+def _message_entry_indexes(
+    connection: Connection, session_key: int, message_id: str, slot: int, horizon: int
+) -> list[int]:
+    subject = message_trace_subject(message_id)
     rows = connection.execute(_TRACES, (session_key, subject, horizon)).fetchall()
-    return sorted({log_index_of(slot), *(row[0] for row in rows)})
+    return sorted({slot_log_index(slot), *(row[0] for row in rows)})

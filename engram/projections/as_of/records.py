@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.errors import InvalidError
 from engram.events import RecordPut
-from engram.projections.entries import Log, decoded, entries_at
-from engram.projections.primary.queries import EVERY, snapshot
+from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
+from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.record_queries import record, records
 from engram.projections.primary.rows import RecordRow
-from engram.projections.state_machine.erasures import record_subject
+from engram.projections.state_machine.erasures import record_trace_subject
 from engram.projections.state_machine.state import first_slot
 
 REPLACED_MAX: Final = 1_000
@@ -29,7 +29,7 @@ WHERE session_key = ?1 AND session_key > 0 AND slot >= ?2 AND begun_index <= ?3 
 """
 
 
-class Replaced(NamedTuple):
+class ReplacedRecord(NamedTuple):
     """A record that has another version now than at the horizon."""
 
     name: str
@@ -40,15 +40,15 @@ class Replaced(NamedTuple):
     """Log index of the version at the horizon."""
 
 
-class Versions(NamedTuple):
+class PastRecords(NamedTuple):
     """The records of a session at the horizon."""
 
-    standing: Sequence[RecordRow]
+    unchanged: Sequence[RecordRow]
     """Those that have not changed since."""
-    replaced: Sequence[Replaced]
+    replaced: Sequence[ReplacedRecord]
 
 
-def versions(connection: Connection, horizon: int, session_key: int, name: str | None = None) -> Versions:
+def find_past_records(connection: Connection, horizon: int, session_key: int, name: str | None = None) -> PastRecords:
     """Return the records of a session at the horizon; with `name`, only that one.
 
     Raises:
@@ -56,35 +56,35 @@ def versions(connection: Connection, horizon: int, session_key: int, name: str |
     """
     with snapshot(connection):
         if name is None:
-            standing = records(connection, horizon, session_key, limit=EVERY)
+            unchanged = records(connection, horizon, session_key, limit=NO_LIMIT)
         else:
-            found = record(connection, horizon, session_key, name)
-            standing = [] if found is None else [found]
+            record_row = record(connection, horizon, session_key, name)
+            unchanged = [] if record_row is None else [record_row]
         query = _REPLACED.format(condition="" if name is None else "AND name = ?6")
-        values = (session_key, first_slot(horizon + 1), horizon, record_subject(""), REPLACED_MAX + 1)
+        values = (session_key, first_slot(horizon + 1), horizon, record_trace_subject(""), REPLACED_MAX + 1)
         rows = connection.execute(query, values if name is None else (*values, name)).fetchall()
     if len(rows) > REPLACED_MAX:
         raise InvalidError(
             f"more than {REPLACED_MAX} documents have changed since entry {horizon}: ask for one by its key"
         )
-    return Versions(standing, [Replaced(*row) for row in rows if row[-1] is not None])
+    return PastRecords(unchanged, [ReplacedRecord(*row) for row in rows if row[-1] is not None])
 
 
-async def replaced_rows(log: Log, session_key: int, replaced: Sequence[Replaced]) -> list[RecordRow]:
+async def read_old_versions(log: ReadableLog, session_key: int, replaced: Sequence[ReplacedRecord]) -> list[RecordRow]:
     """Return old versions of records from the log; those that retention has emptied have no value."""
-    wanted: dict[int, Mapping[str, Replaced]] = {}
+    replaced_by_index: dict[int, Mapping[str, ReplacedRecord]] = {}
     for each in replaced:
-        wanted[each.version] = {**wanted.get(each.version, {}), each.name: each}
-    found: list[RecordRow] = []
-    async for entry in entries_at(log, sorted(wanted)):
-        for place, event in enumerate(decoded(entry).events):
-            old = wanted[entry.index].get(event.name) if isinstance(event, RecordPut) else None
+        replaced_by_index[each.version] = {**replaced_by_index.get(each.version, {}), each.name: each}
+    rows: list[RecordRow] = []
+    async for entry in read_entries_at(log, sorted(replaced_by_index)):
+        for position, event in enumerate(decode_entry(entry).events):
+            old = replaced_by_index[entry.index].get(event.name) if isinstance(event, RecordPut) else None
             if isinstance(event, RecordPut) and old is not None:
-                found.append(_row(session_key, first_slot(entry.index) + place, event, old))
-    return found
+                rows.append(_build_record_row(session_key, first_slot(entry.index) + position, event, old))
+    return rows
 
 
-def _row(session_key: int, slot: int, event: RecordPut, old: Replaced) -> RecordRow:
+def _build_record_row(session_key: int, slot: int, event: RecordPut, old: ReplacedRecord) -> RecordRow:
     return RecordRow(
         session_key,
         slot,

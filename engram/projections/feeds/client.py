@@ -13,28 +13,28 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.errors import EngramError, TimedOutError
-from engram.processes.rpc import Channel, connected
-from engram.processes.rpc_method import Answer, Asked, RpcMethod
+from engram.processes.rpc import RpcChannel, open_channel
+from engram.processes.rpc_method import RequestT, RpcHandler, RpcMethod
 from engram.processes.supervisor import supervise
-from engram.projections.entries import LogEntry, Read
+from engram.projections.entries import LogEntry, ReadEntries
 from engram.projections.feeds import rpc_methods
-from engram.projections.feeds.rpc_methods import FeedEntry, FeedsPlan, FeedsStatus
-from engram.projections.lance.feed import NEAREST_S, LanceStatus, Nearest, Observer
-from engram.projections.lance.rows import LanceErasure, Scope
+from engram.projections.feeds.rpc_methods import FeedEntry, FeedsConfig, FeedsStatus
+from engram.projections.lance.feed import SEARCH_TIMEOUT_S, FeedObserver, LanceStatus, NearestChunks
+from engram.projections.lance.rows import LanceErasure, SearchScope
 from engram.projections.maintenance.digests import Digests
-from engram.projections.maintenance.job import Job
-from engram.projections.primary.rows import Space
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import Clock
 
-TARGET: Final = "engram.node.feeds_main:serve"
+PROCESS_ENTRY_POINT: Final = "engram.node.feeds_main:serve"
 
 NOT_OPEN: Final = LanceStatus(0, 0, 0, None, ready=False)
 
 _log = logging.getLogger(__name__)
 
 
-class Feeds:
+class FeedsClient:
     """The long-term store, the digests and the verification of a node, all in another process.
 
     Args:
@@ -45,12 +45,12 @@ class Feeds:
 
     def __init__(
         self,
-        plan: FeedsPlan,
+        plan: FeedsConfig,
         store: PrimaryStore,
-        read: Read[LogEntry],
+        read: ReadEntries[LogEntry],
         last_index: Callable[[], int],
         *,
-        observer: Observer,
+        observer: FeedObserver,
         clock: Clock,
         rng: random.Random,
     ) -> None:
@@ -61,20 +61,20 @@ class Feeds:
         self._observer = observer
         self._clock = clock
         self._rng = rng
-        self._channel: Channel | None = None
+        self._channel: RpcChannel | None = None
         """None: no process is ready."""
-        self._is_there = asyncio.Event()
+        self._process_ready = asyncio.Event()
         self._status = FeedsStatus(NOT_OPEN, plan.space, 0)
-        self._job: Job | None = None
+        self._job: MaintenanceJob | None = None
         self._waiting_erasures = 0
         self.digests: Digests | None = None
         """The latest; None before the first ones."""
-        self.on_moved: Callable[[], None] = lambda: None
+        self.on_space_changed: Callable[[], None] = lambda: None
         """Called when the long-term store has changed to vectors of another space."""
-        store.on_scrubbing = self._make_way
+        store.on_scrubbing = self._notify_scrubbing
 
     @property
-    def space(self) -> Space:
+    def space(self) -> EmbeddingSpace:
         """Space of the vectors in the long-term store."""
         return self._status.space
 
@@ -98,82 +98,84 @@ class Feeds:
         self._waiting_erasures += 1
         try:
             while True:
-                await self._is_there.wait()
+                await self._process_ready.wait()
                 assert self._channel is not None
                 with suppress(TimedOutError):  # the process has ended: ask the next one
-                    await self._channel.ask(rpc_methods.FORGET, erasure)
+                    await self._channel.call(rpc_methods.FORGET, erasure)
                     return
         finally:
             self._waiting_erasures -= 1
 
-    async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
+    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
         if self._channel is None or not self._status.lance.ready:
             return None
         try:
-            async with asyncio.timeout(NEAREST_S):
-                return await self._channel.ask(rpc_methods.NEAREST, (vector, scope, k))
+            async with asyncio.timeout(SEARCH_TIMEOUT_S):
+                return await self._channel.call(rpc_methods.NEAREST, (vector, scope, k))
         except (TimeoutError, TimedOutError):
             return None
 
-    def become(self, space: Space) -> None:
+    def switch_space(self, space: EmbeddingSpace) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
-        self._plan = self._plan._replace(wanted=space)
-        self._tell(rpc_methods.BECOME, space)
+        self._plan = self._plan._replace(target_space=space)
+        self._notify(rpc_methods.SWITCH_SPACE, space)
 
     def refill(self) -> None:
         """Drop everything, and write it again."""
         self._plan = self._plan._replace(refill=self._plan.refill + 1)
-        self._tell(rpc_methods.REFILL, self._plan.refill)
+        self._notify(rpc_methods.REFILL, self._plan.refill)
 
-    async def verify(self, job: Job) -> None:
+    async def verify(self, job: MaintenanceJob) -> None:
         """Compare the read models with the log, and LanceDB with them; `job` receives progress and findings.
 
         Raises:
             EngramError: The verification failed.
         """
-        await self._is_there.wait()
+        await self._process_ready.wait()
         assert self._channel is not None
         self._job = job
         try:
-            _take_over(job, await self._channel.ask(rpc_methods.VERIFY, job))
+            _copy_job_fields(job, await self._channel.call(rpc_methods.VERIFY, job))
         except TimedOutError as error:
             raise TimedOutError("the process that ran the verification has ended; start it again") from error
         finally:
             self._job = None
 
     @asynccontextmanager
-    async def replacing(self) -> AsyncIterator[None]:
+    async def replacing_file(self) -> AsyncIterator[None]:
         """Context in which to replace the file of the read models: afterwards the process reads the new one."""
         channel = self._channel
         if channel is None:  # a process that starts opens the file after the replacement
             yield
             return
         with suppress(TimedOutError):
-            await channel.ask(rpc_methods.HOLD)
+            await channel.call(rpc_methods.LOCK_FILE)
         try:
             yield
         finally:
             with suppress(TimedOutError):
-                await channel.ask(rpc_methods.REOPEN)
+                await channel.call(rpc_methods.REOPEN)
 
     async def run(self) -> Never:
         """Keep the process running until cancelled, which ends it."""
-        await supervise("feeds", TARGET, self._work, clock=self._clock, rng=self._rng)
+        await supervise("feeds", PROCESS_ENTRY_POINT, self._serve_connection, clock=self._clock, rng=self._rng)
 
-    async def _work(self, sockets: Sequence[socket.socket], _: int) -> None:
-        [end] = sockets
-        async with connected(end, self._answers()) as channel:
+    async def _serve_connection(self, sockets: Sequence[socket.socket], _: int) -> None:
+        [sock] = sockets
+        async with open_channel(sock, self._rpc_handlers()) as channel:
             try:
-                async with self._store.opening:
+                async with self._store.open_lock:
                     plan = self._plan
-                    await channel.ask(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
+                    await channel.call(rpc_methods.BEGIN, plan._replace(log_last_index=self._last_index()))
                 self._channel = channel
-                if self._plan.wanted is not None and self._plan.wanted != plan.wanted:  # ordered meanwhile
-                    self._tell(rpc_methods.BECOME, self._plan.wanted)
+                if (
+                    self._plan.target_space is not None and self._plan.target_space != plan.target_space
+                ):  # ordered meanwhile
+                    self._notify(rpc_methods.SWITCH_SPACE, self._plan.target_space)
                 if self._plan.refill != plan.refill:
-                    self._tell(rpc_methods.REFILL, self._plan.refill)
-                self._is_there.set()
+                    self._notify(rpc_methods.REFILL, self._plan.refill)
+                self._process_ready.set()
                 await channel.ended.wait()
             except TimedOutError:
                 _log.debug("the feeds process exited during startup")
@@ -181,47 +183,47 @@ class Feeds:
                 _log.warning("the feeds process cannot start", extra={"error": str(error)})
             finally:
                 self._channel = None
-                self._is_there.clear()
+                self._process_ready.clear()
                 self._status = self._status._replace(
                     lance=self._status.lance._replace(ready=False, last_error="open: its process has ended")
                 )
 
-    def _answers(self) -> Sequence[Answer]:
+    def _rpc_handlers(self) -> Sequence[RpcHandler]:
         return [
-            rpc_methods.STATUS.by(self._take_status),
-            rpc_methods.DIGESTS.by(self._take_digests),
-            rpc_methods.PROGRESS.by(self._take_progress),
-            rpc_methods.MEASURED.by(lambda measured: getattr(self._observer, measured[0])(*measured[1])),
-            rpc_methods.READ.by(self._read_part),
+            rpc_methods.STATUS.bind_handler(self._on_status),
+            rpc_methods.DIGESTS.bind_handler(self._on_digests),
+            rpc_methods.PROGRESS.bind_handler(self._on_progress),
+            rpc_methods.MEASUREMENT.bind_handler(lambda measured: getattr(self._observer, measured[0])(*measured[1])),
+            rpc_methods.READ.bind_handler(self._read_log_entries),
         ]
 
-    def _take_status(self, status: FeedsStatus) -> None:
-        has_moved = status.space != self.space
+    def _on_status(self, status: FeedsStatus) -> None:
+        has_new_space = status.space != self.space
         self._status = status
         self._plan = self._plan._replace(space=status.space, refilled=status.refilled)
-        if has_moved:
-            self.on_moved()
+        if has_new_space:
+            self.on_space_changed()
 
-    def _take_digests(self, digests: Digests) -> None:
+    def _on_digests(self, digests: Digests) -> None:
         self.digests = digests
 
-    def _take_progress(self, said: Job) -> None:
+    def _on_progress(self, reported: MaintenanceJob) -> None:
         if self._job is not None:
-            _take_over(self._job, said)
+            _copy_job_fields(self._job, reported)
 
-    async def _read_part(self, part: tuple[int, int]) -> list[FeedEntry]:
-        entries = await self._read(*part)
+    async def _read_log_entries(self, request: tuple[int, int]) -> list[FeedEntry]:
+        entries = await self._read(*request)
         return [FeedEntry(entry.index, entry.term, int(entry.kind), entry.data) for entry in entries]
 
-    def _tell(self, topic: RpcMethod[Asked, None], note: Asked) -> None:
+    def _notify(self, method: RpcMethod[RequestT, None], payload: RequestT) -> None:
         if self._channel is not None:
-            self._channel.tell(topic, note)
+            self._channel.notify(method, payload)
 
-    def _make_way(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - the store's property is set to it
-        self._tell(rpc_methods.MAKE_WAY, is_scrubbing)
+    def _notify_scrubbing(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - the store's property is set to it
+        self._notify(rpc_methods.SET_SCRUBBING, is_scrubbing)
 
 
-def _take_over(job: Job, said: Job) -> None:
-    """Copy all fields of `said` to `job`."""
-    for field in fields(Job):
-        setattr(job, field.name, getattr(said, field.name))
+def _copy_job_fields(job: MaintenanceJob, reported: MaintenanceJob) -> None:
+    """Copy all fields of `reported` to `job`."""
+    for field in fields(MaintenanceJob):
+        setattr(job, field.name, getattr(reported, field.name))

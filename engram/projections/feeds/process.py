@@ -11,19 +11,19 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from engram.processes.rpc import Channel, connected
-from engram.processes.rpc_method import Answer
+from engram.processes.rpc import RpcChannel, open_channel
+from engram.processes.rpc_method import RpcHandler
 from engram.projections.feeds import rpc_methods
-from engram.projections.feeds.rpc_methods import FeedEntry, FeedsPlan, FeedsStatus
-from engram.projections.lance.document_rows import Describe
+from engram.projections.feeds.rpc_methods import FeedEntry, FeedsConfig, FeedsStatus
+from engram.projections.lance.document_rows import SearchDataBuilder
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.rows import LanceErasure
-from engram.projections.lance.table_name import lance_of
-from engram.projections.maintenance.digests import Digests, DigestTaker
-from engram.projections.maintenance.job import Job
-from engram.projections.maintenance.verify import verify
+from engram.projections.lance.table_name import create_lance_store
+from engram.projections.maintenance.digests import Digests, PeriodicDigester
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.verify import verify_running_node
 from engram.projections.primary.read_only_store import ReadOnlyStore
-from engram.util.allocator import bound_memory
+from engram.util.allocator import configure_malloc
 from engram.util.clock import SystemClock
 
 NICENESS: Final = 5
@@ -33,159 +33,161 @@ busy node, and a read of the file could delay its scrubbing."""
 REPORT_S: Final = 0.2
 """How often changes of the status are reported to the node."""
 
-LOCK_S: Final = 0.05
+LOCK_RETRY_S: Final = 0.05
 """How often the lock of the data folder is retried while another process holds it."""
 
 _log = logging.getLogger(__name__)
 
 
-async def serve(sockets: Sequence[socket.socket], describe: Describe) -> None:
+async def serve(sockets: Sequence[socket.socket], describe: SearchDataBuilder) -> None:
     """Work for the node at the other end of the socket until that ends. `describe` returns the search data of documents."""
     os.nice(NICENESS)
-    bound_memory()
-    [end] = sockets
+    configure_malloc()
+    [sock] = sockets
 
-    async def begin(plan: FeedsPlan) -> None:
-        feeds = await _Feeds.make(plan, channel, describe)
-        channel.learn(feeds.answers())
-        channel.meanwhile(feeds.run())
+    async def begin(plan: FeedsConfig) -> None:
+        feeds = await _FeedsProcess.create(plan, channel, describe)
+        channel.add_handlers(feeds.rpc_handlers())
+        channel.start_background_task(feeds.run())
 
-    async with connected(end, [rpc_methods.BEGIN.by(begin)]) as channel:
+    async with open_channel(sock, [rpc_methods.BEGIN.bind_handler(begin)]) as channel:
         await channel.ended.wait()
 
 
-class _Feeds:
+class _FeedsProcess:
     """The parts of the process."""
 
-    def __init__(self, plan: FeedsPlan, channel: Channel, store: ReadOnlyStore, describe: Describe) -> None:
+    def __init__(
+        self, plan: FeedsConfig, channel: RpcChannel, store: ReadOnlyStore, describe: SearchDataBuilder
+    ) -> None:
         self._plan = plan
         self._channel = channel
         self._store = store
         self._clock = SystemClock()
         self._describe = describe
-        self._lance = partial(lance_of, plan.lance_uri, Path(plan.data_dir), plan.log_store)
+        self._create_lance_store = partial(create_lance_store, plan.lance_uri, Path(plan.data_dir), plan.log_store)
         self._feed = LanceFeed(
-            self._lance(plan.space, takes_other=True), store,
-            clock=self._clock, observer=_Reporter(channel), log_last_index=plan.log_last_index, describe=describe,
+            self._create_lance_store(plan.space, accepts_other_space=True), store,
+            clock=self._clock, observer=_MetricsForwarder(channel), log_last_index=plan.log_last_index, describe=describe,
         )  # fmt: skip
-        self._digests = DigestTaker(store.path, store, self._clock)
+        self._digests = PeriodicDigester(store.path, store, self._clock)
         self._refill = plan.refill
         self._refilled = plan.refilled
-        self._job: Job | None = None
-        if plan.wanted is not None:
-            self._feed.become(plan.wanted)
+        self._job: MaintenanceJob | None = None
+        if plan.target_space is not None:
+            self._feed.switch_space(plan.target_space)
         if plan.refill != plan.refilled:
             self._feed.refill()
 
     @classmethod
-    async def make(cls, plan: FeedsPlan, channel: Channel, describe: Describe) -> "_Feeds":
+    async def create(cls, plan: FeedsConfig, channel: RpcChannel, describe: SearchDataBuilder) -> "_FeedsProcess":
         """Open the read models."""
         return cls(plan, channel, await ReadOnlyStore.open(Path(plan.path)), describe)
 
     async def run(self) -> None:
         """Feed LanceDB and take digests, until cancelled."""
-        await _own(Path(self._plan.data_dir))
+        await _lock_data_folder(Path(self._plan.data_dir))
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._store.follow())
+            tasks.create_task(self._store.poll_applied_index())
             tasks.create_task(self._feed.run())
             tasks.create_task(self._digests.run())
-            tasks.create_task(self._report())
+            tasks.create_task(self._run_status_reports())
 
-    def answers(self) -> Sequence[Answer]:
+    def rpc_handlers(self) -> Sequence[RpcHandler]:
         """Return the handlers of the node's requests."""
         return [
-            rpc_methods.FORGET.by(self._forget),
-            rpc_methods.NEAREST.by(lambda near: self._feed.nearest(*near)),
-            rpc_methods.BECOME.by(self._feed.become),
-            rpc_methods.REFILL.by(self._fill_again),
-            rpc_methods.VERIFY.by(self._verify),
-            rpc_methods.MAKE_WAY.by(self._make_way),
-            rpc_methods.HOLD.by(self._store.opening.acquire),
-            rpc_methods.REOPEN.by(self._reopen),
+            rpc_methods.FORGET.bind_handler(self._forget),
+            rpc_methods.NEAREST.bind_handler(lambda request: self._feed.search_nearest(*request)),
+            rpc_methods.SWITCH_SPACE.bind_handler(self._feed.switch_space),
+            rpc_methods.REFILL.bind_handler(self._start_refill),
+            rpc_methods.VERIFY.bind_handler(self._verify),
+            rpc_methods.SET_SCRUBBING.bind_handler(self._set_scrubbing),
+            rpc_methods.LOCK_FILE.bind_handler(self._store.open_lock.acquire),
+            rpc_methods.REOPEN.bind_handler(self._reopen),
         ]
 
     async def _forget(self, erasure: LanceErasure) -> None:
         tenant, session_id, message_id, up_to_index, record = erasure
         await self._feed.forget(session_id, tenant, message_id, up_to_index, record)
 
-    def _fill_again(self, order: int) -> None:
-        self._refill = order
+    def _start_refill(self, refill_number: int) -> None:
+        self._refill = refill_number
         self._feed.refill()
 
-    def _make_way(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - an RPC handler takes one positional value
+    def _set_scrubbing(self, is_scrubbing: bool) -> None:  # noqa: FBT001 - an RPC handler takes one positional value
         self._store.is_scrubbing = is_scrubbing
 
     async def _reopen(self) -> None:
         await self._store.reopen()
-        self._store.opening.release()
+        self._store.open_lock.release()
 
-    async def _verify(self, job: Job) -> Job:
+    async def _verify(self, job: MaintenanceJob) -> MaintenanceJob:
         self._job = job
         try:
-            await verify(
-                job, self._read, self._store, self._lance(self._feed.space),
+            await verify_running_node(
+                job, self._read_log_entries, self._store, self._create_lance_store(self._feed.space),
                 clock=self._clock, sleep=asyncio.sleep, describe=self._describe,
             )  # fmt: skip
         finally:
             self._job = None
         return job
 
-    async def _read(self, after: int, limit: int) -> Sequence[FeedEntry]:
-        return await self._channel.ask(rpc_methods.READ, (after, limit))
+    async def _read_log_entries(self, after: int, limit: int) -> Sequence[FeedEntry]:
+        return await self._channel.call(rpc_methods.READ, (after, limit))
 
-    async def _report(self) -> None:
-        told: tuple[FeedsStatus | None, Digests | None] = None, None
+    async def _run_status_reports(self) -> None:
+        last_reported: tuple[FeedsStatus | None, Digests | None] = None, None
         while True:
             if not self._feed.is_refilling:
                 self._refilled = self._refill
             status, digests = FeedsStatus(self._feed.status(), self._feed.space, self._refilled), self._digests.latest
-            if status != told[0]:
-                self._channel.tell(rpc_methods.STATUS, status)
-            if digests is not None and digests is not told[1]:
-                self._channel.tell(rpc_methods.DIGESTS, digests)
+            if status != last_reported[0]:
+                self._channel.notify(rpc_methods.STATUS, status)
+            if digests is not None and digests is not last_reported[1]:
+                self._channel.notify(rpc_methods.DIGESTS, digests)
             if self._job is not None:
-                self._channel.tell(rpc_methods.PROGRESS, self._job)
-            told = status, digests
+                self._channel.notify(rpc_methods.PROGRESS, self._job)
+            last_reported = status, digests
             await asyncio.sleep(REPORT_S)
 
 
-class _Reporter:
+class _MetricsForwarder:
     """Forwards measurements of LanceDB's feed to the node's metrics."""
 
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: RpcChannel) -> None:
         self._channel = channel
 
     def stored(self, rows: int, seconds: float) -> None:
         """Rows were written in one batch."""
-        self._tell("stored", rows, seconds)
+        self._forward("stored", rows, seconds)
 
     def optimized(self, seconds: float) -> None:
         """Files were merged."""
-        self._tell("optimized", seconds)
+        self._forward("optimized", seconds)
 
     def failed(self, operation: str) -> None:
         """LanceDB failed in `operation`."""
-        self._tell("failed", operation)
+        self._forward("failed", operation)
 
     def retried(self) -> None:
         """It was opened again after a failure."""
-        self._tell("retried")
+        self._forward("retried")
 
-    def _tell(self, name: str, *values: float | str) -> None:
-        self._channel.tell(rpc_methods.MEASURED, (name, list(values)))
+    def _forward(self, name: str, *values: float | str) -> None:
+        self._channel.notify(rpc_methods.MEASUREMENT, (name, list(values)))
 
 
-async def _own(folder: Path) -> None:
+async def _lock_data_folder(folder: Path) -> None:
     """Lock the data folder; return once no other feeds process holds it: LanceDB loses data when two write to one table.
 
     The feeds process of a killed node ends by itself, but may still be in the middle of a write. The lock ends with this process.
     """
-    number = os.open(folder, os.O_RDONLY)
+    descriptor = os.open(folder, os.O_RDONLY)
     while True:
         try:
-            fcntl.flock(number, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            await asyncio.sleep(LOCK_S)
+            await asyncio.sleep(LOCK_RETRY_S)
         except OSError as error:
             if error.errno not in {errno.EBADF, errno.ENOLCK, errno.ENOTSUP}:
                 raise

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 from typing import Final
 
-from engram.projections.lance.document_rows import Describe, changed_after
+from engram.projections.lance.document_rows import SearchDataBuilder, read_changed_documents
 from engram.projections.lance.documents import DocumentTable
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
@@ -17,16 +17,16 @@ from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import DocumentRow
 from engram.util.clock import Clock
 
-STANDS_MS: Final = 60 * 60 * 1000
+STABLE_AFTER_MS: Final = 60 * 60 * 1000
 """A conversation is over by then: what an agent notes, and corrects with each message, is copied once and not with each change."""
 
-RENEWED_MS: Final = 24 * 60 * 60 * 1000
+REFRESH_AFTER_MS: Final = 24 * 60 * 60 * 1000
 """A row older than this is updated even if its document is still changing."""
 
-LOOK_S: Final = 60.0
+POLL_S: Final = 60.0
 """Time between two polls. A minute hardly matters after an hour, and each write creates a file."""
 
-SHARE: Final = 0.05
+TIME_SHARE_MAX: Final = 0.05
 """The largest share of time spent on documents: with many of them, polls are less frequent."""
 
 BATCH_ROWS: Final = 512
@@ -39,72 +39,74 @@ ADDS_MAX: Final = 50
 class DocumentFeed:
     """Copies documents from `source` into the document table of `lance`. Without `describe` it only erases."""
 
-    def __init__(self, lance: LanceStore, source: PrimaryReads, clock: Clock, describe: Describe | None) -> None:
+    def __init__(
+        self, lance: LanceStore, source: PrimaryReads, clock: Clock, describe: SearchDataBuilder | None
+    ) -> None:
         self._table = DocumentTable(lance, describe)
         self._source = source
         self._clock = clock
         self._after = 0
         """No document that was changed at or before this log index waits to be copied."""
-        self._look_s = self._renewal_s = clock.monotonic_s()
+        self._next_poll_s = self._next_refresh_s = clock.monotonic_s()
         """When the next poll, and the next refresh, are due."""
-        self._adds = 0
+        self._adds_since_optimize = 0
         self.is_behind = False
         """Whether more documents may be ready to be copied at once."""
 
     async def open(self, *, log_last_index: int) -> None:
         """Open the table, if there is one."""
         await self._table.open(log_last_index=max(log_last_index, self._after))
-        self._begin()
+        self._reset_cursor()
 
     async def clear(self) -> None:
         """Drop the table; the next writes recreate it."""
         await self._table.clear()
-        self._begin()
+        self._reset_cursor()
 
     async def forget(self, erasures: Sequence[LanceErasure]) -> None:
         """Remove deleted documents from the table and from all of its files."""
         await self._table.forget(erasures)
 
-    async def write(self) -> int:
+    async def write_due_batch(self) -> int:
         """Copy a batch of stable documents if a poll is due; return the number of documents."""
         started_s = self._clock.monotonic_s()
-        if self._table.describe is None or started_s < self._look_s:
+        if self._table.describe is None or started_s < self._next_poll_s:
             return 0
-        if self._adds >= ADDS_MAX or (self._adds and not self.is_behind):
+        if self._adds_since_optimize >= ADDS_MAX or (self._adds_since_optimize and not self.is_behind):
             await self._table.optimize()
-            self._adds = 0
-        written = await self._copy()
+            self._adds_since_optimize = 0
+        written = await self._copy_stable_documents()
         if not self.is_behind:
-            written += await self._renew()
+            written += await self._refresh_outdated_documents()
             now_s = self._clock.monotonic_s()
-            self._look_s = now_s + max(LOOK_S, (now_s - started_s) / SHARE)
+            self._next_poll_s = now_s + max(POLL_S, (now_s - started_s) / TIME_SHARE_MAX)
         return written
 
-    def _begin(self) -> None:
+    def _reset_cursor(self) -> None:
         self._after = self._table.cursor
-        self._look_s = self._clock.monotonic_s()
+        self._next_poll_s = self._clock.monotonic_s()
         self.is_behind = self._table.describe is not None
 
-    async def _copy(self) -> int:
+    async def _copy_stable_documents(self) -> int:
         applied_index = self._source.applied_index
-        rows = await changed_after(self._source, self._after, BATCH_ROWS)
-        standing = _standing(rows, self._clock.now_ms())
-        self.is_behind = len(standing) >= BATCH_ROWS
-        if standing:
-            await self._add(standing, standing[-1].record.log_index)
+        rows = await read_changed_documents(self._source, self._after, BATCH_ROWS)
+        stable = _stable_prefix(rows, self._clock.now_ms())
+        self.is_behind = len(stable) >= BATCH_ROWS
+        if stable:
+            await self._add(stable, stable[-1].record.log_index)
             self._after = self._table.cursor
         elif not rows:
             self._after = max(self._after, applied_index)
-        return len(standing)
+        return len(stable)
 
-    async def _renew(self) -> int:
+    async def _refresh_outdated_documents(self) -> int:
         """Copy documents that change all the time and have an old row; return their number."""
-        if not self._table.is_there or self._clock.monotonic_s() < self._renewal_s:
+        if not self._table.exists or self._clock.monotonic_s() < self._next_refresh_s:
             return 0
-        self._renewal_s = self._clock.monotonic_s() + STANDS_MS / 1000
+        self._next_refresh_s = self._clock.monotonic_s() + STABLE_AFTER_MS / 1000
         written, after = 0, self._after
-        while rows := await changed_after(self._source, after, BATCH_ROWS):
-            old = await self._table.outdated(rows, self._clock.now_ms() - RENEWED_MS)
+        while rows := await read_changed_documents(self._source, after, BATCH_ROWS):
+            old = await self._table.find_outdated(rows, self._clock.now_ms() - REFRESH_AFTER_MS)
             if old:
                 await self._add(old, self._table.cursor)
             written, after = written + len(old), rows[-1].record.log_index
@@ -112,21 +114,26 @@ class DocumentFeed:
 
     async def _add(self, rows: Sequence[DocumentRow], cursor: int) -> None:
         await self._table.add(rows, cursor)
-        self._adds += 1
+        self._adds_since_optimize += 1
 
 
-def _standing(rows: Sequence[DocumentRow], now_ms: int) -> Sequence[DocumentRow]:
+def _stable_prefix(rows: Sequence[DocumentRow], now_ms: int) -> Sequence[DocumentRow]:
     """Return the rows of the leading log entries, up to the first entry with a document that changed too recently."""
     # A time that is far ahead was given by a clock that was set back since: nothing waits for it.
-    standing = list(takewhile(lambda row: abs(now_ms - row.record.at_ms) >= STANDS_MS, rows))
-    if len(standing) == len(rows):
-        return standing
-    cut = rows[len(standing)].record.log_index
-    return [row for row in standing if row.record.log_index < cut]
+    stable = list(takewhile(lambda row: abs(now_ms - row.record.at_ms) >= STABLE_AFTER_MS, rows))
+    if len(stable) == len(rows):
+        return stable
+    end_index = rows[len(stable)].record.log_index
+    return [row for row in stable if row.record.log_index < end_index]
 
 
 async def rebuild(
-    lance: LanceStore, source: PrimaryReads, progress: Callable[[int], None], *, clock: Clock, describe: Describe
+    lance: LanceStore,
+    source: PrimaryReads,
+    progress: Callable[[int], None],
+    *,
+    clock: Clock,
+    describe: SearchDataBuilder,
 ) -> int:
     """Drop the table of documents and write it again from `source`; return their number. `lance` is open, the node stopped.
 
@@ -139,7 +146,7 @@ async def rebuild(
     await feed.clear()
     total = 0
     while feed.is_behind:
-        written = await feed.write()
+        written = await feed.write_due_batch()
         total += written
         progress(written)
     return total

@@ -6,10 +6,10 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from engram.projections.lance.rows import PLAIN, STORE, LanceErasure, literal, one_of
+from engram.projections.lance.rows import STORE_ID_KEY, UNCOMPRESSED, LanceErasure, in_list_filter, quote_sql_string
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.record_queries import documents_after
-from engram.projections.primary.rows import DocumentRow, RecordRow, Space
+from engram.projections.primary.record_queries import documents_changed_after
+from engram.projections.primary.rows import DocumentRow, EmbeddingSpace, RecordRow
 from engram.session_ids import labels_of
 
 TABLE: Final = "documents"
@@ -17,24 +17,24 @@ TABLE: Final = "documents"
 FORMAT: Final = "1"
 """Raised when the columns change their names or meaning; a table of another format is rebuilt."""
 
-KEY: Final = ("tenant", "session_id", "record")
+KEY_COLUMNS: Final = ("tenant", "session_id", "record")
 """The columns that tell documents apart."""
 
 SIMILARITY_MIN: Final = 0.999
 """The lowest similarity between two vectors of the same text that were computed on different processors."""
 
 
-class Searched(NamedTuple):
+class DocumentSearchData(NamedTuple):
     """The search text and vector of each of some documents, in their order."""
 
-    space: Space
+    space: EmbeddingSpace
     texts: Sequence[str]
     """Empty: the document is not searched."""
     vectors: Sequence[bytes | None]
     """Little-endian float16 of length one; None for a text without a word."""
 
 
-Describe = Callable[[Sequence[RecordRow]], Searched]
+SearchDataBuilder = Callable[[Sequence[RecordRow]], DocumentSearchData]
 """Returns the search texts and vectors of documents. It may be called from any thread."""
 
 
@@ -59,12 +59,12 @@ class StoredDocument(NamedTuple):
         return self.tenant, self.session_id, self.record
 
 
-async def changed_after(source: PrimaryReads, cursor: int, limit: int) -> list[DocumentRow]:
+async def read_changed_documents(source: PrimaryReads, cursor: int, limit: int) -> list[DocumentRow]:
     """Return documents of the primary store that changed after a log index, in log order; an entry is never cut."""
-    return await source.ask(partial(documents_after, cursor=cursor, limit=limit))
+    return await source.run_query(partial(documents_changed_after, cursor=cursor, limit=limit))
 
 
-def stored(rows: Sequence[DocumentRow], searched: Searched) -> list[StoredDocument]:
+def to_stored_documents(rows: Sequence[DocumentRow], search_data: DocumentSearchData) -> list[StoredDocument]:
     """Return the rows that LanceDB should have for documents of the primary store."""
     return [
         StoredDocument(
@@ -80,11 +80,11 @@ def stored(rows: Sequence[DocumentRow], searched: Searched) -> list[StoredDocume
             version=row.record.log_index,
             vector=vector,
         )
-        for row, text, vector in zip(rows, searched.texts, searched.vectors, strict=True)
+        for row, text, vector in zip(rows, search_data.texts, search_data.vectors, strict=True)
     ]
 
 
-def schema(arrow: Any, space: Space, store_id: str | None) -> Any:
+def build_schema(arrow: Any, space: EmbeddingSpace, store_id: str | None) -> Any:
     """Return the table's columns; its metadata has the format, the model, the dimension and the store id of the log."""
     text = arrow.string()
     fields = [
@@ -102,18 +102,18 @@ def schema(arrow: Any, space: Space, store_id: str | None) -> Any:
         arrow.field("cursor", arrow.int64(), nullable=False),
     ]
     return arrow.schema(
-        [field.with_metadata(PLAIN) for field in fields],
+        [field.with_metadata(UNCOMPRESSED) for field in fields],
         metadata={
             "engram.format": FORMAT,
             "engram.model": space.model,
             "engram.dimension": str(space.dimension),
-            **({} if store_id is None else {STORE: store_id}),
+            **({} if store_id is None else {STORE_ID_KEY: store_id}),
         },
     )
 
 
-def table(arrow: Any, columns: Any, rows: Sequence[StoredDocument], cursor: int) -> Any:
-    """Return `rows` as an Arrow table with the columns of `schema`."""
+def to_arrow_table(arrow: Any, columns: Any, rows: Sequence[StoredDocument], cursor: int) -> Any:
+    """Return `rows` as an Arrow table with the columns of `build_schema`."""
     values = {name: [getattr(row, name) for row in rows] for name in StoredDocument._fields if name != "updated_at_ms"}
     values["updated_at"] = [row.updated_at_ms for row in rows]
     values["vector"] = [None if row.vector is None else np.frombuffer(row.vector, "<f2") for row in rows]
@@ -122,8 +122,8 @@ def table(arrow: Any, columns: Any, rows: Sequence[StoredDocument], cursor: int)
     return arrow.Table.from_arrays(arrays, schema=columns)
 
 
-def found(rows: Any) -> list[StoredDocument]:
-    """Return the rows of an Arrow table with the columns of `schema`."""
+def from_arrow_table(rows: Any) -> list[StoredDocument]:
+    """Return the rows of an Arrow table with the columns of `build_schema`."""
     columns = {name: rows[name].to_pylist() for name in rows.column_names if name not in {"updated_at", "cursor"}}
     columns["updated_at_ms"] = rows["updated_at"].cast("int64").to_pylist()
     columns["namespace"] = [tuple(labels) for labels in columns["namespace"]]
@@ -131,38 +131,38 @@ def found(rows: Any) -> list[StoredDocument]:
     return [StoredDocument(*values) for values in zip(*(columns[name] for name in StoredDocument._fields), strict=True)]
 
 
-def differing(there: StoredDocument, wanted: StoredDocument) -> list[str]:
+def differing_fields(actual: StoredDocument, expected: StoredDocument) -> list[str]:
     """Return the names of the fields in which two rows differ. The last bits of a vector depend on the processor."""
-    fields = zip(StoredDocument._fields, there, wanted, strict=True)
+    fields = zip(StoredDocument._fields, actual, expected, strict=True)
     names = [name for name, one, other in fields if name != "vector" and one != other]
-    return names if _is_near(there.vector, wanted.vector) else [*names, "vector"]
+    return names if _vectors_match(actual.vector, expected.vector) else [*names, "vector"]
 
 
-def _is_near(one: bytes | None, other: bytes | None) -> bool:
+def _vectors_match(one: bytes | None, other: bytes | None) -> bool:
     if one is None or other is None or len(one) != len(other):
         return one == other
     first, second = (np.frombuffer(vector, "<f2").astype("<f4") for vector in (one, other))
     return bool(first @ second >= SIMILARITY_MIN)
 
 
-def of_documents(rows: Iterable[DocumentRow]) -> str:
+def documents_filter(rows: Iterable[DocumentRow]) -> str:
     """Return a filter for all rows of some documents, and of some with the same keys in other namespaces."""
-    return one_of("record", {row.record.name for row in rows})
+    return in_list_filter("record", {row.record.name for row in rows})
 
 
-def to_forget(erasures: Iterable[LanceErasure]) -> str:
+def erasures_filter(erasures: Iterable[LanceErasure]) -> str:
     """Return the filter for the rows to delete for any of `erasures`."""
-    return " OR ".join(f"({_erased(erasure)})" for erasure in erasures)
+    return " OR ".join(f"({_erasure_filter(erasure)})" for erasure in erasures)
 
 
-def _erased(erasure: LanceErasure) -> str:
+def _erasure_filter(erasure: LanceErasure) -> str:
     parts = [
-        f"tenant = {literal(erasure.tenant)}",
-        f"session_id = {literal(erasure.session_id)}",
+        f"tenant = {quote_sql_string(erasure.tenant)}",
+        f"session_id = {quote_sql_string(erasure.session_id)}",
         f"version <= {erasure.up_to_index}",
     ]
     if erasure.message_id is not None:
-        parts.append(f"message_id = {literal(erasure.message_id)}")
+        parts.append(f"message_id = {quote_sql_string(erasure.message_id)}")
     if erasure.record is not None:
-        parts.append(f"record = {literal(erasure.record)}")
+        parts.append(f"record = {quote_sql_string(erasure.record)}")
     return " AND ".join(parts)

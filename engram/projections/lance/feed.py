@@ -16,23 +16,23 @@ import numpy as np
 import numpy.typing as npt
 
 from engram.projections.lance.document_feed import DocumentFeed
-from engram.projections.lance.document_rows import Describe
-from engram.projections.lance.rows import LanceErasure, Scope
+from engram.projections.lance.document_rows import SearchDataBuilder
+from engram.projections.lance.rows import LanceErasure, SearchScope
 from engram.projections.lance.store import LanceError, LanceHit, LanceStore
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.util.clock import Clock
 
 ERASURES_MAX = 256
 """Erasures taken together: one sweep of the disk serves all of them. It also bounds those that wait here."""
 
-NEAREST_S = 2.0
+SEARCH_TIMEOUT_S = 2.0
 """How long a search waits for the store, which may be merging files: 10 us for each of its rows."""
 
 _log = logging.getLogger(__name__)
 
 
-class Nearest(NamedTuple):
+class NearestChunks(NamedTuple):
     """What the long-term store finds near a vector."""
 
     hits: Sequence[LanceHit]
@@ -71,11 +71,11 @@ class LanceStatus(NamedTuple):
     """It is open, and nothing has failed since."""
 
 
-class LongTerm(Protocol):
+class LongTermStore(Protocol):
     """The feed as the rest of a node sees it, whichever process it is in."""
 
     @property
-    def space(self) -> Space:
+    def space(self) -> EmbeddingSpace:
         """Space of the vectors in the store."""
 
     @property
@@ -90,17 +90,17 @@ class LongTerm(Protocol):
     ) -> None:
         """Erase what was logged of a message, or of a record, at or before `up_to_index`; return once it is gone from all files."""
 
-    async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
+    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
 
-    def become(self, space: Space) -> None:
+    def switch_space(self, space: EmbeddingSpace) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
 
     def refill(self) -> None:
         """Drop everything, and write it again."""
 
 
-class Observer(Protocol):
+class FeedObserver(Protocol):
     """Receives measurements of the feed: the node's metrics, or a proxy for them."""
 
     def stored(self, rows: int, seconds: float) -> None:
@@ -129,10 +129,10 @@ class LanceFeed:
         source: PrimaryReads,
         *,
         clock: Clock,
-        observer: Observer,
+        observer: FeedObserver,
         log_last_index: int,
         options: FeedOptions | None = None,
-        describe: Describe | None = None,
+        describe: SearchDataBuilder | None = None,
     ) -> None:
         """`describe` returns the search data of documents; without it they are not copied."""
         self._store = store
@@ -144,24 +144,24 @@ class LanceFeed:
         self._options = options or FeedOptions()
         self._wake = asyncio.Event()
         self._erasures: deque[tuple[LanceErasure, asyncio.Future[None]]] = deque()
-        self._room = asyncio.Semaphore(ERASURES_MAX)
+        self._erasure_slots = asyncio.Semaphore(ERASURES_MAX)
         self._operation = "open"
         self._lag_rows = 0
         self._last_error: str | None = None
         self._search_error: LanceError | None = None
         self._ready = False
         self._is_stopping = False
-        self._drops = False
-        self._wanted: Space | None = None
+        self._must_clear = False
+        self._target_space: EmbeddingSpace | None = None
         self._is_refilling = False
-        self._may_take_over = True
-        self._adds = 0
+        self._may_have_legacy_table = True
+        self._adds_since_optimize = 0
         self._optimized_s = clock.monotonic_s()
         self._optimize_took_s = 0.0
         self._retry_s = self._options.retry_s
 
     @property
-    def space(self) -> Space:
+    def space(self) -> EmbeddingSpace:
         """Space of the vectors in the store."""
         return self._store.space
 
@@ -176,20 +176,20 @@ class LanceFeed:
 
         Without either it is the whole session. Waits as long as LanceDB fails.
         """
-        async with self._room:
+        async with self._erasure_slots:
             done = asyncio.get_running_loop().create_future()
             self._erasures.append((LanceErasure(tenant, session_id, message_id, up_to_index, record), done))
             self._wake.set()
             await done
 
-    async def nearest(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> Nearest | None:
+    async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:
         """Return the `k` chunks of `scope` nearest to `vector`; None when the store cannot answer within SEARCH_TIMEOUT_S."""
         if not self._ready or self._is_stopping or len(vector) != self._store.space.dimension:
             return None
         cursor = self._store.cursor
         try:
-            async with asyncio.timeout(NEAREST_S):
-                return Nearest(await self._store.search(vector, scope, k), cursor)
+            async with asyncio.timeout(SEARCH_TIMEOUT_S):
+                return NearestChunks(await self._store.search(vector, scope, k), cursor)
         except TimeoutError:
             return None
         except LanceError as error:
@@ -199,14 +199,14 @@ class LanceFeed:
             self._wake.set()
             return None
 
-    def become(self, space: Space) -> None:
+    def switch_space(self, space: EmbeddingSpace) -> None:
         """Change to vectors of `space`: if the store has others, drop everything, and write it again."""
-        self._wanted = space
+        self._target_space = space
         self._wake.set()
 
     def refill(self) -> None:
         """Drop everything, and write it again."""
-        self._drops = self._is_refilling = True
+        self._must_clear = self._is_refilling = True
         self._wake.set()
 
     @property
@@ -225,9 +225,9 @@ class LanceFeed:
                 try:
                     await self._open()
                     while True:
-                        await self._round()
+                        await self._run_round()
                 except LanceError as error:
-                    await self._fail(error)
+                    await self._handle_failure(error)
         finally:
             self._is_stopping = True
             await self._store.stop()
@@ -237,21 +237,21 @@ class LanceFeed:
         self._search_error = None
         await self._store.open(log_last_index=self._log_last_index)
         await self._documents.open(log_last_index=self._log_last_index)
-        self._adds += 1  # files of an earlier run may wait for a merge
+        self._adds_since_optimize += 1  # files of an earlier run may wait for a merge
         self._ready = True
 
-    async def _round(self) -> None:
+    async def _run_round(self) -> None:
         self._wake.clear()
         self._raise_search_error()
-        await self._drop()
-        if self._may_take_over:
-            await self._take_over()
-        await self._forget()
-        is_full = await self._write()
+        await self._clear_if_requested()
+        if self._may_have_legacy_table:
+            await self._drop_legacy_table()
+        await self._apply_queued_erasures()
+        is_full = await self._write_messages()
         is_behind = await self._write_documents()
         if not (is_full or is_behind):
-            self._is_refilling = self._drops
-        await self._optimize()
+            self._is_refilling = self._must_clear
+        await self._optimize_if_due()
         self._last_error = None
         self._retry_s = self._options.retry_s
         if not (is_full or is_behind):
@@ -262,31 +262,33 @@ class LanceFeed:
             self._operation = "search"
             raise self._search_error
 
-    async def _drop(self) -> None:
-        wanted = self._wanted or self._store.space
-        if wanted != self._store.space:
-            self._drops = self._is_refilling = True
-        if self._drops:
+    async def _clear_if_requested(self) -> None:
+        target_space = self._target_space or self._store.space
+        if target_space != self._store.space:
+            self._must_clear = self._is_refilling = True
+        if self._must_clear:
             self._operation = "clear"
-            await self._store.become(wanted)
+            await self._store.switch_space(target_space)
             await self._documents.clear()
-            self._drops = False
+            self._must_clear = False
 
-    async def _take_over(self) -> None:
+    async def _drop_legacy_table(self) -> None:
         """Drop the table that 0.1.0 fed from this log in a shared location: this node's own table replaces it."""
-        rows = await self._store.released()
-        self._may_take_over = bool(rows)
+        rows = await self._store.sample_legacy_table()
+        self._may_have_legacy_table = bool(rows)
         for log_index, *key in rows:
-            known = await self._source.embedded_after(log_index - 1, 1)
-            if not known:
+            source_rows = await self._source.chunks_embedded_after(log_index - 1, 1)
+            if not source_rows:
                 return  # the read models are not that far yet
-            if any([row.log_index, row.tenant, row.session_id, row.message_id] == [log_index, *key] for row in known):
-                await self._store.drop_released()
+            if any(
+                [row.log_index, row.tenant, row.session_id, row.message_id] == [log_index, *key] for row in source_rows
+            ):
+                await self._store.drop_legacy_table()
                 _log.info("the long-term store has moved to a table of this node's own")
                 break
-        self._may_take_over = False
+        self._may_have_legacy_table = False
 
-    async def _forget(self) -> None:
+    async def _apply_queued_erasures(self) -> None:
         self._operation = "forget"
         waiting = list(self._erasures)[:ERASURES_MAX]
         if not waiting:
@@ -299,11 +301,11 @@ class LanceFeed:
             if not done.done():  # its caller may have given up
                 done.set_result(None)
 
-    async def _write(self) -> bool:
+    async def _write_messages(self) -> bool:
         """Write one batch; return whether more rows may be ready."""
         self._operation = "write"
         limit = self._options.batch_rows_max
-        rows = await self._source.embedded_after(self._store.cursor, limit)
+        rows = await self._source.chunks_embedded_after(self._store.cursor, limit)
         self._lag_rows = len(rows)
         if not rows:
             return False
@@ -312,18 +314,18 @@ class LanceFeed:
         await self._store.add(rows)
         self._observer.stored(len(rows), self._clock.monotonic_s() - started_s)
         self._lag_rows = 0
-        self._adds += 1
+        self._adds_since_optimize += 1
         return len(rows) >= limit
 
     async def _write_documents(self) -> bool:
         """Write one batch of documents, if it is time for them; return whether more may be ready."""
         started_s = self._clock.monotonic_s()
-        written = await self._documents.write()
+        written = await self._documents.write_due_batch()
         if written:
             self._observer.stored(written, self._clock.monotonic_s() - started_s)
         return self._documents.is_behind
 
-    async def _optimize(self) -> None:
+    async def _optimize_if_due(self) -> None:
         self._operation = "optimize"
         if not self._is_optimize_due():
             return
@@ -331,17 +333,17 @@ class LanceFeed:
         await self._store.optimize()
         self._optimized_s = self._clock.monotonic_s()
         self._optimize_took_s = self._optimized_s - started_s
-        self._adds = 0
+        self._adds_since_optimize = 0
         self._observer.optimized(self._optimize_took_s)
 
     def _is_optimize_due(self) -> bool:
         options = self._options
         idle_s = self._clock.monotonic_s() - self._optimized_s
-        if not self._adds or idle_s * options.optimize_share < self._optimize_took_s:
+        if not self._adds_since_optimize or idle_s * options.optimize_share < self._optimize_took_s:
             return False
-        return self._adds >= options.optimize_adds or idle_s >= options.optimize_period_s
+        return self._adds_since_optimize >= options.optimize_adds or idle_s >= options.optimize_period_s
 
-    async def _fail(self, error: LanceError) -> None:
+    async def _handle_failure(self, error: LanceError) -> None:
         self._ready = False
         self._last_error = f"{self._operation}: {error}"
         self._observer.failed(self._operation)
@@ -375,7 +377,7 @@ async def rebuild(
     """
     await store.clear()
     total = 0
-    while rows := await source.embedded_after(store.cursor, batch_rows):
+    while rows := await source.chunks_embedded_after(store.cursor, batch_rows):
         await store.add(rows)
         total += len(rows)
         progress(len(rows))

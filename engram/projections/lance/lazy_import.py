@@ -16,8 +16,8 @@ from typing import Any, Final, TypeVar
 
 Method = TypeVar("Method")
 
-CLIENT: Final = "lance_namespace_urllib3_client"
-CHECKS: Final = "overrides"
+CATALOG_CLIENT_PACKAGE: Final = "lance_namespace_urllib3_client"
+OVERRIDE_CHECKS_PACKAGE: Final = "overrides"
 
 # Read-ahead, and rows a batch: a row's text can have 256 KiB. LanceDB reads both from the environment only, which is set here
 # and not in the thread that imports it: C code of other threads reads the environment unlocked.
@@ -25,22 +25,22 @@ os.environ.setdefault("LANCE_DEFAULT_IO_BUFFER_SIZE", str(16 * 1024 * 1024))
 os.environ.setdefault("LANCE_DEFAULT_BATCH_SIZE", "256")
 
 
-class _Nothing(SimpleNamespace):
+class _StubClass(SimpleNamespace):
     """Stands in for every class of an omitted module: instances store their arguments without validation."""
 
 
-def _unchecked(method: Method) -> Method:
+def _stub_override(method: Method) -> Method:
     """Stands in for the decorator `override`; like that of Python 3.12, it does not check the method."""
     return method
 
 
-def _named(name: str) -> object:
+def _stub_getattr(name: str) -> object:
     if name.startswith("__"):  # `inspect` asks for `__file__`
         raise AttributeError(name)
-    return _unchecked if name == "override" else _Nothing
+    return _stub_override if name == "override" else _StubClass
 
 
-class _LeftOut(MetaPathFinder, Loader):
+class _StubImporter(MetaPathFinder, Loader):
     """Import hook that replaces omitted modules by stubs, which have any class that is looked up."""
 
     def find_spec(
@@ -49,18 +49,18 @@ class _LeftOut(MetaPathFinder, Loader):
         path: object,  # noqa: ARG002 - the name says enough
         target: ModuleType | None = None,  # noqa: ARG002 - likewise
     ) -> ModuleSpec | None:
-        if fullname.partition(".")[0] not in {CLIENT, CHECKS}:
+        if fullname.partition(".")[0] not in {CATALOG_CLIENT_PACKAGE, OVERRIDE_CHECKS_PACKAGE}:
             return None
         return ModuleSpec(fullname, self, is_package=True)
 
     def exec_module(self, module: ModuleType) -> None:
-        vars(module)["__getattr__"] = _named
+        vars(module)["__getattr__"] = _stub_getattr
 
 
 @contextmanager
-def left_out() -> Iterator[None]:
+def stub_unused_modules() -> Iterator[None]:
     """Omit the catalogue client and the override checks from imports in this context. A LanceDB without them is imported unchanged."""
-    finder = _LeftOut()
+    finder = _StubImporter()
     sys.meta_path.insert(0, finder)
     try:
         yield
@@ -68,9 +68,9 @@ def left_out() -> Iterator[None]:
         sys.meta_path.remove(finder)
 
 
-def driver() -> tuple[Any, Any]:
+def import_lancedb() -> tuple[Any, Any]:
     """Import the driver, in the store's thread: it takes more than a second."""
-    with left_out():
+    with stub_unused_modules():
         import lancedb  # noqa: PLC0415  see above
         import lancedb.index  # noqa: PLC0415
         import pyarrow as pa  # noqa: PLC0415

@@ -8,23 +8,23 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from engram.projections.primary.rows import EmbeddedRow, Space
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 
 FORMAT = "1"
 """Raised when the columns change their names or meaning; a table of another format is rebuilt."""
 
-STORE = "engram.store"
+STORE_ID_KEY = "engram.store"
 """In a table's metadata: the store id of the log that it follows. Tables of 0.1.0 do not have it."""
 
-PLAIN = {"lance-encoding:compression": "none"}
+UNCOMPRESSED = {"lance-encoding:compression": "none"}
 """Metadata of a column that is not compressed. Compressing takes 5 of 8 us a row, and makes the files 15 % smaller."""
 
 FRAGMENT_BITS = 32
 """A row id is the number of the row's fragment and, in this many lower bits, its offset in the fragment."""
 
 
-FRONTIER_SESSIONS_MAX = 20_000
-"""Sessions that `Frontier` keeps: a few megabytes. An evicted one costs a query of the table."""
+ORDINAL_CACHE_SESSIONS_MAX = 20_000
+"""Sessions that `HighestOrdinalCache` keeps: a few megabytes. An evicted one costs a query of the table."""
 
 TABLE: Final = "memories"
 
@@ -34,7 +34,7 @@ SAMPLE_ROWS: Final = 20
 """Enough to tell which log they come from: some may have been deleted since."""
 
 
-class Kept(NamedTuple):
+class StoredChunk(NamedTuple):
     """A row in a form that is the same for LanceDB and the primary store, for comparisons."""
 
     tenant: str
@@ -52,7 +52,7 @@ class Kept(NamedTuple):
     vector: bytes
 
 
-class Scope(NamedTuple):
+class SearchScope(NamedTuple):
     """Where to search: everything of a tenant, or of some of its sessions, one agent or one user."""
 
     tenant: str
@@ -61,7 +61,7 @@ class Scope(NamedTuple):
     user_id: str | None = None
 
 
-class Place(NamedTuple):
+class TableLocation(NamedTuple):
     """The connection and naming through which a node's tables are reached."""
 
     connection: Any
@@ -86,7 +86,7 @@ class LanceErasure(NamedTuple):
     """The name of a document; None: a message or the whole session."""
 
 
-class Frontier:
+class HighestOrdinalCache:
     """Caches the highest stored ordinal of each recently written session.
 
     A row up to that ordinal may belong to a message that is already in the table; a later one cannot.
@@ -95,34 +95,34 @@ class Frontier:
     def __init__(self) -> None:
         self._highest: dict[tuple[str, str], int] = {}
 
-    def unknown(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
+    def uncached_rows(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
         """Return the rows of sessions that are not noted here."""
         return [row for row in rows if (row.tenant, row.session_id) not in self._highest]
 
-    def learn(self, rows: Iterable[EmbeddedRow], found: Iterable[tuple[str, str, int]], lowest: int) -> None:
-        """Note what the table holds of the sessions of `rows`: `found`, and nothing else from the ordinal `lowest` on."""
+    def load_from_table(self, rows: Iterable[EmbeddedRow], stored: Iterable[tuple[str, str, int]], lowest: int) -> None:
+        """Note what the table holds of the sessions of `rows`: `stored`, and nothing else from the ordinal `lowest` on."""
         for row in rows:
             self._highest.setdefault((row.tenant, row.session_id), lowest - 1)
-        for tenant, session_id, ordinal in found:
+        for tenant, session_id, ordinal in stored:
             if (tenant, session_id) in self._highest:
-                self._raise((tenant, session_id), ordinal)
+                self._raise_ordinal((tenant, session_id), ordinal)
 
-    def up_to(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
+    def possibly_stored_rows(self, rows: Iterable[EmbeddedRow]) -> list[EmbeddedRow]:
         """Return the rows whose messages may be in the table already."""
         return [row for row in rows if row.ordinal <= self._highest[row.tenant, row.session_id]]
 
-    def move(self, rows: Iterable[EmbeddedRow]) -> None:
+    def record_written(self, rows: Iterable[EmbeddedRow]) -> None:
         """Note that `rows` are in the table now. The sessions written longest ago are evicted."""
         for row in rows:
-            self._raise((row.tenant, row.session_id), row.ordinal)
-        while len(self._highest) > FRONTIER_SESSIONS_MAX:
+            self._raise_ordinal((row.tenant, row.session_id), row.ordinal)
+        while len(self._highest) > ORDINAL_CACHE_SESSIONS_MAX:
             del self._highest[next(iter(self._highest))]
 
-    def _raise(self, session: tuple[str, str], ordinal: int) -> None:
+    def _raise_ordinal(self, session: tuple[str, str], ordinal: int) -> None:
         self._highest[session] = max(self._highest.pop(session, -1), ordinal)
 
 
-def schema(arrow: Any, space: Space, store_id: str | None = None) -> Any:
+def build_schema(arrow: Any, space: EmbeddingSpace, store_id: str | None = None) -> Any:
     """Return the table's columns; its metadata has the format, the model, the dimension and the store id of the log."""
     text = arrow.string()
     fields = [
@@ -141,17 +141,17 @@ def schema(arrow: Any, space: Space, store_id: str | None = None) -> Any:
         arrow.field("vector", arrow.list_(arrow.float32(), space.dimension), nullable=False),
     ]
     return arrow.schema(
-        [field.with_metadata(PLAIN) for field in fields],
+        [field.with_metadata(UNCOMPRESSED) for field in fields],
         metadata={
             "engram.format": FORMAT,
             "engram.model": space.model,
             "engram.dimension": str(space.dimension),
-            **({} if store_id is None else {STORE: store_id}),
+            **({} if store_id is None else {STORE_ID_KEY: store_id}),
         },
     )
 
 
-def misfit(arrow: Any, columns: Any) -> str | None:
+def describe_schema_mismatch(arrow: Any, columns: Any) -> str | None:
     """Return how a table with `columns` differs from one of this version; None if it does not. The model may be another."""
     metadata = {key.decode(): value.decode() for key, value in (columns.metadata or {}).items()}
     if metadata.get("engram.format") != FORMAT:
@@ -159,15 +159,15 @@ def misfit(arrow: Any, columns: Any) -> str | None:
     model, dimension = metadata.get("engram.model"), metadata.get("engram.dimension", "")
     if model is None or not dimension.isdecimal():
         return "does not name the model and dimension of its vectors"
-    wanted = schema(arrow, Space(model, int(dimension)))
-    if not columns.equals(wanted):
-        names = sorted(set(wanted.names) ^ set(columns.names))
+    expected = build_schema(arrow, EmbeddingSpace(model, int(dimension)))
+    if not columns.equals(expected):
+        names = sorted(set(expected.names) ^ set(columns.names))
         return f"has other columns: {', '.join(names) or 'of other types'}"
     return None
 
 
-def table(arrow: Any, columns: Any, rows: Sequence[EmbeddedRow]) -> Any:
-    """Return `rows` as an Arrow table with the columns of `schema`; their vectors have its dimension."""
+def to_arrow_table(arrow: Any, columns: Any, rows: Sequence[EmbeddedRow]) -> Any:
+    """Return `rows` as an Arrow table with the columns of `build_schema`; their vectors have its dimension."""
     vectors = np.frombuffer(b"".join(row.vector for row in rows), dtype="<f2").astype("<f4")
     dimension = columns.field("vector").type.list_size
     values = {
@@ -189,9 +189,9 @@ def table(arrow: Any, columns: Any, rows: Sequence[EmbeddedRow]) -> Any:
     return arrow.Table.from_arrays(arrays, schema=columns)
 
 
-def kept_of(row: EmbeddedRow) -> Kept:
+def to_stored_chunk(row: EmbeddedRow) -> StoredChunk:
     """Return the row that LanceDB should have for one of the primary store."""
-    return Kept(
+    return StoredChunk(
         tenant=row.tenant,
         session_id=row.session_id,
         message_id=row.message_id,
@@ -208,54 +208,58 @@ def kept_of(row: EmbeddedRow) -> Kept:
     )
 
 
-def kept(found: Any) -> list[Kept]:
-    """Return the rows of an Arrow table with the columns of `schema`."""
-    columns = {name: found[name].to_pylist() for name in found.column_names if name not in {"vector", "when"}}
-    columns["when_ms"] = found["when"].cast("int64").to_pylist()
-    flat = found["vector"].combine_chunks().flatten().to_numpy(zero_copy_only=False)
-    columns["vector"] = [row.tobytes() for row in flat.astype("<f2").reshape(len(found), -1)] if len(found) else []
-    return [Kept(*values) for values in zip(*(columns[name] for name in Kept._fields), strict=True)]
+def from_arrow_table(arrow_table: Any) -> list[StoredChunk]:
+    """Return the rows of an Arrow table with the columns of `build_schema`."""
+    columns = {
+        name: arrow_table[name].to_pylist() for name in arrow_table.column_names if name not in {"vector", "when"}
+    }
+    columns["when_ms"] = arrow_table["when"].cast("int64").to_pylist()
+    flat = arrow_table["vector"].combine_chunks().flatten().to_numpy(zero_copy_only=False)
+    columns["vector"] = (
+        [row.tobytes() for row in flat.astype("<f2").reshape(len(arrow_table), -1)] if len(arrow_table) else []
+    )
+    return [StoredChunk(*values) for values in zip(*(columns[name] for name in StoredChunk._fields), strict=True)]
 
 
-def between(after: int, up_to: int) -> str:
+def log_range_filter(after: int, up_to: int) -> str:
     """Return the filter for rows with log indexes above `after`, up to and including `up_to`."""
     return f"log_index > {after} AND log_index <= {up_to}"
 
 
-def in_scope(scope: Scope) -> str:
+def scope_filter(scope: SearchScope) -> str:
     """Return the filter for the rows of `scope`."""
-    parts = [f"tenant = {literal(scope.tenant)}"]
+    parts = [f"tenant = {quote_sql_string(scope.tenant)}"]
     if scope.session_ids is not None:
-        parts.append(one_of("session_id", scope.session_ids))
+        parts.append(in_list_filter("session_id", scope.session_ids))
     if scope.agent_id is not None:
-        parts.append(f"agent_id = {literal(scope.agent_id)}")
+        parts.append(f"agent_id = {quote_sql_string(scope.agent_id)}")
     if scope.user_id is not None:
-        parts.append(f"user_id = {literal(scope.user_id)}")
+        parts.append(f"user_id = {quote_sql_string(scope.user_id)}")
     return " AND ".join(parts)
 
 
-def to_forget(erasures: Iterable[LanceErasure]) -> str:
+def erasures_filter(erasures: Iterable[LanceErasure]) -> str:
     """Return the filter for the rows to delete for any of `erasures`."""
-    return " OR ".join(f"({_erased(erasure)})" for erasure in erasures)
+    return " OR ".join(f"({_erasure_filter(erasure)})" for erasure in erasures)
 
 
-def of_messages(rows: Iterable[EmbeddedRow]) -> str:
+def messages_filter(rows: Iterable[EmbeddedRow]) -> str:
     """Return a filter for all rows of the messages of `rows`, and of some messages with the same ids in other sessions."""
     rows = list(rows)
-    return f"{_of_sessions(rows)} AND {one_of('message_id', {row.message_id for row in rows})}"
+    return f"{_sessions_filter(rows)} AND {in_list_filter('message_id', {row.message_id for row in rows})}"
 
 
-def from_ordinal(rows: Collection[EmbeddedRow], lowest: int) -> str:
+def min_ordinal_filter(rows: Collection[EmbeddedRow], lowest: int) -> str:
     """Return the filter for the rows of the sessions of `rows` from the ordinal `lowest` on."""
-    return f"{_of_sessions(rows)} AND ordinal >= {lowest}"
+    return f"{_sessions_filter(rows)} AND ordinal >= {lowest}"
 
 
-def of_rows(row_ids: Collection[int]) -> str:
+def row_ids_filter(row_ids: Collection[int]) -> str:
     """Return the filter for exactly these rows."""
     return f"_rowid IN ({', '.join(map(str, row_ids))})"
 
 
-def beside_rows(row_ids: Iterable[int]) -> str:
+def same_fragment_filter(row_ids: Iterable[int]) -> str:
     """Return the filter for every row of the fragments that hold one of these rows."""
     fragments = sorted({row_id >> FRAGMENT_BITS for row_id in row_ids})
     return " OR ".join(
@@ -264,41 +268,39 @@ def beside_rows(row_ids: Iterable[int]) -> str:
     )
 
 
-def _erased(erasure: LanceErasure) -> str:
+def _erasure_filter(erasure: LanceErasure) -> str:
     parts = [
-        f"tenant = {literal(erasure.tenant)}",
-        f"session_id = {literal(erasure.session_id)}",
+        f"tenant = {quote_sql_string(erasure.tenant)}",
+        f"session_id = {quote_sql_string(erasure.session_id)}",
         f"log_index <= {erasure.up_to_index}",
     ]
     if erasure.message_id is not None:
-        parts.append(f"message_id = {literal(erasure.message_id)}")
+        parts.append(f"message_id = {quote_sql_string(erasure.message_id)}")
     return " AND ".join(parts)
 
 
-def _of_sessions(rows: Collection[EmbeddedRow]) -> str:
+def _sessions_filter(rows: Collection[EmbeddedRow]) -> str:
     """Return the filter for the sessions of `rows`; with several tenants, also for sessions with the same ids in another of them."""
-    return (
-        f"{one_of('tenant', {row.tenant for row in rows})} AND {one_of('session_id', {row.session_id for row in rows})}"
-    )
+    return f"{in_list_filter('tenant', {row.tenant for row in rows})} AND {in_list_filter('session_id', {row.session_id for row in rows})}"
 
 
-def one_of(column: str, values: Iterable[str]) -> str:
+def in_list_filter(column: str, values: Iterable[str]) -> str:
     """Return the filter for the rows that have one of `values` in a column."""
-    literals = ", ".join(map(literal, values))
+    literals = ", ".join(map(quote_sql_string, values))
     return f"{column} IN ({literals})" if literals else "false"
 
 
-def literal(value: str) -> str:
+def quote_sql_string(value: str) -> str:
     """Return a text as a quoted SQL string literal."""
     return "'" + value.replace("'", "''") + "'"
 
 
-def sample(connection: Any, arrow: Any) -> list[tuple[int, str, str, str]]:
+def sample_legacy_table(connection: Any, arrow: Any) -> list[tuple[int, str, str, str]]:
     """Return `SAMPLE_COLUMNS` of some rows of the table of 0.1.0; none if it does not exist, or if its metadata names its log."""
     if TABLE not in connection.list_tables().tables:
         return []
     table = connection.open_table(TABLE)
-    if misfit(arrow, table.schema) or STORE.encode() in table.schema.metadata:
+    if describe_schema_mismatch(arrow, table.schema) or STORE_ID_KEY.encode() in table.schema.metadata:
         return []
-    found = table.search().select(list(SAMPLE_COLUMNS)).limit(SAMPLE_ROWS).to_arrow().to_pydict()
-    return list(zip(*(found[name] for name in SAMPLE_COLUMNS), strict=True))
+    columns = table.search().select(list(SAMPLE_COLUMNS)).limit(SAMPLE_ROWS).to_arrow().to_pydict()
+    return list(zip(*(columns[name] for name in SAMPLE_COLUMNS), strict=True))

@@ -27,22 +27,31 @@ import numpy.typing as npt
 
 from engram.errors import ConfigError
 from engram.projections.lance import rows as lance_rows
-from engram.projections.lance.lazy_import import driver
-from engram.projections.lance.removal import UNSWEPT, remove, sweep
-from engram.projections.lance.rows import TABLE, Frontier, Kept, LanceErasure, Place, Scope, between, sample
-from engram.projections.primary.rows import EmbeddedRow, Space
+from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.lance.removal import SWEEP_FAILED_MESSAGE, remove_rows, sweep_old_files
+from engram.projections.lance.rows import (
+    TABLE,
+    HighestOrdinalCache,
+    LanceErasure,
+    SearchScope,
+    StoredChunk,
+    TableLocation,
+    log_range_filter,
+    sample_legacy_table,
+)
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 from engram.util.allocator import trim_memory
 
-INDEXED = "session_id"
+INDEXED_COLUMN = "session_id"
 INDEX_NAME = "session_id_idx"
 
 INDEX_ROWS_MIN = 20_000
 """In larger tables a scan for one session costs more than 5 ms; with the bitmap index it stays at 5 ms."""
 
-VERSIONS_KEPT = timedelta(minutes=1)
+VERSION_RETENTION = timedelta(minutes=1)
 """Other tools may still read an old version that they opened; the first `optimize` after this time deletes it."""
 
-FRONTIER_COLUMNS = ("tenant", "session_id", "ordinal")
+ORDINAL_CACHE_COLUMNS = ("tenant", "session_id", "ordinal")
 
 TRIM_ROWS = 20_000
 """Freed memory is returned to the system after this many new rows: without that the process would take 60 MB more."""
@@ -52,7 +61,7 @@ ERROR_CHARACTERS_MAX = 300
 CACHE_BYTES = 16 * 1024 * 1024
 """Each of LanceDB's two caches, which would take gigabytes if there were enough rows; searches here are rare."""
 
-STOP_S = 1.0
+STOP_TIMEOUT_S = 1.0
 """How long shutdown waits for LanceDB: merging a large table takes longer."""
 
 P = ParamSpec("P")
@@ -89,27 +98,27 @@ class LanceStore:
         *,
         model: str,
         dimension: int,
-        takes_other: bool = False,
+        accepts_other_space: bool = False,
         table: Callable[[], str] = lambda: TABLE,
         store_id: str | None = None,
     ) -> None:
-        """`accepts_other_space`: an existing table with vectors of another model is used as it is, until `become` changes it.
+        """`accepts_other_space`: an existing table with vectors of another model is used as it is, until `switch_space` changes it.
 
         `table` returns the table's name; it is called in the store's thread. `store_id` is that of the log which feeds it; None: any.
         """
         self._uri = uri
-        self._name_of_table = table
-        self._name = TABLE
+        self._get_table_name = table
+        self._table_name = TABLE
         self._store_id = store_id
-        self._takes_other = takes_other
-        self.space = Space(model, dimension)
+        self._accepts_other_space = accepts_other_space
+        self.space = EmbeddingSpace(model, dimension)
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="engram-lance")
         self._lancedb: Any = None
         self._arrow: Any = None
         self._connection: Any = None
         self._table: Any = None
-        self._is_stopped = self._swept = False
-        self._frontier = Frontier()
+        self._is_stopped = self._is_swept = False
+        self._highest_ordinals = HighestOrdinalCache()
         self._untrimmed_rows = 0
         self.cursor = 0
         """The table has every row whose vectors were logged at or below this index."""
@@ -124,7 +133,7 @@ class LanceStore:
             ConfigError: The table holds vectors of another model or dimension.
             LanceError: LanceDB failed.
         """
-        await self._run(self._open, log_last_index)
+        await self._run_in_thread(self._open, log_last_index)
 
     async def add(self, rows: Sequence[EmbeddedRow]) -> None:
         """Add `rows` in one commit and move the cursor to the last one's `log_index`.
@@ -132,56 +141,62 @@ class LanceStore:
         They come in the order of that index and hold whole entries. A message that is there already with other
         vectors is replaced. Vectors of another model are left out: nothing could be compared with them.
         """
-        await self._run(self._add, rows)
+        await self._run_in_thread(self._add, rows)
 
     async def forget(self, erasures: Sequence[LanceErasure]) -> None:
         """Remove the rows of `erasures` from the table and from all of its files. Repeating it is cheap."""
-        await self._run(self._forget, erasures)
+        await self._run_in_thread(self._forget, erasures)
 
     async def optimize(self) -> None:
         """Merge small files, drop old versions, bring the index up to date; costs up to 10 us for each row."""
-        await self._run(self._optimize)
+        await self._run_in_thread(self._optimize)
 
-    async def search(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> list[LanceHit]:
+    async def search(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> list[LanceHit]:
         """Return the `k` chunks of `scope` nearest to `vector`, best first; exact, it compares every row."""
-        return await self._run(self._search, vector, scope, k)
+        return await self._run_in_thread(self._search, vector, scope, k)
 
-    async def kept(self, after: int, up_to: int) -> list[Kept]:
+    async def read_range(self, after: int, up_to: int) -> list[StoredChunk]:
         """Return the rows with log indexes above `after`, up to and including `up_to`; scans that column of all rows."""
-        return await self._run(lambda: lance_rows.kept(self._table.search().where(between(after, up_to)).to_arrow()))
+        return await self._run_in_thread(
+            lambda: lance_rows.from_arrow_table(self._table.search().where(log_range_filter(after, up_to)).to_arrow())
+        )
 
-    async def released(self) -> list[tuple[int, str, str, str]]:
+    async def sample_legacy_table(self) -> list[tuple[int, str, str, str]]:
         """Return log index, tenant, session and message of some rows of the table that 0.1.0 made here for all nodes."""
-        return [] if self._name == TABLE else await self._run(lambda: sample(self._connection, self._arrow))
+        return (
+            []
+            if self._table_name == TABLE
+            else await self._run_in_thread(lambda: sample_legacy_table(self._connection, self._arrow))
+        )
 
-    async def drop_released(self) -> None:
+    async def drop_legacy_table(self) -> None:
         """Drop that table, if it is still there."""
-        await self._run(lambda: self._connection.drop_table(TABLE, ignore_missing=True))
+        await self._run_in_thread(lambda: self._connection.drop_table(TABLE, ignore_missing=True))
 
-    async def look(self) -> str | None:
+    async def open_existing(self) -> str | None:
         """Open the existing table, and change nothing; return the reason if it cannot be read, else None."""
-        return await self._run(self._look)
+        return await self._run_in_thread(self._open_existing)
 
     async def count(self) -> int:
         """Return the number of rows."""
-        return await self._run(lambda: int(self._table.count_rows()))
+        return await self._run_in_thread(lambda: int(self._table.count_rows()))
 
-    async def beside(self, work: Callable[[Place], T]) -> T:
+    async def run_with_location(self, work: Callable[[TableLocation], T]) -> T:
         """Call `work` with the location of this table, in the store's thread, and return its result. The store must be open."""
-        return await self._run(lambda: work(self._place()))
+        return await self._run_in_thread(lambda: work(self._table_location()))
 
-    async def become(self, space: Space) -> None:
+    async def switch_space(self, space: EmbeddingSpace) -> None:
         """Drop the table and recreate it for another model: the cursor is 0. It need not be open."""
         self.space = space
         await self.clear()
 
     async def clear(self) -> None:
         """Drop the table and recreate it for this store's model: the cursor is 0. It need not be open."""
-        await self._run(self._clear)
+        await self._run_in_thread(self._clear)
 
     async def close(self) -> None:
         """Wait for the call in progress and release the table; `open` opens it again."""
-        await self._run(self._release)
+        await self._run_in_thread(self._release_table)
 
     async def stop(self) -> None:
         """Close it and end its thread, for good.
@@ -192,67 +207,67 @@ class LanceStore:
         self._is_stopped = True
         if self._lancedb is not None:
             try:
-                await asyncio.wait_for(self.close(), STOP_S)
+                await asyncio.wait_for(self.close(), STOP_TIMEOUT_S)
             except TimeoutError:
                 _log.info("leaving a call of the long-term store unfinished")
         self._thread.shutdown(wait=False, cancel_futures=True)
 
-    async def _run(self, function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
+    async def _run_in_thread(self, function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
         loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._thread, lambda: _guarded(function, *arguments, **options))
+        return await loop.run_in_executor(self._thread, lambda: _call_wrapping_errors(function, *arguments, **options))
 
     def _open(self, log_last_index: int) -> None:
         self._connect()
-        if self._name not in self._connection.list_tables().tables:
-            self._create()
+        if self._table_name not in self._connection.list_tables().tables:
+            self._create_table()
             return
         try:
-            self._table = self._connection.open_table(self._name)
-            misfit = lance_rows.misfit(self._arrow, self._table.schema)
-            self.cursor = 0 if misfit else self._highest_index()
+            self._table = self._connection.open_table(self._table_name)
+            mismatch = lance_rows.describe_schema_mismatch(self._arrow, self._table.schema)
+            self.cursor = 0 if mismatch else self._highest_log_index()
         except Exception as error:
             if not self._is_local():
                 raise
             _log.warning("long-term store unreadable, rebuilding it", extra={"error": type(error).__name__})
-            self._recreate()
+            self._recreate_table()
             return
-        if misfit is not None:
-            _log.warning("the table of the long-term store %s, rebuilding it", misfit)
-            self._recreate()
+        if mismatch is not None:
+            _log.warning("the table of the long-term store %s, rebuilding it", mismatch)
+            self._recreate_table()
             return
-        self._check(log_last_index)
+        self._check_log_and_space(log_last_index)
 
-    def _look(self) -> str | None:
+    def _open_existing(self) -> str | None:
         self._connect()
-        if self._name not in self._connection.list_tables().tables:
+        if self._table_name not in self._connection.list_tables().tables:
             return "it has no table yet"
-        self._table = self._connection.open_table(self._name)
-        misfit = lance_rows.misfit(self._arrow, self._table.schema)
-        if misfit is not None:
-            return f"its table {misfit}"
+        self._table = self._connection.open_table(self._table_name)
+        mismatch = lance_rows.describe_schema_mismatch(self._arrow, self._table.schema)
+        if mismatch is not None:
+            return f"its table {mismatch}"
         metadata = self._metadata()
-        made_for = Space(metadata["engram.model"], int(metadata["engram.dimension"]))
-        if made_for != self.space:
-            return f"its vectors are of {made_for.model}, {made_for.dimension} dimensions"
-        self.cursor = self._highest_index()
+        stored_space = EmbeddingSpace(metadata["engram.model"], int(metadata["engram.dimension"]))
+        if stored_space != self.space:
+            return f"its vectors are of {stored_space.model}, {stored_space.dimension} dimensions"
+        self.cursor = self._highest_log_index()
         return None
 
     def _metadata(self) -> dict[str, str]:
         return {key.decode(): value.decode() for key, value in (self._table.schema.metadata or {}).items()}
 
-    def _check(self, log_last_index: int) -> None:
+    def _check_log_and_space(self, log_last_index: int) -> None:
         metadata = self._metadata()
-        if self.cursor > log_last_index or not self._is_own(metadata):
+        if self.cursor > log_last_index or not self._matches_store_id(metadata):
             _log.warning("long-term store belongs to another log, rebuilding it", extra={"cursor": self.cursor})
-            self._recreate()
+            self._recreate_table()
             return
         model, dimension = metadata["engram.model"], int(metadata["engram.dimension"])
         if (model, dimension) != self.space:
             if self._table.count_rows() == 0:  # made before anything was written, and nothing can be lost
-                self._recreate()
+                self._recreate_table()
                 return
-            if self._takes_other:
-                self.space = Space(model, dimension)
+            if self._accepts_other_space:
+                self.space = EmbeddingSpace(model, dimension)
                 return
             raise ConfigError(
                 f"{self._uri} holds vectors of {model!r} with dimension {dimension}, but the embedder is "
@@ -260,132 +275,134 @@ class LanceStore:
                 "reembed`, or set the embedder back"
             )
 
-    def _is_own(self, metadata: Mapping[str, str]) -> bool:
-        return self._store_id is None or metadata.get(lance_rows.STORE, self._store_id) == self._store_id
+    def _matches_store_id(self, metadata: Mapping[str, str]) -> bool:
+        return self._store_id is None or metadata.get(lance_rows.STORE_ID_KEY, self._store_id) == self._store_id
 
     def _connect(self) -> None:
-        self._release()
-        self._name = self._name_of_table()
-        self._lancedb, self._arrow = driver()
+        self._release_table()
+        self._table_name = self._get_table_name()
+        self._lancedb, self._arrow = import_lancedb()
         if self._is_stopped:
             raise LanceError("the node stopped meanwhile")
         session = self._lancedb.Session(index_cache_size_bytes=CACHE_BYTES, metadata_cache_size_bytes=CACHE_BYTES)
         self._connection = self._lancedb.connect(self._uri, session=session)
 
-    def _release(self) -> None:
+    def _release_table(self) -> None:
         self._table = self._connection = None
-        self._swept = False
-        self._frontier = Frontier()
+        self._is_swept = False
+        self._highest_ordinals = HighestOrdinalCache()
         self.cursor = 0
 
-    def _create(self) -> None:
-        columns = lance_rows.schema(self._arrow, self.space, self._store_id)
-        self._table = self._connection.create_table(self._name, schema=columns)
-        self._swept = True
+    def _create_table(self) -> None:
+        columns = lance_rows.build_schema(self._arrow, self.space, self._store_id)
+        self._table = self._connection.create_table(self._table_name, schema=columns)
+        self._is_swept = True
 
-    def _recreate(self) -> None:
+    def _recreate_table(self) -> None:
         self._table = None
-        self._frontier = Frontier()
+        self._highest_ordinals = HighestOrdinalCache()
         self.cursor = 0
-        self._connection.drop_table(self._name)
-        self._create()
+        self._connection.drop_table(self._table_name)
+        self._create_table()
 
     def _clear(self) -> None:
         self._connect()
-        if self._name in self._connection.list_tables().tables:
-            self._connection.drop_table(self._name)
-        self._create()
+        if self._table_name in self._connection.list_tables().tables:
+            self._connection.drop_table(self._table_name)
+        self._create_table()
 
-    def _place(self) -> Place:
-        suffix = self._name.removeprefix(TABLE)
-        return Place(self._connection, self._arrow, suffix, self._store_id, self._is_local())
+    def _table_location(self) -> TableLocation:
+        suffix = self._table_name.removeprefix(TABLE)
+        return TableLocation(self._connection, self._arrow, suffix, self._store_id, self._is_local())
 
     def _is_local(self) -> bool:
         """Return whether the table is on a local disk, so that a read error cannot be a network failure."""
         return "://" not in self._uri or self._uri.startswith("file:")
 
-    def _highest_index(self) -> int:
+    def _highest_log_index(self) -> int:
         column = self._table.search().select(["log_index"]).to_arrow()["log_index"]
         return self._arrow.compute.max(column).as_py() or 0
 
     def _add(self, rows: Sequence[EmbeddedRow]) -> None:
-        fitting = [row for row in rows if self.space.holds(row)]
-        if fitting:
-            self._replace(fitting)
-            self._table.add(lance_rows.table(self._arrow, self._table.schema, fitting))
-            self._frontier.move(fitting)
-            self._trim(len(fitting))
+        in_space = [row for row in rows if self.space.contains(row)]
+        if in_space:
+            self._remove_replaced_rows(in_space)
+            self._table.add(lance_rows.to_arrow_table(self._arrow, self._table.schema, in_space))
+            self._highest_ordinals.record_written(in_space)
+            self._trim_memory_if_due(len(in_space))
         self.cursor = rows[-1].log_index
 
-    def _replace(self, rows: Sequence[EmbeddedRow]) -> None:
+    def _remove_replaced_rows(self, rows: Sequence[EmbeddedRow]) -> None:
         """Delete older rows of these messages, if any; most calls need no read."""
-        if unknown := self._frontier.unknown(rows):
-            lowest = min(row.ordinal for row in unknown)
-            found = self._find(lance_rows.from_ordinal(unknown, lowest), *FRONTIER_COLUMNS)
-            self._frontier.learn(unknown, zip(*(found[name] for name in FRONTIER_COLUMNS), strict=True), lowest)
-        if suspects := self._frontier.up_to(rows):
-            self._remove(self._rows_of(suspects))
+        if uncached := self._highest_ordinals.uncached_rows(rows):
+            lowest = min(row.ordinal for row in uncached)
+            stored = self._select_columns(lance_rows.min_ordinal_filter(uncached, lowest), *ORDINAL_CACHE_COLUMNS)
+            self._highest_ordinals.load_from_table(
+                uncached, zip(*(stored[name] for name in ORDINAL_CACHE_COLUMNS), strict=True), lowest
+            )
+        if possibly_stored := self._highest_ordinals.possibly_stored_rows(rows):
+            self._remove_rows(self._find_message_row_ids(possibly_stored))
 
-    def _trim(self, rows: int) -> None:
+    def _trim_memory_if_due(self, rows: int) -> None:
         self._untrimmed_rows += rows
         if self._untrimmed_rows >= TRIM_ROWS:
             self._untrimmed_rows = 0
             trim_memory()
 
-    def _rows_of(self, rows: Sequence[EmbeddedRow]) -> list[int]:
-        wanted = {(row.tenant, row.session_id, row.message_id) for row in rows}
-        found = self._find(lance_rows.of_messages(rows), "tenant", "session_id", "message_id")
-        keys = zip(found["tenant"], found["session_id"], found["message_id"], strict=True)
-        return [row_id for key, row_id in zip(keys, found["_rowid"], strict=True) if key in wanted]
+    def _find_message_row_ids(self, rows: Sequence[EmbeddedRow]) -> list[int]:
+        message_keys = {(row.tenant, row.session_id, row.message_id) for row in rows}
+        stored = self._select_columns(lance_rows.messages_filter(rows), "tenant", "session_id", "message_id")
+        keys = zip(stored["tenant"], stored["session_id"], stored["message_id"], strict=True)
+        return [row_id for key, row_id in zip(keys, stored["_rowid"], strict=True) if key in message_keys]
 
-    def _find(self, where: str, *columns: str) -> dict[str, list[Any]]:
+    def _select_columns(self, where: str, *columns: str) -> dict[str, list[Any]]:
         query = self._table.search().where(where).select(list(columns)).with_row_id(True)  # noqa: FBT003  its only parameter
         return query.to_arrow().to_pydict()  # type: ignore[no-any-return]
 
-    def _remove(self, row_ids: Sequence[int]) -> None:
+    def _remove_rows(self, row_ids: Sequence[int]) -> None:
         if row_ids:
-            remove(self._table, row_ids, "chunk")
-            self._swept = False
+            remove_rows(self._table, row_ids, "chunk")
+            self._is_swept = False
 
     def _forget(self, erasures: Sequence[LanceErasure]) -> None:
         erasures = [erasure for erasure in erasures if erasure.record is None]
-        row_ids = self._find(lance_rows.to_forget(erasures), "chunk")["_rowid"] if erasures else []
-        if not row_ids and self._swept:
+        row_ids = self._select_columns(lance_rows.erasures_filter(erasures), "chunk")["_rowid"] if erasures else []
+        if not row_ids and self._is_swept:
             return
         if self._is_indexed():
             self._table.drop_index(INDEX_NAME)
-        self._remove(row_ids)
-        self._sweep()
-        self._index()
+        self._remove_rows(row_ids)
+        self._sweep_old_files()
+        self._create_index_if_large()
 
-    def _sweep(self) -> None:
-        if not sweep(self._table):
-            raise LanceError(UNSWEPT)
-        self._swept = True
+    def _sweep_old_files(self) -> None:
+        if not sweep_old_files(self._table):
+            raise LanceError(SWEEP_FAILED_MESSAGE)
+        self._is_swept = True
 
     def _optimize(self) -> None:
-        self._index()
-        self._table.optimize(cleanup_older_than=VERSIONS_KEPT)
+        self._create_index_if_large()
+        self._table.optimize(cleanup_older_than=VERSION_RETENTION)
         trim_memory()
 
-    def _index(self) -> None:
+    def _create_index_if_large(self) -> None:
         if not self._is_indexed() and self._table.count_rows() >= INDEX_ROWS_MIN:
-            self._table.create_index(INDEXED, config=self._lancedb.index.Bitmap(), name=INDEX_NAME)
+            self._table.create_index(INDEXED_COLUMN, config=self._lancedb.index.Bitmap(), name=INDEX_NAME)
 
     def _is_indexed(self) -> bool:
         return any(index.name == INDEX_NAME for index in self._table.list_indices())
 
-    def _search(self, vector: npt.NDArray[np.float32], scope: Scope, k: int) -> list[LanceHit]:
+    def _search(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> list[LanceHit]:
         columns = ["session_id", "message_id", "chunk", "log_index"]
         query = self._table.search(vector, vector_column_name="vector").distance_type("cosine")
-        found = query.where(lance_rows.in_scope(scope), prefilter=True).limit(k).select([*columns, "_distance"])
+        filtered = query.where(lance_rows.scope_filter(scope), prefilter=True).limit(k).select([*columns, "_distance"])
         return [
             LanceHit(hit["session_id"], hit["message_id"], hit["chunk"], hit["log_index"], 1.0 - hit["_distance"])
-            for hit in found.to_arrow().to_pylist()
+            for hit in filtered.to_arrow().to_pylist()
         ]
 
 
-def _guarded(function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
+def _call_wrapping_errors(function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
     try:
         return function(*arguments, **options)
     except (ConfigError, LanceError):

@@ -8,20 +8,22 @@ from pathlib import Path
 
 from engram.projections.lance.rows import TABLE
 from engram.projections.lance.store import LanceStore
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 
 
-def lance_of(uri: str, data_dir: Path, store_id: str, space: Space, *, takes_other: bool = False) -> LanceStore:
+def create_lance_store(
+    uri: str, data_dir: Path, store_id: str, space: EmbeddingSpace, *, accepts_other_space: bool = False
+) -> LanceStore:
     """Return the long-term store of the node whose log has `store_id`; it is not open yet."""
     return LanceStore(
         uri,
         **space._asdict(),
-        takes_other=takes_other,
-        table=lambda: TABLE if is_inside(uri, data_dir) else f"{TABLE}_{store_id}",
+        accepts_other_space=accepts_other_space,
+        table=lambda: TABLE if is_inside_folder(uri, data_dir) else f"{TABLE}_{store_id}",
         store_id=store_id,
     )
 
 
-def is_inside(uri: str, folder: Path) -> bool:
+def is_inside_folder(uri: str, folder: Path) -> bool:
     """Return whether a URI is in the data folder, which one process has to itself; follows symbolic links."""
     return "://" not in uri and Path(uri).resolve().is_relative_to(folder.resolve())

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from engram.disk import files as disk
-from engram.disk.database import Database, Pragma, wal_of
+from engram.disk.database import Database, Pragma, get_wal_path
 from engram.errors import EngramError
-from engram.projections.primary.digest import AbandonedError, digest_at
+from engram.projections.primary.digest import ReadAbortedError, compute_digests_with_index
 from engram.projections.primary.row_scan import READ_MODELS
 from engram.util.clock import Clock
 
@@ -29,21 +29,21 @@ POLL_S: Final = 1.0
 INTERVAL_S: Final = 30.0
 """Minimal time between two passes."""
 
-RESTS: Final = 50.0
+PASS_PAUSE_FACTOR: Final = 50.0
 """Pause after a pass, as a multiple of its working time: two per cent of one core on a node with writes."""
 
-STEP_RESTS: Final = 1.0
+STEP_PAUSE_FACTOR: Final = 1.0
 """Pause after each step of a pass, as a multiple of its time, to leave the disk and the processor's caches to others."""
 
 WAL_BYTES_MAX: Final = 64 * 1024 * 1024
 """The write-ahead log cannot shrink during a pass. Once it has this size, the pass stops pausing."""
 
-GIVES_WAY: Final = 2
+ABORTED_PASSES_MAX: Final = 2
 """Consecutive passes that are aborted as soon as an erasure waits. The next one has priority: otherwise, under constant deletions, no
 pass would complete, and differences between nodes would go unnoticed.
 """
 
-HELD_UP_S: Final = 4.0
+ERASURE_DELAY_MAX_S: Final = 4.0
 """How long a pass with priority may delay an erasure, which is less than an erasure waits for readers. Such a pass never pauses."""
 
 LOW_32_BITS: Final = 0xFFFF_FFFF
@@ -60,7 +60,7 @@ class Digests(NamedTuple):
     by_model: Mapping[str, str]
     """SHA-256, as hexadecimal digits, by the name of the read model."""
 
-    def together(self) -> str:
+    def combined_digest(self) -> str:
         """Return one digest of them all."""
         return hashlib.sha256(repr(sorted(self.by_model.items())).encode()).hexdigest()
 
@@ -69,11 +69,11 @@ class Digests(NamedTuple):
         return {name: int(each, 16) & LOW_32_BITS for name, each in self.by_model.items()}
 
 
-NOT_YET: Final = Digests(0, {model.name: "0" for model in READ_MODELS if not model.is_later})
+EMPTY_DIGESTS: Final = Digests(0, {model.name: "0" for model in READ_MODELS if not model.is_new_table})
 """What a gauge shows before the first pass."""
 
 
-class Throttle:
+class DigestThrottle:
     """Throttles a pass, or ends it: called after each of its steps, in its thread."""
 
     def __init__(
@@ -83,17 +83,17 @@ class Throttle:
         clock: Clock,
         sleep: Callable[[float], None] = time.sleep,
         *,
-        insists: bool = False,
+        has_priority: bool = False,
     ) -> None:
-        self._wal = wal_of(path)
+        self._wal = get_wal_path(path)
         self._store = store
         self._clock = clock
         self._sleep = sleep
-        self._since_s = clock.monotonic_s()
-        self._in_the_way_since_s: float | None = None
-        self.insists = insists
+        self._step_started_s = clock.monotonic_s()
+        self._blocking_since_s: float | None = None
+        self.has_priority = has_priority
         self.worked_s = 0.0
-        self.is_over = False
+        self.is_cancelled = False
         """Whether the result is not needed any more: the node stops."""
 
     def after_step(self) -> None:
@@ -102,25 +102,25 @@ class Throttle:
         Raises:
             ReadAbortedError: An erasure, or the node that stops, waits for the end of the pass.
         """
-        if self.is_over or self._must_give_way():
-            raise AbandonedError
-        took_s = self._clock.monotonic_s() - self._since_s
+        if self.is_cancelled or self._must_yield_to_erasure():
+            raise ReadAbortedError
+        took_s = self._clock.monotonic_s() - self._step_started_s
         self.worked_s += took_s
-        if not self.insists and disk.size_bytes(self._wal) < WAL_BYTES_MAX:
-            self._sleep(STEP_RESTS * took_s)
-        self._since_s = self._clock.monotonic_s()
+        if not self.has_priority and disk.file_size_bytes(self._wal) < WAL_BYTES_MAX:
+            self._sleep(STEP_PAUSE_FACTOR * took_s)
+        self._step_started_s = self._clock.monotonic_s()
 
-    def _must_give_way(self) -> bool:
+    def _must_yield_to_erasure(self) -> bool:
         if not self._store.is_scrubbing:
-            self._in_the_way_since_s = None
+            self._blocking_since_s = None
             return False
         now_s = self._clock.monotonic_s()
-        if self._in_the_way_since_s is None:
-            self._in_the_way_since_s = now_s
-        return not self.insists or now_s - self._in_the_way_since_s >= HELD_UP_S
+        if self._blocking_since_s is None:
+            self._blocking_since_s = now_s
+        return not self.has_priority or now_s - self._blocking_since_s >= ERASURE_DELAY_MAX_S
 
 
-class DigestTaker:
+class PeriodicDigester:
     """Computes digests of the file at `path` periodically."""
 
     def __init__(
@@ -135,7 +135,7 @@ class DigestTaker:
         self._store = store
         self._clock = clock
         self._sleep = sleep
-        self._broken_off = 0
+        self._aborted_passes = 0
         """Passes since the last whole one."""
         self.latest: Digests | None = None
         """None before the first pass."""
@@ -144,29 +144,31 @@ class DigestTaker:
         """Take digests whenever there are new entries, until cancelled. A pass that fails is tried again later."""
         due_s = self._clock.monotonic_s()
         while True:
-            if self._is_new() and self._clock.monotonic_s() >= due_s:
-                insists = self._broken_off % (GIVES_WAY + 1) == GIVES_WAY
-                pace = Throttle(self._path, self._store, self._clock, insists=insists)
-                await self._take(pace)
-                due_s = self._clock.monotonic_s() + max(INTERVAL_S, RESTS * pace.worked_s)
+            if self._has_new_entries() and self._clock.monotonic_s() >= due_s:
+                has_priority = self._aborted_passes % (ABORTED_PASSES_MAX + 1) == ABORTED_PASSES_MAX
+                throttle = DigestThrottle(self._path, self._store, self._clock, has_priority=has_priority)
+                await self._compute_digests(throttle)
+                due_s = self._clock.monotonic_s() + max(INTERVAL_S, PASS_PAUSE_FACTOR * throttle.worked_s)
             await self._sleep(POLL_S)
 
-    def _is_new(self) -> bool:
+    def _has_new_entries(self) -> bool:
         return self._store.applied_index != (0 if self.latest is None else self.latest.log_index)
 
-    async def _take(self, pace: Throttle) -> None:
+    async def _compute_digests(self, throttle: DigestThrottle) -> None:
         try:
-            async with self._store.opening:
+            async with self._store.open_lock:
                 reader = await Database.open(self._path, _SETTINGS, read_only=True)
                 try:
-                    at = await reader.run(partial(digest_at, after_step=pace.after_step))
+                    index_and_digests = await reader.run(
+                        partial(compute_digests_with_index, after_step=throttle.after_step)
+                    )
                 finally:
-                    pace.is_over = True  # a node that stops does not wait for the rest
+                    throttle.is_cancelled = True  # a node that stops does not wait for the rest
                     await reader.close()
-            self.latest, self._broken_off = Digests(*at), 0
-        except AbandonedError:
-            self._broken_off += 1
-            level = logging.WARNING if pace.insists else logging.DEBUG
+            self.latest, self._aborted_passes = Digests(*index_and_digests), 0
+        except ReadAbortedError:
+            self._aborted_passes += 1
+            level = logging.WARNING if throttle.has_priority else logging.DEBUG
             _log.log(level, "no digests of the read models: deletions come faster than all can be read")
         except EngramError as error:  # other users of the file report it, too
             _log.warning("no digests of the read models", extra={"error": str(error)})

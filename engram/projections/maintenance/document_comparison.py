@@ -8,17 +8,22 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from engram.projections.lance.document_rows import StoredDocument, changed_after, differing, stored
+from engram.projections.lance.document_rows import (
+    StoredDocument,
+    differing_fields,
+    read_changed_documents,
+    to_stored_documents,
+)
 from engram.projections.lance.documents import DocumentTable
 from engram.projections.maintenance.comparison import StoreDifference
-from engram.projections.maintenance.lance_comparison import END, Stretch
+from engram.projections.maintenance.lance_comparison import LOG_INDEX_MAX, RangeComparison
 from engram.projections.primary.reads import PrimaryReads
 
-ROWS: Final = 250
+RANGE_ROWS: Final = 250
 """Documents of a range: each may have 256 KiB."""
 
 
-async def look(table: DocumentTable, source: PrimaryReads, after: int) -> Stretch:
+async def compare_range(table: DocumentTable, source: PrimaryReads, after: int) -> RangeComparison:
     """Compare a range of log indexes after `after`.
 
     Raises:
@@ -26,32 +31,32 @@ async def look(table: DocumentTable, source: PrimaryReads, after: int) -> Stretc
     """
     assert table.describe is not None, "comparing documents requires `describe`"
     cursor = table.cursor
-    rows = await changed_after(source, after, ROWS)
-    end = rows[-1].record.log_index if len(rows) >= ROWS else None
-    there = await table.kept(after, END if end is None else end)
-    searched = await asyncio.to_thread(table.describe, [row.record for row in rows])
-    wanted = {(row.identity, row.version): row for row in stored(rows, searched)}
-    return Stretch(end, len(there), await _first(source, cursor, there, wanted))
+    rows = await read_changed_documents(source, after, RANGE_ROWS)
+    end = rows[-1].record.log_index if len(rows) >= RANGE_ROWS else None
+    actual = await table.read_range(after, LOG_INDEX_MAX if end is None else end)
+    search_data = await asyncio.to_thread(table.describe, [row.record for row in rows])
+    expected = {(row.identity, row.version): row for row in to_stored_documents(rows, search_data)}
+    return RangeComparison(end, len(actual), await _find_first_difference(source, cursor, actual, expected))
 
 
-async def _first(
+async def _find_first_difference(
     source: PrimaryReads,
     cursor: int,
-    there: Sequence[StoredDocument],
-    wanted: Mapping[tuple[tuple[str, str, str], int], StoredDocument],
+    actual: Sequence[StoredDocument],
+    expected: Mapping[tuple[tuple[str, str, str], int], StoredDocument],
 ) -> StoreDifference | None:
-    times = Counter((row.identity, row.version) for row in there)
-    for row in sorted(there, key=lambda row: row.version):
-        should = wanted.get((row.identity, row.version))
-        if should is None:
+    occurrences = Counter((row.identity, row.version) for row in actual)
+    for row in sorted(actual, key=lambda row: row.version):
+        expected_row = expected.get((row.identity, row.version))
+        if expected_row is None:
             if not await _is_replaced_later(source, row, cursor):
-                return _named(row, "is there, but the read models do not have it")
-        elif names := differing(row, should):
-            return _named(should, f"{', '.join(names)} {'differ' if len(names) > 1 else 'differs'}")
-        elif times[row.identity, row.version] > 1:
-            return _named(row, "is there twice")
-    missing = [row for key, row in wanted.items() if key not in times and row.version <= cursor]
-    return _named(missing[0], "is missing") if missing else None
+                return _build_difference(row, "is there, but the read models do not have it")
+        elif names := differing_fields(row, expected_row):
+            return _build_difference(expected_row, f"{', '.join(names)} {'differ' if len(names) > 1 else 'differs'}")
+        elif occurrences[row.identity, row.version] > 1:
+            return _build_difference(row, "is there twice")
+    missing = [row for key, row in expected.items() if key not in occurrences and row.version <= cursor]
+    return _build_difference(missing[0], "is missing") if missing else None
 
 
 async def _is_replaced_later(source: PrimaryReads, row: StoredDocument, cursor: int) -> bool:
@@ -61,5 +66,5 @@ async def _is_replaced_later(source: PrimaryReads, row: StoredDocument, cursor: 
     return present is not None and present.log_index > max(row.version, cursor)
 
 
-def _named(row: StoredDocument, what: str) -> StoreDifference:
+def _build_difference(row: StoredDocument, what: str) -> StoreDifference:
     return StoreDifference("lancedb", "documents", row.session_id, f"document {row.key}", row.version, what)

@@ -8,19 +8,19 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-from engram.disk.database import Connection, Database, Pragma, broken_indexes
+from engram.disk.database import Connection, Database, Pragma, run_integrity_check
 from engram.errors import CorruptionError
 from engram.projections.maintenance.comparison import StoreDifference
 from engram.projections.primary.read_only_store import AnyStore
 from engram.projections.primary.reads import PrimaryReads
-from engram.projections.primary.row_scan import Forgotten, forgotten_part
-from engram.projections.state_machine.state import log_index_of
+from engram.projections.primary.row_scan import UnerasedContentScan, scan_for_unerased_content
+from engram.projections.state_machine.state import slot_log_index
 from engram.util.clock import Clock
 
-OPERATIONS: Final = 10_000
+PROGRESS_VM_STEPS: Final = 10_000
 """Steps of SQLite's virtual machine between two checks for a waiting erasure: about a millisecond."""
 
-CONTENTS: Final = 2_000
+SCAN_PAGE_ROWS: Final = 2_000
 """Texts checked in one query: some milliseconds of the thread that answers readers."""
 
 TRIES: Final = 20
@@ -31,7 +31,7 @@ YIELD_TO_ERASER_S: Final = 0.2
 _SETTINGS: Final = (Pragma("query_only", 1), Pragma("cache_size", -2_000), Pragma("temp_store", 2))
 
 
-class Unchecked(NamedTuple):
+class UncheckedTable(NamedTuple):
     """A table that was not checked, because erasures interrupted every attempt."""
 
     table: str
@@ -42,15 +42,15 @@ class Unchecked(NamedTuple):
         )
 
 
-Step = StoreDifference | Unchecked | int
+CheckStep = StoreDifference | UncheckedTable | int
 """A difference, a table that was not checked, or the number of tables checked since."""
 
 
 async def check_file(stored: PrimaryReads) -> list[StoreDifference]:
     """Return what is wrong with the file of a store without writers."""
-    complaints = await stored.ask(broken_indexes)
-    found = [_indexes(complaints[0])] if complaints else []
-    return found + [each async for each in _forgotten(stored)]
+    problems = await stored.run_query(run_integrity_check)
+    differences = [_index_difference(problems[0])] if problems else []
+    return differences + [difference async for difference in _find_unerased_content(stored)]
 
 
 def table_names(connection: Connection) -> list[str]:
@@ -58,79 +58,83 @@ def table_names(connection: Connection) -> list[str]:
     return [row[0] for row in connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name")]
 
 
-async def check_running(
+async def check_live_store(
     store: AnyStore, clock: Clock, sleep: Callable[[float], Awaitable[None]]
-) -> AsyncIterator[Step]:
+) -> AsyncIterator[CheckStep]:
     """Yield what is wrong with the file of a store that is in use, table by table, resting as long as it reads.
 
     Raises:
         CorruptionError: The file cannot be read at all.
     """
     try:
-        async for each in _forgotten(store):
-            yield each
+        async for difference in _find_unerased_content(store):
+            yield difference
     except CorruptionError as error:  # the others are looked at all the same
-        yield _indexes(str(error))
-    for table in await store.ask(table_names):
+        yield _index_difference(str(error))
+    for table in await store.run_query(table_names):
         started_s = clock.monotonic_s()
-        complaints = await _complaints(store, table, sleep)
-        if complaints is None:
-            yield Unchecked(table)
-        elif complaints:
-            yield _indexes(complaints[0])
+        problems = await _check_table_with_retries(store, table, sleep)
+        if problems is None:
+            yield UncheckedTable(table)
+        elif problems:
+            yield _index_difference(problems[0])
         yield 1
         await sleep(clock.monotonic_s() - started_s)
 
 
-async def _complaints(store: AnyStore, table: str, sleep: Callable[[float], Awaitable[None]]) -> list[str] | None:
+async def _check_table_with_retries(
+    store: AnyStore, table: str, sleep: Callable[[float], Awaitable[None]]
+) -> list[str] | None:
     """Return SQLite's complaints about a table; None when erasures interrupted every attempt."""
     for _ in range(TRIES):
-        async with store.opening:
+        async with store.open_lock:
             try:
-                complaints = await _asked_alone(store, table)
+                problems = await _check_table_on_own_connection(store, table)
             except CorruptionError as error:
                 return [str(error)]
-        if complaints is not None:
-            return complaints
+        if problems is not None:
+            return problems
         await sleep(YIELD_TO_ERASER_S)
     return None
 
 
-async def _asked_alone(store: AnyStore, table: str) -> list[str] | None:
+async def _check_table_on_own_connection(store: AnyStore, table: str) -> list[str] | None:
     reader = await Database.open(store.path, _SETTINGS, read_only=True)
     try:
-        return await reader.run(partial(complaints_unless, table=table, is_in_the_way=lambda: store.is_scrubbing))
+        return await reader.run(
+            partial(check_table_interruptibly, table=table, should_abort=lambda: store.is_scrubbing)
+        )
     finally:
         await reader.close()
 
 
-def complaints_unless(connection: Connection, table: str, is_in_the_way: Callable[[], bool]) -> list[str] | None:
-    """Return SQLite's complaints about a table and its indexes; None as soon as `is_in_the_way` returns True."""
-    gave_way = False
+def check_table_interruptibly(connection: Connection, table: str, should_abort: Callable[[], bool]) -> list[str] | None:
+    """Return SQLite's complaints about a table and its indexes; None as soon as `should_abort` returns True."""
+    was_aborted = False
 
-    def look() -> bool:
-        nonlocal gave_way
-        gave_way = is_in_the_way()
-        return gave_way
+    def on_progress() -> bool:
+        nonlocal was_aborted
+        was_aborted = should_abort()
+        return was_aborted
 
-    connection.set_progress_handler(look, OPERATIONS)
+    connection.set_progress_handler(on_progress, PROGRESS_VM_STEPS)
     try:
-        complaints = broken_indexes(connection, table)
+        problems = run_integrity_check(connection, table)
     finally:
         connection.set_progress_handler(None, 0)
-    return None if gave_way else complaints
+    return None if was_aborted else problems
 
 
-async def _forgotten(stored: PrimaryReads) -> AsyncIterator[StoreDifference]:
+async def _find_unerased_content(stored: PrimaryReads) -> AsyncIterator[StoreDifference]:
     """Yield the first text of a deleted message."""
-    part = Forgotten(None, -1)
+    part = UnerasedContentScan(None, -1)
     while part.after is not None:
-        part = await stored.ask(partial(forgotten_part, after=part.after, limit=CONTENTS))
+        part = await stored.run_query(partial(scan_for_unerased_content, after=part.after, limit=SCAN_PAGE_ROWS))
         if part.slot is not None:
             what = "a deleted message still has its content"
-            yield StoreDifference("primary", "contents", None, "", log_index_of(part.slot), what)
+            yield StoreDifference("primary", "contents", None, "", slot_log_index(part.slot), what)
             return
 
 
-def _indexes(complaint: str) -> StoreDifference:
-    return StoreDifference("primary", "indexes", None, "", 0, complaint)
+def _index_difference(problem: str) -> StoreDifference:
+    return StoreDifference("primary", "indexes", None, "", 0, problem)

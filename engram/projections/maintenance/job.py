@@ -7,18 +7,18 @@ from typing import Literal
 
 from engram.projections.maintenance.comparison import StoreDifference
 
-Target = Literal["projections", "lancedb", "redis", "all"]
-What = Literal["verify"] | Target
-State = Literal["running", "done", "failed"]
+RebuildTarget = Literal["projections", "lancedb", "redis", "all"]
+JobKind = Literal["verify"] | RebuildTarget
+JobState = Literal["running", "done", "failed"]
 
 
 @dataclass(slots=True)
-class Job:
+class MaintenanceJob:
     """A verification or a rebuild, under way or ended."""
 
-    what: What
+    what: JobKind
     started_at_ms: int
-    state: State = "running"
+    state: JobState = "running"
     step: str = "waiting"
     done: int = 0
     total: int = 0
@@ -31,12 +31,12 @@ class Job:
     error: str | None = None
 
     @contextmanager
-    def begin(self, step: str, total: int) -> Iterator[Callable[[int], None]]:
+    def begin_step(self, step: str, total: int) -> Iterator[Callable[[int], None]]:
         """Begin a step of `total` parts; call the yielded function with the number of parts done since the last call."""
         self.step, self.done, self.total = step, 0, total
         yield self._advance
 
-    def note(self, text: str) -> None:
+    def add_note(self, text: str) -> None:
         """Add a note, such as what was not compared and why."""
         self.notes.append(text)
 

@@ -11,16 +11,21 @@ from engram.projections.primary.rows import FactRow, MessageRow, SessionName, Se
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.layout import (
     FORMAT,
-    ShortTerm,
-    Stored,
-    UnreadableError,
+    RawSession,
+    SessionWindow,
+    UnreadableValueError,
     decode_facts,
     decode_header,
     decode_messages,
 )
-from engram.projections.redis.queries import SessionAsked, missing, short_terms, stamps
+from engram.projections.redis.queries import (
+    UpdateRequest,
+    find_missing_sessions,
+    read_session_updates,
+    read_session_versions,
+)
 
-SESSIONS: Final = 32
+PAGE_SESSIONS: Final = 32
 """Sessions compared at the same time."""
 
 TRIES: Final = 3
@@ -39,13 +44,13 @@ class SessionDifference(NamedTuple):
     is_behind: bool = False
     """Redis has an earlier state of the session, which the node's next start or next write brings up to date."""
 
-    def named(self) -> comparison.StoreDifference:
+    def to_store_difference(self) -> comparison.StoreDifference:
         """Return it as a finding of a job."""
         model, _, key = self.subject.partition(" ")
         return comparison.StoreDifference("redis", model, self.name.session_id, key, self.log_index, self.what)
 
 
-async def differences(
+async def find_differences(
     redis: RedisStore,
     source: PrimaryReads,
     *,
@@ -56,25 +61,27 @@ async def differences(
     """Yield what differs: the first difference of every session, in the order of their creation, then surplus keys.
 
     `log_store` is the store id of the log. `progress` gets the number of sessions compared since. On a running node
-    `waiting` is `RedisFeed.waiting`: sessions that are about to be written are left out. Reads a page of sessions at a
+    `waiting` is `RedisFeed.pending_sessions`: sessions that are about to be written are left out. Reads a page of sessions at a
     time.
 
     Raises:
         RedisFailedError: Redis failed.
     """
     after = 0
-    while page := await source.ask(partial(stamps, after=after, limit=SESSIONS)):
-        found = await asyncio.gather(*(_settled(redis, source, stamp.name, log_store, waiting) for stamp in page))
-        for difference in found:
+    while page := await source.run_query(partial(read_session_versions, after=after, limit=PAGE_SESSIONS)):
+        page_differences = await asyncio.gather(
+            *(_compare_with_retries(redis, source, stamp.name, log_store, waiting) for stamp in page)
+        )
+        for difference in page_differences:
             if difference is not None:
                 yield difference
         after = page[-1].session_key
         progress(len(page))
-    async for difference in _surplus(redis, source):
+    async for difference in _find_surplus_keys(redis, source):
         yield difference
 
 
-async def _settled(
+async def _compare_with_retries(
     redis: RedisStore,
     source: PrimaryReads,
     name: SessionName,
@@ -86,92 +93,99 @@ async def _settled(
     for _ in range(TRIES):
         if name in waiting():
             return None
-        (found,) = await source.ask(partial(short_terms, wanted=[SessionAsked(name, None)], window=redis.window))
-        if found.short_term is None:
+        (update,) = await source.run_query(
+            partial(read_session_updates, requests=[UpdateRequest(name, None)], window=redis.window)
+        )
+        if update.window is None:
             return None  # deleted meanwhile
         stored = await redis.read(name, redis.window)
-        difference = next(_compared(found.short_term, stored, log_store), None)
+        difference = next(_compare_session(update.window, stored, log_store), None)
         if difference is None:
             return None
     return difference
 
 
-async def _surplus(redis: RedisStore, source: PrimaryReads) -> AsyncIterator[SessionDifference]:
+async def _find_surplus_keys(redis: RedisStore, source: PrimaryReads) -> AsyncIterator[SessionDifference]:
     cursor = 0
     while True:
         scanned = await redis.scan(cursor)
-        for name in await source.ask(partial(missing, names=sorted(scanned.names))):
+        for name in await source.run_query(partial(find_missing_sessions, names=sorted(scanned.names))):
             yield SessionDifference(name, "session", 0, "it is in Redis, but not in the primary store")
-        for key in scanned.strays:
+        for key in scanned.stray_keys:
             yield SessionDifference(SessionName("", ""), f"key {key.decode(errors='replace')}", 0, "it means nothing")
         cursor = scanned.cursor
         if cursor == 0:
             return
 
 
-def _compared(wanted: ShortTerm, stored: Stored, log_store: str) -> Iterator[SessionDifference]:
-    session = wanted.session
-    known = decode_header(stored.header)
-    if known is None or known[0].format != FORMAT or known[0].store != log_store:
+def _compare_session(expected: SessionWindow, stored: RawSession, log_store: str) -> Iterator[SessionDifference]:
+    session = expected.session
+    decoded_header = decode_header(stored.header)
+    if decoded_header is None or decoded_header[0].format != FORMAT or decoded_header[0].store != log_store:
         what = "it is not in Redis" if stored.header is None else "in Redis it is another store's or version's"
-        yield SessionDifference(wanted.name, "session", session.updated_index, what)
+        yield SessionDifference(expected.name, "session", session.updated_index, what)
         return
-    there = known[1]
-    if (there.session_key, there.updated_index) != (session.session_key, session.updated_index):
-        what = f"in Redis it is as of entry {there.updated_index}"
-        is_behind = there.updated_index < session.updated_index
-        yield SessionDifference(wanted.name, "session", session.updated_index, what, is_behind=is_behind)
+    actual = decoded_header[1]
+    if (actual.session_key, actual.updated_index) != (session.session_key, session.updated_index):
+        what = f"in Redis it is as of entry {actual.updated_index}"
+        is_behind = actual.updated_index < session.updated_index
+        yield SessionDifference(expected.name, "session", session.updated_index, what, is_behind=is_behind)
         return
-    yield from _session(wanted, there)
+    yield from _compare_session_row(expected, actual)
     try:
-        messages, facts = decode_messages(stored.messages), decode_facts(stored.core)
-    except UnreadableError as error:
+        messages, facts = decode_messages(stored.messages), decode_facts(stored.facts)
+    except UnreadableValueError as error:
         yield SessionDifference(
-            wanted.name, "session", session.updated_index, f"what is stored cannot be read: {error}"
+            expected.name, "session", session.updated_index, f"what is stored cannot be read: {error}"
         )
         return
-    yield from _messages(wanted, messages)
-    yield from _facts(wanted, facts)
+    yield from _compare_messages(expected, messages)
+    yield from _compare_facts(expected, facts)
 
 
-def _session(wanted: ShortTerm, there: SessionRow) -> Iterator[SessionDifference]:
-    fields = _differing(there._fields, there, wanted.session)
+def _compare_session_row(expected: SessionWindow, actual: SessionRow) -> Iterator[SessionDifference]:
+    fields = _format_differing_fields(actual._fields, actual, expected.session)
     if fields:
-        yield SessionDifference(wanted.name, "session", wanted.session.updated_index, f"stored {fields} differs")
+        yield SessionDifference(expected.name, "session", expected.session.updated_index, f"stored {fields} differs")
 
 
-def _messages(wanted: ShortTerm, stored: Sequence[MessageRow]) -> Iterator[SessionDifference]:
-    there = {row.message_id: row for row in stored}
-    for row in wanted.recent:
-        yield from _row(wanted, f"message {row.message_id!r}", there.pop(row.message_id, None), row)
-    oldest = wanted.recent[0].ordinal if wanted.recent else None
-    for row in there.values():
+def _compare_messages(expected: SessionWindow, stored: Sequence[MessageRow]) -> Iterator[SessionDifference]:
+    actual = {row.message_id: row for row in stored}
+    for row in expected.recent:
+        yield from _compare_row(expected, f"message {row.message_id!r}", actual.pop(row.message_id, None), row)
+    oldest = expected.recent[0].ordinal if expected.recent else None
+    for row in actual.values():
         if oldest is None or row.ordinal >= oldest:  # a list that was added to may reach further back
             yield SessionDifference(
-                wanted.name, f"message {row.message_id!r}", 0, "it is in Redis, but not in the primary store"
+                expected.name, f"message {row.message_id!r}", 0, "it is in Redis, but not in the primary store"
             )
 
 
-def _facts(wanted: ShortTerm, stored: Sequence[FactRow]) -> Iterator[SessionDifference]:
-    there = {row.fact_id: row for row in stored}
-    for row in wanted.facts:
-        yield from _row(wanted, f"fact {row.fact_id!r}", there.pop(row.fact_id, None), row)
-    for fact_id in there:
-        yield SessionDifference(wanted.name, f"fact {fact_id!r}", 0, "it is in Redis, but not in the primary store")
-    if [row.fact_id for row in stored] != [row.fact_id for row in wanted.facts]:
-        yield SessionDifference(wanted.name, "session", wanted.session.updated_index, "the facts are in another order")
-
-
-def _row(
-    wanted: ShortTerm, subject: str, found: MessageRow | FactRow | None, row: MessageRow | FactRow
-) -> Iterator[SessionDifference]:
-    if found is None:
-        yield SessionDifference(wanted.name, subject, row.log_index, "it is not in Redis")
-    elif found != row:
+def _compare_facts(expected: SessionWindow, stored: Sequence[FactRow]) -> Iterator[SessionDifference]:
+    actual = {row.fact_id: row for row in stored}
+    for row in expected.facts:
+        yield from _compare_row(expected, f"fact {row.fact_id!r}", actual.pop(row.fact_id, None), row)
+    for fact_id in actual:
+        yield SessionDifference(expected.name, f"fact {fact_id!r}", 0, "it is in Redis, but not in the primary store")
+    if [row.fact_id for row in stored] != [row.fact_id for row in expected.facts]:
         yield SessionDifference(
-            wanted.name, subject, row.log_index, f"stored {_differing(row._fields, found, row)} differs"
+            expected.name, "session", expected.session.updated_index, "the facts are in another order"
         )
 
 
-def _differing(fields: Sequence[str], one: Sequence[object], other: Sequence[object]) -> str:
+def _compare_row(
+    expected: SessionWindow, subject: str, actual: MessageRow | FactRow | None, row: MessageRow | FactRow
+) -> Iterator[SessionDifference]:
+    if actual is None:
+        yield SessionDifference(expected.name, subject, row.log_index, "it is not in Redis")
+    elif actual != row:
+        yield SessionDifference(
+            expected.name,
+            subject,
+            row.log_index,
+            f"stored {_format_differing_fields(row._fields, actual, row)} differs",
+        )
+
+
+def _format_differing_fields(fields: Sequence[str], one: Sequence[object], other: Sequence[object]) -> str:
     return ", ".join(field for field, a, b in zip(fields, one, other, strict=True) if a != b)

@@ -4,8 +4,8 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from engram.errors import CorruptionError
-from engram.projections.entries import BATCH, LogEntry, Read
-from engram.projections.maintenance.job import Job
+from engram.projections.entries import READ_BATCH_ENTRIES, LogEntry, ReadEntries
+from engram.projections.maintenance.job import MaintenanceJob
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import Clock
@@ -14,13 +14,13 @@ FOLD_ENTRIES: Final = 128
 """Entries folded in one go on a running node: some 20 ms, after which requests have the processor for as long."""
 
 
-async def fold(
-    read: Read[LogEntry],
+async def replay_up_to(
+    read: ReadEntries[LogEntry],
     store: PrimaryStore,
     up_to: int,
     advance: Callable[[int], None] = lambda _: None,
     *,
-    batch: int = BATCH,
+    batch: int = READ_BATCH_ENTRIES,
 ) -> None:
     """Fold the entries that `store` lacks, up to the index `up_to`; `advance` gets the number of entries after each batch.
 
@@ -35,28 +35,28 @@ async def fold(
         advance(store.applied_index - before)
 
 
-async def follow(
-    read: Read[LogEntry],
+async def replay_until_caught_up(
+    read: ReadEntries[LogEntry],
     store: PrimaryStore,
-    leading: PrimaryReads,
-    job: Job,
+    live_store: PrimaryReads,
+    job: MaintenanceJob,
     *,
     clock: Clock,
     sleep: Callable[[float], Awaitable[None]],
-    left_max: int = 0,
+    lag_max: int = 0,
 ) -> None:
-    """Fold the log into `store` as far as `leading` has, which may go on; rest as long as each batch took.
+    """Fold the log into `store` as far as `live_store` has, which may go on; rest as long as each batch took.
 
-    Up to `left_max` entries may be left to fold.
+    Up to `lag_max` entries may be left to fold.
 
     Raises:
         CorruptionError: An entry is missing, or cannot be decoded.
     """
-    with job.begin("folding the log again", leading.applied_index) as advance:
+    with job.begin_step("folding the log again", live_store.applied_index) as advance:
         advance(store.applied_index)
-        while (left := leading.applied_index - store.applied_index) > left_max:
-            job.total = leading.applied_index
+        while (lag := live_store.applied_index - store.applied_index) > lag_max:
+            job.total = live_store.applied_index
             started_s = clock.monotonic_s()
-            await fold(read, store, store.applied_index + min(left, FOLD_ENTRIES), advance, batch=FOLD_ENTRIES)
+            await replay_up_to(read, store, store.applied_index + min(lag, FOLD_ENTRIES), advance, batch=FOLD_ENTRIES)
             job.log_index = store.applied_index
             await sleep(clock.monotonic_s() - started_s)

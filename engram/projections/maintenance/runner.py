@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Final
 
 from engram.errors import ConflictError, EngramError, InvalidError
-from engram.projections.entries import LogEntry, Read
-from engram.projections.lance.feed import LongTerm
+from engram.projections.entries import LogEntry, ReadEntries
+from engram.projections.lance.feed import LongTermStore
 from engram.projections.lance.store import LanceError
-from engram.projections.maintenance.job import Job, What
-from engram.projections.maintenance.replay import FOLD_ENTRIES, fold, follow
-from engram.projections.maintenance.scratch_folders import REBUILD, scratch
-from engram.projections.maintenance.verify import Verification
+from engram.projections.maintenance.job import JobKind, MaintenanceJob
+from engram.projections.maintenance.replay import FOLD_ENTRIES, replay_until_caught_up, replay_up_to
+from engram.projections.maintenance.scratch_folders import REBUILD_PREFIX, scratch_folder
+from engram.projections.maintenance.verify import StoreVerifier
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError
 from engram.projections.redis.projection import RedisProjection
@@ -27,7 +27,7 @@ from engram.util.clock import Clock
 POLL_S: Final = 0.2
 """How often a feed is asked how far it is."""
 
-LAST_ENTRIES: Final = FOLD_ENTRIES
+FINAL_LAG_ENTRIES: Final = FOLD_ENTRIES
 """Entries that are left to be folded while writes wait."""
 
 _log = logging.getLogger(__name__)
@@ -47,15 +47,15 @@ class MaintenanceRunner:
 
     def __init__(
         self,
-        read: Read[LogEntry],
+        read: ReadEntries[LogEntry],
         store: PrimaryStore,
         folder: Path,
         *,
-        verify: Callable[[Job], Awaitable[None]],
-        feed: LongTerm,
+        verify: Callable[[MaintenanceJob], Awaitable[None]],
+        feed: LongTermStore,
         redis: RedisProjection | None,
         log_store: str,
-        rewriting: asyncio.Lock,
+        rewrite_lock: asyncio.Lock,
         on_replaced: Callable[[], None],
         clock: Clock,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
@@ -69,20 +69,20 @@ class MaintenanceRunner:
         self._feed = feed
         self._redis = redis
         self._log_store = log_store
-        self._rewriting = rewriting
+        self._rewrite_lock = rewrite_lock
         self._on_replaced = on_replaced
         self._clock = clock
         self._sleep = sleep
-        self._wanted = asyncio.Event()
-        self._ended = asyncio.Event()
-        self._ended.set()
-        self._job: Job | None = None
-        self.last_verify: Job | None = None
+        self._job_requested = asyncio.Event()
+        self._job_ended = asyncio.Event()
+        self._job_ended.set()
+        self._job: MaintenanceJob | None = None
+        self.last_verify: MaintenanceJob | None = None
         """The verification that runs, or the last one since the start of the node."""
-        self.last_rebuild: Job | None = None
+        self.last_rebuild: MaintenanceJob | None = None
         """The same for rebuilds."""
 
-    def start(self, what: What) -> Job:
+    def start_job(self, kind: JobKind) -> MaintenanceJob:
         """Begin a job; `run` does it.
 
         Raises:
@@ -93,20 +93,20 @@ class MaintenanceRunner:
             raise ConflictError(
                 f"{self._job.what} is under way, one job at a time: {self._job.step}", code="job_running"
             )
-        if what == "redis" and self._redis is None:
+        if kind == "redis" and self._redis is None:
             raise InvalidError("what is 'redis'; REDIS_URL is not set on this node: there is no Redis to rebuild")
-        self._job = Job(what, self._clock.now_ms())
-        if what == "verify":
+        self._job = MaintenanceJob(kind, self._clock.now_ms())
+        if kind == "verify":
             self.last_verify = self._job
         else:
             self.last_rebuild = self._job
-        self._ended.clear()
-        self._wanted.set()
+        self._job_ended.clear()
+        self._job_requested.set()
         return self._job
 
     async def wait_ended(self) -> None:
         """Return when no job is under way."""
-        await self._ended.wait()
+        await self._job_ended.wait()
 
     async def run(self) -> None:
         """Carry out jobs until cancelled. One that fails keeps its error; nothing else is affected.
@@ -115,21 +115,21 @@ class MaintenanceRunner:
             CorruptionError, StorageError: The file of the read models is lost, and the node with it.
         """
         while True:
-            await self._wanted.wait()
-            self._wanted.clear()
+            await self._job_requested.wait()
+            self._job_requested.clear()
             assert self._job is not None
-            await self._carry_out(self._job)
+            await self._run_job(self._job)
 
-    async def _carry_out(self, job: Job) -> None:
+    async def _run_job(self, job: MaintenanceJob) -> None:
         try:
-            await self._work(job)
+            await self._dispatch_job(job)
             job.state = "done"
         except (EngramError, LanceError, RedisFailedError) as error:
             job.state, job.error = "failed", str(error)
             if self._store.is_lost:
                 raise
         job.ended_at_ms = self._clock.now_ms()
-        self._ended.set()
+        self._job_ended.set()
         level = logging.WARNING if job.findings or job.error else logging.INFO
         extra: dict[str, object] = {
             "job": job.what,
@@ -141,7 +141,7 @@ class MaintenanceRunner:
             extra["first"] = str(job.findings[0])
         _log.log(level, "maintenance job ended", extra=extra)
 
-    async def _work(self, job: Job) -> None:
+    async def _dispatch_job(self, job: MaintenanceJob) -> None:
         match job.what:
             case "verify":
                 await self._verify(job)
@@ -157,59 +157,63 @@ class MaintenanceRunner:
                 if self._redis is not None:
                     await self._refill_redis(job)
 
-    async def _rebuild(self, job: Job) -> None:
+    async def _rebuild(self, job: MaintenanceJob) -> None:
         """Fold the log again, and replace the read models by the result."""
-        async with scratch(self._folder, REBUILD) as folder:
+        async with scratch_folder(self._folder, REBUILD_PREFIX) as folder:
             path = folder / "fresh.db"
             fresh = await PrimaryStore.open(path)
             try:
-                await self._follow(fresh, job, left_max=LAST_ENTRIES)
+                await self._catch_up(fresh, job, lag_max=FINAL_LAG_ENTRIES)
                 await fresh.close()  # all is on the disk, and what was erased on the way is compacted when it is opened
                 fresh = await PrimaryStore.open(path)
-                await self._replace(fresh, job)
+                await self._swap_in_rebuilt_store(fresh, job)
             finally:
                 await fresh.close()
 
-    async def _replace(self, fresh: PrimaryStore, job: Job) -> None:
+    async def _swap_in_rebuilt_store(self, fresh: PrimaryStore, job: MaintenanceJob) -> None:
         waited_s = 0.0
 
         async def fold_rest() -> None:
             nonlocal waited_s
             waited_s = self._clock.monotonic_s()
-            await fold(self._read, fresh, self._store.applied_index)
+            await replay_up_to(self._read, fresh, self._store.applied_index)
 
         is_done = False
         while not is_done:
-            await self._follow(fresh, job, left_max=LAST_ENTRIES)
-            async with self._rewriting:
-                while not await self._store.scrub():  # most of the write-ahead log, before any write has to wait
+            await self._catch_up(fresh, job, lag_max=FINAL_LAG_ENTRIES)
+            async with self._rewrite_lock:
+                while (
+                    not await self._store.scrub_deleted_data()
+                ):  # most of the write-ahead log, before any write has to wait
                     await self._sleep(POLL_S)
                 async with self._replacing():
-                    is_done = await self._store.replace(fresh, fold_rest)
+                    is_done = await self._store.replace_file(fresh, fold_rest)
         waited_s = self._clock.monotonic_s() - waited_s
         job.done = job.total = job.log_index = fresh.applied_index
         self._on_replaced()
-        job.note(f"writes waited {waited_s * 1000:.0f} ms while the files were swapped")
+        job.add_note(f"writes waited {waited_s * 1000:.0f} ms while the files were swapped")
 
-    async def _follow(self, fresh: PrimaryStore, job: Job, *, left_max: int) -> None:
-        await follow(self._read, fresh, self._store, job, clock=self._clock, sleep=self._sleep, left_max=left_max)
+    async def _catch_up(self, fresh: PrimaryStore, job: MaintenanceJob, *, lag_max: int) -> None:
+        await replay_until_caught_up(
+            self._read, fresh, self._store, job, clock=self._clock, sleep=self._sleep, lag_max=lag_max
+        )
 
-    async def _verify(self, job: Job) -> None:
+    async def _verify(self, job: MaintenanceJob) -> None:
         await self._compare(job)
         if job.findings or self._redis is None:
             return
         if self._redis.feed.status().ready:
-            verification = Verification(job, self._read, self._store, clock=self._clock, sleep=self._sleep)
+            verification = StoreVerifier(job, self._read, self._store, clock=self._clock, sleep=self._sleep)
             redis, feed = self._redis.redis, self._redis.feed
-            await verification.compare_redis(redis, log_store=self._log_store, waiting=feed.waiting)
+            await verification.compare_redis(redis, log_store=self._log_store, waiting=feed.pending_sessions)
         else:
-            job.note(f"Redis is not compared: {self._redis.detail()}")
+            job.add_note(f"Redis is not compared: {self._redis.describe_status()}")
 
-    async def _refill_redis(self, job: Job) -> None:
+    async def _refill_redis(self, job: MaintenanceJob) -> None:
         """Let the feed drop and write everything; the primary store answers readers meanwhile."""
         assert self._redis is not None
         feed, notes = self._redis.feed, job.notes
-        with job.begin("writing sessions to Redis", (await self._store.counts()).sessions):
+        with job.begin_step("writing sessions to Redis", (await self._store.counts()).sessions):
             feed.refill()
             while not (status := feed.status()).ready:
                 job.done = status.compared_sessions or 0
@@ -217,10 +221,10 @@ class MaintenanceRunner:
                 await self._sleep(POLL_S)
             job.done = job.total
 
-    async def _refill_lancedb(self, job: Job) -> None:
+    async def _refill_lancedb(self, job: MaintenanceJob) -> None:
         """Let the feed drop and write everything."""
         notes = job.notes
-        with job.begin("writing vectors to LanceDB", self._store.applied_index):
+        with job.begin_step("writing vectors to LanceDB", self._store.applied_index):
             self._feed.refill()
             while self._feed.is_refilling:
                 status = self._feed.status()

@@ -15,14 +15,14 @@ from engram.errors import StorageError
 PREFIXES: Final = (".verify-", ".replay-", ".rebuild-", ".check-")
 """Prefixes of their names; the last one is that of an earlier version."""
 
-VERIFY, REPLAY, REBUILD, _ = PREFIXES
+VERIFY_PREFIX, REPLAY_PREFIX, REBUILD_PREFIX, _ = PREFIXES
 
-_LOCK: Final = "in-use"
+_LOCK_FILE: Final = "in-use"
 """A file that the folder's user holds locked. The lock ends with the process, also with one that is killed."""
 
 
 @asynccontextmanager
-async def scratch(folder: Path, prefix: str) -> AsyncIterator[Path]:
+async def scratch_folder(folder: Path, prefix: str) -> AsyncIterator[Path]:
     """Make a new folder in `folder`, and delete it afterwards; it can be larger than a temporary file system.
 
     Folders of killed processes are removed first.
@@ -30,40 +30,40 @@ async def scratch(folder: Path, prefix: str) -> AsyncIterator[Path]:
     Raises:
         StorageError: No folder can be made there.
     """
-    await asyncio.to_thread(sweep, folder)
-    made, lock = await asyncio.to_thread(_make, folder, prefix)
+    await asyncio.to_thread(remove_abandoned_folders, folder)
+    path, lock = await asyncio.to_thread(_create_locked_folder, folder, prefix)
     try:
-        yield made
+        yield path
     finally:
-        await asyncio.to_thread(_remove, made, lock)
+        await asyncio.to_thread(_remove_and_unlock, path, lock)
 
 
-def sweep(folder: Path) -> list[Path]:
+def remove_abandoned_folders(folder: Path) -> list[Path]:
     """Remove the scratch folders in `folder` that are not in use any more, and return them."""
-    left = [path for prefix in PREFIXES for path in sorted(folder.glob(f"{prefix}*"))]
-    return [path for path in left if path.is_dir() and _is_abandoned(path) and _discard(path)]
+    candidates = [path for prefix in PREFIXES for path in sorted(folder.glob(f"{prefix}*"))]
+    return [path for path in candidates if path.is_dir() and _is_abandoned(path) and _try_remove(path)]
 
 
-def _make(folder: Path, prefix: str) -> tuple[Path, int]:
+def _create_locked_folder(folder: Path, prefix: str) -> tuple[Path, int]:
     try:
-        made = Path(tempfile.mkdtemp(prefix=prefix, dir=folder))
-        lock = os.open(made / _LOCK, os.O_RDWR | os.O_CREAT, 0o600)
+        path = Path(tempfile.mkdtemp(prefix=prefix, dir=folder))
+        lock = os.open(path / _LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600)
     except OSError as error:
         raise StorageError(f"no scratch folder can be made in {folder}: {error.strerror}") from error
     fcntl.flock(lock, fcntl.LOCK_EX)
-    return made, lock
+    return path, lock
 
 
-def _remove(made: Path, lock: int) -> None:
+def _remove_and_unlock(path: Path, lock: int) -> None:
     try:
-        shutil.rmtree(made)
+        shutil.rmtree(path)
     finally:
         os.close(lock)
 
 
 def _is_abandoned(path: Path) -> bool:
     try:
-        lock = os.open(path / _LOCK, os.O_RDWR)
+        lock = os.open(path / _LOCK_FILE, os.O_RDWR)
     except OSError:
         return True  # an earlier version made no lock
     try:
@@ -75,6 +75,6 @@ def _is_abandoned(path: Path) -> bool:
     return True
 
 
-def _discard(path: Path) -> bool:
+def _try_remove(path: Path) -> bool:
     shutil.rmtree(path, ignore_errors=True)
     return not path.exists()

@@ -9,16 +9,16 @@ from collections.abc import Awaitable, Callable, Container
 from functools import partial
 from typing import Final
 
-from engram.projections.entries import LogEntry, Read
-from engram.projections.lance.document_rows import Describe
+from engram.projections.entries import LogEntry, ReadEntries
+from engram.projections.lance.document_rows import SearchDataBuilder
 from engram.projections.lance.documents import DocumentTable
 from engram.projections.lance.store import LanceError, LanceStore
 from engram.projections.maintenance import document_comparison, lance_comparison, redis_comparison
-from engram.projections.maintenance.comparison import StoreDifference, compare
-from engram.projections.maintenance.integrity_check import Unchecked, check_running, table_names
-from engram.projections.maintenance.job import Job
-from engram.projections.maintenance.replay import fold, follow
-from engram.projections.maintenance.scratch_folders import VERIFY, scratch
+from engram.projections.maintenance.comparison import StoreDifference, compare_stores
+from engram.projections.maintenance.integrity_check import UncheckedTable, check_live_store, table_names
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.replay import replay_until_caught_up, replay_up_to
+from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
 from engram.projections.primary.read_only_store import AnyStore
 from engram.projections.primary.row_scan import count_rows
 from engram.projections.primary.rows import SessionName
@@ -32,14 +32,14 @@ COMPARE_ROWS: Final = 500
 TRIES: Final = 5
 """How often a piece that differs is read."""
 
-FEED_S: Final = 1.0
+FEED_WAIT_S: Final = 1.0
 """Time for the feed of LanceDB to write what is new."""
 
-FOUND_MAX: Final = 100
+REDIS_FINDINGS_MAX: Final = 100
 """Differences in Redis that are reported: more would add no information."""
 
 
-class Verification:
+class StoreVerifier:
     """Compares what a node stores with its log, and notes in `job` what differs. Nothing is changed.
 
     Args:
@@ -50,8 +50,8 @@ class Verification:
 
     def __init__(
         self,
-        job: Job,
-        read: Read[LogEntry],
+        job: MaintenanceJob,
+        read: ReadEntries[LogEntry],
         stored: AnyStore,
         *,
         clock: Clock,
@@ -69,13 +69,13 @@ class Verification:
         Raises:
             CorruptionError: The file cannot be read at all.
         """
-        with self._job.begin("checking the file", len(await self._stored.ask(table_names))) as advance:
-            async for step in check_running(self._stored, self._clock, self._sleep):
+        with self._job.begin_step("checking the file", len(await self._stored.run_query(table_names))) as advance:
+            async for step in check_live_store(self._stored, self._clock, self._sleep):
                 match step:
                     case StoreDifference():
                         self._job.findings.append(step)
-                    case Unchecked():
-                        self._job.note(str(step))
+                    case UncheckedTable():
+                        self._job.add_note(str(step))
                     case _:
                         advance(step)
 
@@ -87,18 +87,18 @@ class Verification:
         """
 
         async def catch_up(log_index: int) -> None:
-            await fold(self._read, fresh, log_index)
+            await replay_up_to(self._read, fresh, log_index)
             self._job.log_index = fresh.applied_index
 
-        with self._job.begin("comparing the read models", await self._stored.ask(count_rows)) as advance:
-            async for step in compare(self._stored, fresh, catch_up, rows=COMPARE_ROWS, tries=TRIES):
+        with self._job.begin_step("comparing the read models", await self._stored.run_query(count_rows)) as advance:
+            async for step in compare_stores(self._stored, fresh, catch_up, rows=COMPARE_ROWS, tries=TRIES):
                 if isinstance(step, StoreDifference):
                     self._job.findings.append(step)
                 else:
                     advance(step)
                 await self._sleep(0)
 
-    async def compare_lancedb(self, lance: LanceStore, describe: Describe) -> None:
+    async def compare_lancedb(self, lance: LanceStore, describe: SearchDataBuilder) -> None:
         """Compare LanceDB with the read models, as far as it was fed; `lance` is closed afterwards.
 
         `describe` returns the search data of documents.
@@ -109,60 +109,60 @@ class Verification:
         documents = DocumentTable(lance, describe)
 
         async def wait() -> None:
-            await self._sleep(FEED_S)
-            await lance.look()
-            await documents.look()
+            await self._sleep(FEED_WAIT_S)
+            await lance.open_existing()
+            await documents.open_existing()
 
         try:
-            if (unread := await lance.look()) is not None:
-                self._job.note(f"LanceDB is not compared: {unread}")
+            if (skip_reason := await lance.open_existing()) is not None:
+                self._job.add_note(f"LanceDB is not compared: {skip_reason}")
                 return
-            with self._job.begin("comparing LanceDB", await lance.count()) as advance:
-                look = partial(lance_comparison.look, lance, self._stored)
-                async for each in lance_comparison.differences(look, wait, advance):
-                    self._job.findings.append(each)
-            if (unread := await documents.look()) is not None:
-                self._job.note(f"the documents in LanceDB are not compared: their table {unread}")
-            elif documents.is_there:
+            with self._job.begin_step("comparing LanceDB", await lance.count()) as advance:
+                compare_range = partial(lance_comparison.compare_range, lance, self._stored)
+                async for difference in lance_comparison.find_differences(compare_range, wait, advance):
+                    self._job.findings.append(difference)
+            if (skip_reason := await documents.open_existing()) is not None:
+                self._job.add_note(f"the documents in LanceDB are not compared: their table {skip_reason}")
+            elif documents.exists:
                 await self._compare_documents(documents, wait)
         finally:
             await lance.stop()
 
     async def _compare_documents(self, documents: DocumentTable, wait: Callable[[], Awaitable[None]]) -> None:
-        with self._job.begin("comparing the documents in LanceDB", await documents.count()) as advance:
-            look = partial(document_comparison.look, documents, self._stored)
-            async for each in lance_comparison.differences(look, wait, advance):
-                self._job.findings.append(each)
+        with self._job.begin_step("comparing the documents in LanceDB", await documents.count()) as advance:
+            compare_range = partial(document_comparison.compare_range, documents, self._stored)
+            async for difference in lance_comparison.find_differences(compare_range, wait, advance):
+                self._job.findings.append(difference)
 
     async def compare_redis(
         self, redis: RedisStore, *, log_store: str, waiting: Callable[[], Container[SessionName]] = tuple
     ) -> None:
         """Compare Redis with the read models; sessions that are `waiting` to be written are left out."""
         try:
-            with self._job.begin("comparing Redis", (await self._stored.counts()).sessions) as advance:
-                found = redis_comparison.differences(
+            with self._job.begin_step("comparing Redis", (await self._stored.counts()).sessions) as advance:
+                differences = redis_comparison.find_differences(
                     redis, self._stored, log_store=log_store, waiting=waiting, progress=advance
                 )
-                left = FOUND_MAX
-                async for each in found:
-                    if not each.is_behind:
-                        self._job.findings.append(each.named())
-                        left -= 1
-                    if not left:
+                remaining = REDIS_FINDINGS_MAX
+                async for difference in differences:
+                    if not difference.is_behind:
+                        self._job.findings.append(difference.to_store_difference())
+                        remaining -= 1
+                    if not remaining:
                         return
         except RedisFailedError as error:
-            self._job.note(f"Redis is not compared, it failed: {error}")
+            self._job.add_note(f"Redis is not compared, it failed: {error}")
 
 
-async def verify(
-    job: Job,
-    read: Read[LogEntry],
+async def verify_running_node(
+    job: MaintenanceJob,
+    read: ReadEntries[LogEntry],
     stored: AnyStore,
     lance: LanceStore,
     *,
     clock: Clock,
     sleep: Callable[[float], Awaitable[None]],
-    describe: Describe,
+    describe: SearchDataBuilder,
 ) -> None:
     """Compare the read models of a running node with its log and, where nothing differs, `lance` with them.
 
@@ -172,18 +172,18 @@ async def verify(
         CorruptionError: The file of the read models cannot be read, or an entry of the log.
         StorageError: There is no room for another copy of them.
     """
-    verification = Verification(job, read, stored, clock=clock, sleep=sleep)
-    async with scratch(stored.path.parent, VERIFY) as folder:
+    verifier = StoreVerifier(job, read, stored, clock=clock, sleep=sleep)
+    async with scratch_folder(stored.path.parent, VERIFY_PREFIX) as folder:
         fresh = await PrimaryStore.open(folder / "fresh.db")
         try:
-            await verification.check_file()
-            await follow(read, fresh, stored, job, clock=clock, sleep=sleep)
-            await verification.compare_primary(fresh)
+            await verifier.check_file()
+            await replay_until_caught_up(read, fresh, stored, job, clock=clock, sleep=sleep)
+            await verifier.compare_primary(fresh)
         finally:
             await fresh.close()
     if job.findings:
         return
     try:
-        await verification.compare_lancedb(lance, describe)
+        await verifier.compare_lancedb(lance, describe)
     except LanceError as error:
-        job.note(f"LanceDB is not compared, it failed: {error}")
+        job.add_note(f"LanceDB is not compared, it failed: {error}")

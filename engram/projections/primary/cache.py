@@ -18,13 +18,13 @@ BYTES_MAX: Final = 8 * 1024 * 1024
 MESSAGE_BYTES: Final = 600
 """Approximate size of a cached message without its texts."""
 
-Worked = TypeVar("Worked")
+DerivedT = TypeVar("DerivedT")
 
-Place = tuple[int, int]
+MessageLocation = tuple[int, int]
 """A session's key and the ordinal of a message in it."""
 
 
-class ConversationAsked(NamedTuple):
+class ConversationCacheKey(NamedTuple):
     """A session, and the number of its messages that was requested."""
 
     session_id: str
@@ -32,11 +32,11 @@ class ConversationAsked(NamedTuple):
     limit: int
 
 
-class Found(NamedTuple, Generic[Worked]):
+class MessageExtracts(NamedTuple, Generic[DerivedT]):
     """The values extracted from a session's messages before `next_ordinal`."""
 
     next_ordinal: int
-    things: Sequence[tuple[int, Worked]]
+    extracts: Sequence[tuple[int, DerivedT]]
     """Each with the ordinal of its message."""
 
 
@@ -44,64 +44,66 @@ class ReadCache:
     """Caches of messages and of conversations, each with a maximum size."""
 
     def __init__(self, bytes_max: int = BYTES_MAX) -> None:
-        self._messages: LRU[Place, MessageRow] = LRU(bytes_max)
-        self._conversations: LRU[ConversationAsked, Conversation] = LRU(bytes_max)
-        self._worked: LRU[tuple[int, Callable[..., Any]], tuple[int, Any]] = LRU(bytes_max)
+        self._messages: LRU[MessageLocation, MessageRow] = LRU(bytes_max)
+        self._conversations: LRU[ConversationCacheKey, Conversation] = LRU(bytes_max)
+        self._derived: LRU[tuple[int, Callable[..., Any]], tuple[int, Any]] = LRU(bytes_max)
         """Values derived from all records of a session, with the log index of its last change."""
-        self._found: LRU[tuple[int, Callable[..., Any]], Found[Any]] = LRU(bytes_max)
-        self.forgotten = 0
+        self._extracts: LRU[tuple[int, Callable[..., Any]], MessageExtracts[Any]] = LRU(bytes_max)
+        self.generation = 0
         """Incremented by `clear`: data that was read before a deletion must not be cached after it."""
 
-    def messages(self, places: Iterable[Place]) -> dict[Place, MessageRow]:
+    def get_messages(self, locations: Iterable[MessageLocation]) -> dict[MessageLocation, MessageRow]:
         """Return those of the messages that are cached."""
-        return {place: message for place in places if (message := self._messages.get(place)) is not None}
+        return {location: message for location in locations if (message := self._messages.get(location)) is not None}
 
-    def keep(self, messages: Iterable[MessageRow]) -> None:
+    def put_messages(self, messages: Iterable[MessageRow]) -> None:
         """Cache messages."""
         for message in messages:
             if message.embedding == "done":  # otherwise its status will still change
                 self._messages.put(message[:2], message, _size_bytes([message]))
 
-    def conversation(self, asked: ConversationAsked) -> Conversation | None:
+    def get_conversation(self, key: ConversationCacheKey) -> Conversation | None:
         """Return the last result for the same arguments."""
-        return self._conversations.get(asked)
+        return self._conversations.get(key)
 
-    def keep_conversation(self, asked: ConversationAsked, known: Conversation) -> None:
+    def put_conversation(self, key: ConversationCacheKey, conversation: Conversation) -> None:
         """Cache a result."""
-        if all(message.embedding == "done" for message in known.recent):
-            self._conversations.put(asked, known, _size_bytes(known.recent))
+        if all(message.embedding == "done" for message in conversation.recent):
+            self._conversations.put(key, conversation, _size_bytes(conversation.recent))
 
-    def worked_out(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Worked]) -> Worked | None:
+    def get_derived(self, session: SessionRow, derive: Callable[[Sequence[RecordRow]], DerivedT]) -> DerivedT | None:
         """Return the cached result of `derive` for a session's records; None if there is none, or the session has changed."""
-        updated_index, worked = self._worked.get((session.session_key, work)) or (0, None)
-        return worked if updated_index == session.updated_index else None
+        updated_index, derived = self._derived.get((session.session_key, derive)) or (0, None)
+        return derived if updated_index == session.updated_index else None
 
-    def keep_worked(
+    def put_derived(
         self,
         session: SessionRow,
-        work: Callable[[Sequence[RecordRow]], Worked],
-        worked: Worked,
+        derive: Callable[[Sequence[RecordRow]], DerivedT],
+        derived: DerivedT,
         rows: Sequence[RecordRow],
     ) -> None:
         """Cache the result of `derive` for `rows`."""
         size_bytes = sum(MESSAGE_BYTES + len(row.value) for row in rows)
-        self._worked.put((session.session_key, work), (session.updated_index, worked), size_bytes)
+        self._derived.put((session.session_key, derive), (session.updated_index, derived), size_bytes)
 
-    def found(self, session_key: int, find: Callable[[MessageRow], Sequence[Worked]]) -> Found[Worked]:
+    def get_extracts(
+        self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]]
+    ) -> MessageExtracts[DerivedT]:
         """Return what `extract` has returned so far for the first messages of a session."""
-        return self._found.get((session_key, find)) or Found(0, [])
+        return self._extracts.get((session_key, extract)) or MessageExtracts(0, [])
 
-    def keep_found(
-        self, session_key: int, find: Callable[[MessageRow], Sequence[Worked]], found: Found[Worked]
+    def put_extracts(
+        self, session_key: int, extract: Callable[[MessageRow], Sequence[DerivedT]], extracts: MessageExtracts[DerivedT]
     ) -> None:
         """Cache what `extract` returned for the first messages of a session."""
-        self._found.put((session_key, find), found, MESSAGE_BYTES * (1 + len(found.things)))
+        self._extracts.put((session_key, extract), extracts, MESSAGE_BYTES * (1 + len(extracts.extracts)))
 
-    def forget(self) -> None:
+    def clear(self) -> None:
         """Drop everything, after a deletion or a switch to another file."""
-        self.forgotten += 1
-        self._found.clear()
-        self._worked.clear()
+        self.generation += 1
+        self._extracts.clear()
+        self._derived.clear()
         self._messages.clear()
         self._conversations.clear()
 

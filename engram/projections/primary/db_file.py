@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Final
 
 from engram.disk import files as disk
-from engram.disk.database import Connection, FileFormat, Pragma, file_format, stamp, wal_of
-from engram.disk.inline_queries import CHECKPOINT_PAGES, Reader, Writer
+from engram.disk.database import Connection, FileFormat, Pragma, get_wal_path, read_file_format, write_file_format
+from engram.disk.inline_queries import AUTOCHECKPOINT_PAGES, InlineReader, InlineWriter
 from engram.errors import CorruptionError, StorageError
 from engram.projections.primary import keyring
 from engram.projections.primary.keyring import Keyring
-from engram.projections.primary.schema import APPLICATION_ID, BLANKED_MAX, COMPACT, TABLES, VERSION
+from engram.projections.primary.schema import APPLICATION_ID, BLANKED_MAX, COMPACT_SQL, CREATE_TABLES_SQL, VERSION
 
 _logger = logging.getLogger(__name__)
 
@@ -27,36 +27,36 @@ _SETTINGS: Final = (
     Pragma("journal_mode", "wal"),
     Pragma("synchronous", 0),
     Pragma("secure_delete", 1),
-    Pragma("wal_autocheckpoint", CHECKPOINT_PAGES),
+    Pragma("wal_autocheckpoint", AUTOCHECKPOINT_PAGES),
     Pragma("cache_size", -16_000),
     Pragma("temp_store", 2),
     Pragma("trusted_schema", 0),
 )
 _READER_SETTINGS: Final = (Pragma("cache_size", -16_000), Pragma("temp_store", 2), Pragma("query_only", 1))
 
-Folded = tuple[int, int, int, int]
+AppliedState = tuple[int, int, int, int]
 """Index and term of the last entry that was folded, the latest time of any event, and the current time of the log."""
 
 FORMAT: Final = FileFormat(APPLICATION_ID, VERSION)
 _BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
-_UNKNOWN: Final = "unknown"
+_UNKNOWN_BOOT_ID: Final = "unknown"
 """Stands for the boot id if the machine has none."""
 
 
-async def open_file(path: Path, boot_id: str | None) -> tuple[Writer, Reader, Folded, Keyring]:
+async def open_file(path: Path, boot_id: str | None) -> tuple[InlineWriter, InlineReader, AppliedState, Keyring]:
     """Return a connection that writes, one that reads, what was applied, and the keys; see `PrimaryStore.open`."""
     had_no_keys = False
     for _ in range(2):
         try:
-            writer = await Writer.open(path, _SETTINGS, busy_timeout_s=BUSY_TIMEOUT_S)
+            writer = await InlineWriter.open(path, _SETTINGS, busy_timeout_s=BUSY_TIMEOUT_S)
         except CorruptionError as error:
             _logger.warning("the projections are rebuilt from the log", extra={"reason": str(error)})
-            await asyncio.to_thread(delete, path)
+            await asyncio.to_thread(delete_file, path)
             continue
         try:
-            refusal = await writer.run(partial(prepare, boot_id=boot_id, had_no_keys=had_no_keys))
+            refusal = await writer.run(partial(create_or_check_schema, boot_id=boot_id, had_no_keys=had_no_keys))
             if refusal is None:
-                applied, keys = await writer.run(_applied), await writer.run(keyring.read)
+                applied, keys = await writer.run(_read_applied_state), await writer.run(keyring.read_keyring)
                 reader = await open_reader(path)
                 return (
                     writer,
@@ -72,39 +72,39 @@ async def open_file(path: Path, boot_id: str | None) -> tuple[Writer, Reader, Fo
             raise
         await writer.close()
         _logger.warning("the projections are rebuilt from the log", extra={"reason": refusal})
-        await asyncio.to_thread(delete, path)
+        await asyncio.to_thread(delete_file, path)
     raise StorageError(f"{path} is damaged again right after it was made")
 
 
-async def open_reader(path: Path) -> Reader:
+async def open_reader(path: Path) -> InlineReader:
     """Return a connection that reads the file, which exists."""
-    return await Reader.open(path, _READER_SETTINGS, busy_timeout_s=BUSY_TIMEOUT_S, read_only=True)
+    return await InlineReader.open(path, _READER_SETTINGS, busy_timeout_s=BUSY_TIMEOUT_S, read_only=True)
 
 
-def prepare(connection: Connection, boot_id: str | None, *, had_no_keys: bool = False) -> str | None:
+def create_or_check_schema(connection: Connection, boot_id: str | None, *, had_no_keys: bool = False) -> str | None:
     """Make the tables of a new file, or check those of an old one; return the reason if it cannot be used.
 
     `had_no_keys`: the new file replaces one without keys, so the log had none up to that file's applied index.
     """
-    boot = _boot_id() if boot_id is None else boot_id
+    boot = _read_boot_id() if boot_id is None else boot_id
     opened_under = ""
-    found = file_format(connection)
-    if found == FileFormat(0, 0):
-        connection.executescript(f"BEGIN IMMEDIATE; {TABLES}")
+    actual_format = read_file_format(connection)
+    if actual_format == FileFormat(0, 0):
+        connection.executescript(f"BEGIN IMMEDIATE; {CREATE_TABLES_SQL}")
         if had_no_keys:
             connection.execute("UPDATE state SET keys_index = 0")
-        stamp(connection, FORMAT)
+        write_file_format(connection, FORMAT)
         connection.execute("COMMIT")
-    elif found != FORMAT:
-        return f"the file's format is {found}, this version of engram writes {FORMAT}"
+    elif actual_format != FORMAT:
+        return f"the file's format is {actual_format}, this version of engram writes {FORMAT}"
     else:
         (opened_under,) = connection.execute("SELECT opened_under FROM state").fetchone()
         if opened_under and opened_under != boot:
             return "the machine went down while the file was open"
-        if _has_room_for_another(connection):
-            _compact(connection)
+        if _has_space_for_copy(connection):
+            _compact_if_mostly_blank(connection)
     if not opened_under:  # else the mark is there, and the pages of a killed process need no flush
-        _mark(connection, boot or _UNKNOWN)
+        _write_boot_id(connection, boot or _UNKNOWN_BOOT_ID)
     return None
 
 
@@ -117,7 +117,7 @@ def _has_no_keys(connection: Connection) -> bool:
     return bool(keys_index == 0)
 
 
-def seal(connection: Connection, path: Path) -> None:
+def flush_and_mark_closed(connection: Connection, path: Path) -> None:
     """Make everything durable, and mark the file as closed.
 
     The write-ahead log is checkpointed and truncated before anything is flushed: so most of it never reaches the disk, and
@@ -125,10 +125,10 @@ def seal(connection: Connection, path: Path) -> None:
     """
     connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     disk.sync(path)
-    _mark(connection, "")
+    _write_boot_id(connection, "")
 
 
-async def put_in_place(fresh: Path, path: Path) -> None:
+async def replace_file(fresh: Path, path: Path) -> None:
     """Replace the file at `path`, whose write-ahead log is empty, by the closed file `fresh`; readers may have the old one open.
 
     That log is deleted first, durably: SQLite would use it for the new file. The old file is complete without it.
@@ -137,26 +137,26 @@ async def put_in_place(fresh: Path, path: Path) -> None:
         StorageError: The disk failed.
     """
 
-    def put() -> None:
-        for beside in (wal_of(path), path.with_name(path.name + "-shm")):
-            disk.remove(beside)
+    def replace() -> None:
+        for sidecar in (get_wal_path(path), path.with_name(path.name + "-shm")):
+            disk.remove(sidecar)
         disk.sync(path.parent)
         disk.move_durably(fresh, path)
 
-    await asyncio.to_thread(put)
+    await asyncio.to_thread(replace)
 
 
-def delete(path: Path) -> None:
+def delete_file(path: Path) -> None:
     """Delete the file and what SQLite keeps beside it."""
     for suffix in ("", "-wal", "-shm"):
-        doomed = path.with_name(path.name + suffix)
+        file = path.with_name(path.name + suffix)
         try:
-            doomed.unlink(missing_ok=True)
+            file.unlink(missing_ok=True)
         except OSError as error:
-            raise StorageError(f"{doomed} cannot be used and cannot be deleted: {error}") from error
+            raise StorageError(f"{file} cannot be used and cannot be deleted: {error}") from error
 
 
-def _mark(connection: Connection, opened_under: str) -> None:
+def _write_boot_id(connection: Connection, opened_under: str) -> None:
     """Note durably the boot id under which the file is open; empty: it is closed.
 
     It is in the file itself when this returns: a write-ahead log may be overwritten.
@@ -167,26 +167,28 @@ def _mark(connection: Connection, opened_under: str) -> None:
     connection.execute("PRAGMA synchronous = OFF")
 
 
-def _has_room_for_another(connection: Connection) -> bool:
+def _has_space_for_copy(connection: Connection) -> bool:
     """Return whether the disk has space for a copy of the file. Without this check every start on a full disk would fail."""
     (_, _, path) = connection.execute("PRAGMA database_list").fetchone()
-    return disk.free_bytes(Path(path).parent) > disk.size_bytes(Path(path))
+    return disk.free_bytes(Path(path).parent) > disk.file_size_bytes(Path(path))
 
 
-def _compact(connection: Connection) -> None:
+def _compact_if_mostly_blank(connection: Connection) -> None:
     """Rewrite the file if it has more blanked messages than live ones."""
     blanked, messages = connection.execute("SELECT blanked, messages FROM state").fetchone()
     if blanked > max(BLANKED_MAX, messages):
-        connection.executescript(COMPACT)
+        connection.executescript(COMPACT_SQL)
 
 
-def _boot_id() -> str:
+def _read_boot_id() -> str:
     try:
         return _BOOT_ID.read_text().strip()
     except OSError:
         return ""
 
 
-def _applied(connection: Connection) -> Folded:
-    row: Folded = connection.execute("SELECT applied_index, applied_term, last_at_ms, now_ms FROM state").fetchone()
+def _read_applied_state(connection: Connection) -> AppliedState:
+    row: AppliedState = connection.execute(
+        "SELECT applied_index, applied_term, last_at_ms, now_ms FROM state"
+    ).fetchone()
     return row

@@ -2,25 +2,28 @@
 
 from collections.abc import Iterable, Sequence
 
-from engram.disk.bulk import change_rows
+from engram.disk.bulk import update_or_delete_rows
 from engram.disk.database import Connection
 from engram.projections.state_machine.erasures import Erasure
-from engram.projections.state_machine.state import SessionDeletion, Subject
-from engram.projections.state_machine.users import grave_of
+from engram.projections.state_machine.state import SessionDeletion, TombstoneSubject
+from engram.projections.state_machine.users import hash_tombstone_subject
 
 _TO_ERASE = "user_digest = ?1 AND log_index < ?2 AND (?3 = 0 OR at_ms < ?3)"
 
 
 def save(connection: Connection, deletions: Iterable[SessionDeletion]) -> None:
     """Store deletions, in the caller's transaction."""
-    rows = [(each.user_digest, each.log_index, each.at_ms, grave_of(each.session)) for each in deletions]
-    change_rows(connection, "INSERT OR IGNORE INTO deleted_sessions VALUES (?,?,?,?)", rows)
+    rows = [
+        (deletion.user_digest, deletion.log_index, deletion.at_ms, hash_tombstone_subject(deletion.session))
+        for deletion in deletions
+    ]
+    update_or_delete_rows(connection, "INSERT OR IGNORE INTO deleted_sessions VALUES (?,?,?,?)", rows)
 
 
-def last_user(connection: Connection, session: Subject) -> bytes | None:
+def last_owner_digest(connection: Connection, session: TombstoneSubject) -> bytes | None:
     """Return the digest of the user whose session was last deleted under this id; None if there is none."""
     query = "SELECT user_digest FROM deleted_sessions WHERE session_hash = ? ORDER BY log_index DESC LIMIT 1"
-    row = connection.execute(query, (grave_of(session),)).fetchone()
+    row = connection.execute(query, (hash_tombstone_subject(session),)).fetchone()
     return None if row is None else bytes(row[0])
 
 
@@ -33,17 +36,17 @@ def session_hashes(connection: Connection, user_digest: bytes, limit: int) -> li
 def entries_to_erase(connection: Connection, erasure: Erasure, limit: int) -> list[int]:
     """Return log indexes of the entries that an erasure of the kind DELETIONS is about."""
     query = f"SELECT log_index FROM deleted_sessions WHERE {_TO_ERASE} LIMIT ?4"  # noqa: S608 - a constant
-    return [log_index for (log_index,) in connection.execute(query, (*_parameters(erasure), limit))]
+    return [log_index for (log_index,) in connection.execute(query, (*_erasure_parameters(erasure), limit))]
 
 
 def remove(connection: Connection, erasure: Erasure, log_indexes: Iterable[int] | None = None) -> None:
     """Remove the rows of entries that an erasure is done with, by default of all; in the caller's transaction."""
     if log_indexes is None:
-        connection.execute(f"DELETE FROM deleted_sessions WHERE {_TO_ERASE}", _parameters(erasure))  # noqa: S608 - a constant
+        connection.execute(f"DELETE FROM deleted_sessions WHERE {_TO_ERASE}", _erasure_parameters(erasure))  # noqa: S608 - a constant
     else:
         rows = [(bytes.fromhex(erasure.subject), log_index) for log_index in log_indexes]
-        change_rows(connection, "DELETE FROM deleted_sessions WHERE user_digest = ? AND log_index = ?", rows)
+        update_or_delete_rows(connection, "DELETE FROM deleted_sessions WHERE user_digest = ? AND log_index = ?", rows)
 
 
-def _parameters(erasure: Erasure) -> Sequence[bytes | int]:
+def _erasure_parameters(erasure: Erasure) -> Sequence[bytes | int]:
     return bytes.fromhex(erasure.subject), erasure.log_index, erasure.source_index

@@ -10,26 +10,28 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.projections.primary.queries import STATUS, snapshot
-from engram.projections.primary.rows import EmbeddedRow, EmbeddingStatus, PendingEmbedding, Space
-from engram.projections.state_machine.state import PRESENT, first_slot, log_index_of
+from engram.projections.primary.queries import EMBEDDING_STATUSES, snapshot
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace, EmbeddingStatus, PendingEmbedding
+from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
 
-_ENTRY: Final = first_slot(1)
+_SLOTS_PER_ENTRY: Final = first_slot(1)
 """Slots of an entry."""
 
-_STRETCH: Final = f"""
+_PAGE_WITH_DIMENSIONS: Final = f"""
 WITH page AS (
   SELECT slot, session_key, message_id, model, vectors_index FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2
 ), sized AS (
   SELECT *, coalesce((
     SELECT length(vector) / 2 FROM vectors v
-    WHERE v.slot >= vectors_index * {_ENTRY} AND v.slot < (vectors_index + 1) * {_ENTRY} AND v.session_key > 0 LIMIT 1
+    WHERE v.slot >= vectors_index * {_SLOTS_PER_ENTRY} AND v.slot < (vectors_index + 1) * {_SLOTS_PER_ENTRY} AND v.session_key > 0 LIMIT 1
   ), 0) AS dimension FROM page
 )
 """
-_COUNT: Final = _STRETCH + "SELECT max(slot), model, dimension, count(*) FROM sized GROUP BY model, dimension"
-_OTHERS: Final = (
-    _STRETCH
+_COUNT_BY_SPACE: Final = (
+    _PAGE_WITH_DIMENSIONS + "SELECT max(slot), model, dimension, count(*) FROM sized GROUP BY model, dimension"
+)
+_IN_OTHER_SPACES: Final = (
+    _PAGE_WITH_DIMENSIONS
     + """
 SELECT sized.slot, s.tenant, s.session_id, sized.message_id, c.text
 FROM sized CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)
@@ -39,42 +41,42 @@ WHERE model <> ?3 OR (dimension <> ?4 AND dimension <> 0) ORDER BY sized.slot
 _WAITING_TENANTS: Final = (
     "SELECT DISTINCT tenant FROM sessions INDEXED BY sessions_pending WHERE pending_embeddings > 0"
 )
-_OF_TENANT: Final = """
+_PENDING_OF_TENANT: Final = """
 SELECT m.slot, s.tenant, s.session_id, m.message_id, c.text
 FROM sessions s INDEXED BY sessions_pending CROSS JOIN messages m USING (session_key) CROSS JOIN contents c USING (slot)
 WHERE s.pending_embeddings > 0 AND s.tenant = ? AND m.embedding = 1 LIMIT ?
 """
-_END: Final = "SELECT max(slot), count(*) FROM (SELECT slot FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2)"
+_PAGE_END: Final = "SELECT max(slot), count(*) FROM (SELECT slot FROM messages WHERE slot > ?1 ORDER BY slot LIMIT ?2)"
 
 
 class SpaceCounts(NamedTuple):
     """The number of messages with vectors of each space, in a range of slots; `end` is its last slot, None when there are no more."""
 
-    messages: Mapping[Space, int]
+    messages: Mapping[EmbeddingSpace, int]
     end: int | None
 
 
-class Others(NamedTuple):
+class OtherSpacePage(NamedTuple):
     """The messages with vectors of another space, in a range of slots; `end` is its last slot, None when there are no more."""
 
     messages: Sequence[PendingEmbedding]
     end: int | None
 
 
-def count(connection: Connection, *, after: int, limit: int) -> SpaceCounts:
+def count_by_space(connection: Connection, *, after: int, limit: int) -> SpaceCounts:
     """Count the next `limit` messages after the slot `after`; those without vectors are left out."""
-    rows = connection.execute(_COUNT, (after, limit)).fetchall()
-    looked_at = sum(row[3] for row in rows)
-    found = {Space(model, dimension): number for _, model, dimension, number in rows if model is not None}
-    return SpaceCounts(found, max(row[0] for row in rows) if looked_at == limit else None)
+    rows = connection.execute(_COUNT_BY_SPACE, (after, limit)).fetchall()
+    scanned_count = sum(row[3] for row in rows)
+    counts = {EmbeddingSpace(model, dimension): number for _, model, dimension, number in rows if model is not None}
+    return SpaceCounts(counts, max(row[0] for row in rows) if scanned_count == limit else None)
 
 
-def others(connection: Connection, space: Space, *, after: int, limit: int) -> Others:
+def find_in_other_spaces(connection: Connection, space: EmbeddingSpace, *, after: int, limit: int) -> OtherSpacePage:
     """Return which of the next `limit` messages after the slot `after` have vectors, but not of `space`."""
     with snapshot(connection):
-        end, looked_at = connection.execute(_END, (after, limit)).fetchone()
-        rows = connection.execute(_OTHERS, (after, limit, space.model, space.dimension)).fetchall()
-    return Others(_pending(rows), end if looked_at == limit else None)
+        end, scanned_count = connection.execute(_PAGE_END, (after, limit)).fetchone()
+        rows = connection.execute(_IN_OTHER_SPACES, (after, limit, space.model, space.dimension)).fetchall()
+    return OtherSpacePage(_to_pending_embeddings(rows), end if scanned_count == limit else None)
 
 
 def pending_embeddings(connection: Connection, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
@@ -83,25 +85,27 @@ def pending_embeddings(connection: Connection, *, after: int = 0, limit: int) ->
     An entry is never cut, so that the last row's log index is the next `after`: there may be more rows than
     `limit` by what is left of the last entry.
     """
-    return _waiting(connection, "pending", after, limit)
+    return _messages_by_status(connection, "pending", after, limit)
 
 
-def next_embeddings(connection: Connection, *, limit: int) -> list[PendingEmbedding]:
+def next_embedding_batch(connection: Connection, *, limit: int) -> list[PendingEmbedding]:
     """Return pending messages: the oldest, or an equal share of each tenant if at least `limit` are pending."""
     oldest = pending_embeddings(connection, limit=limit)
     tenants = connection.execute(_WAITING_TENANTS).fetchall() if len(oldest) >= limit else []
     if len(tenants) <= 1:
         return oldest
     share = max(1, limit // len(tenants))
-    return _pending([row for each in tenants[:limit] for row in connection.execute(_OF_TENANT, (*each, share))])
+    return _to_pending_embeddings(
+        [row for tenant_row in tenants[:limit] for row in connection.execute(_PENDING_OF_TENANT, (*tenant_row, share))]
+    )
 
 
 def abandoned_embeddings(connection: Connection, *, after: int = 0, limit: int) -> list[PendingEmbedding]:
     """Return messages whose embedding was given up; paged as `pending_embeddings` is."""
-    return _waiting(connection, "abandoned", after, limit)
+    return _messages_by_status(connection, "abandoned", after, limit)
 
 
-def embedded_after(connection: Connection, cursor: int, limit: int) -> list[EmbeddedRow]:
+def chunks_embedded_after(connection: Connection, cursor: int, limit: int) -> list[EmbeddedRow]:
     """Return chunks whose vectors were given after the log index `cursor`, in log order; paged as `pending_embeddings` is."""
     query = (
         "SELECT v.slot, s.tenant, s.session_id, p.agent_id, p.user_id, m.message_id, m.ordinal, v.chunk, v.start,"
@@ -111,44 +115,46 @@ def embedded_after(connection: Connection, cursor: int, limit: int) -> list[Embe
         " LEFT JOIN profiles p ON p.session_key = s.session_key"
         " WHERE v.slot >= ? AND v.slot < ? ORDER BY v.slot LIMIT ?"
     )
-    rows = whole_entries(connection, query, cursor, limit)
-    return [EmbeddedRow._make((*row[1:], log_index_of(row[0]))) for row in rows]
+    rows = fetch_whole_entries(connection, query, cursor, limit)
+    return [EmbeddedRow._make((*row[1:], slot_log_index(row[0]))) for row in rows]
 
 
-def embedding_space(connection: Connection) -> Space | None:
+def embedding_space(connection: Connection) -> EmbeddingSpace | None:
     """Return the space of the newest vectors; None when there are none."""
     query = (
         "SELECT m.model, length(v.vector) / 2 FROM vectors v"
         " JOIN messages m ON m.session_key = v.session_key AND m.ordinal = v.ordinal ORDER BY v.slot DESC LIMIT 1"
     )
     row = connection.execute(query).fetchone()
-    return None if row is None else Space(*row)
+    return None if row is None else EmbeddingSpace(*row)
 
 
-def _waiting(connection: Connection, status: EmbeddingStatus, after: int, limit: int) -> list[PendingEmbedding]:
-    code = STATUS.index(status)
+def _messages_by_status(
+    connection: Connection, status: EmbeddingStatus, after: int, limit: int
+) -> list[PendingEmbedding]:
+    code = EMBEDDING_STATUSES.index(status)
     query = (
         "SELECT m.slot, s.tenant, s.session_id, m.message_id, c.text"
         " FROM messages m CROSS JOIN contents c USING (slot) CROSS JOIN sessions s USING (session_key)"
         f" WHERE m.embedding = {code} AND m.slot >= ? AND m.slot < ? ORDER BY m.slot LIMIT ?"
     )
-    return _pending(whole_entries(connection, query, after, limit))
+    return _to_pending_embeddings(fetch_whole_entries(connection, query, after, limit))
 
 
-def whole_entries(connection: Connection, query: str, after: int, limit: int) -> list[tuple[Any, ...]]:
+def fetch_whole_entries(connection: Connection, query: str, after: int, limit: int) -> list[tuple[Any, ...]]:
     """Return rows of `query`, which begin with a slot. The last entry is complete, so that its log index can be the next cursor."""
     with snapshot(connection):
         rows = connection.execute(query, (first_slot(after + 1), first_slot(PRESENT), limit)).fetchall()
         if len(rows) == limit:
             slot = rows[-1][0]
-            end = first_slot(log_index_of(slot) + 1)
+            end = first_slot(slot_log_index(slot) + 1)
             rows += connection.execute(query, (slot + 1, end, -1)).fetchall()
     return rows
 
 
-def _pending(rows: Sequence[tuple[Any, ...]]) -> list[PendingEmbedding]:
+def _to_pending_embeddings(rows: Sequence[tuple[Any, ...]]) -> list[PendingEmbedding]:
     """Return messages to embed from rows of slot, tenant, session id, message id and text."""
     return [
-        PendingEmbedding(tenant, session_id, message_id, log_index_of(slot), text)
+        PendingEmbedding(tenant, session_id, message_id, slot_log_index(slot), text)
         for slot, tenant, session_id, message_id, text in rows
     ]

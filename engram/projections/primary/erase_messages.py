@@ -36,7 +36,7 @@ _BLANK: Final = """
 UPDATE contents SET name = NULL, text = '', metadata = NULL, data = NULL, original = NULL
 WHERE slot IN (SELECT value FROM json_each(?))
 """
-_LEFT: Final = f"""
+_ORPHANED_CONTENTS: Final = f"""
 SELECT c.slot FROM json_each(?) AS entry CROSS JOIN contents c
   ON c.slot >= entry.value << {ENTRY_BITS} AND c.slot < (entry.value + 1) << {ENTRY_BITS}
 WHERE (c.text <> '' OR coalesce(c.name, c.metadata, c.data, c.original) IS NOT NULL)
@@ -45,7 +45,7 @@ LIMIT ?
 """  # noqa: S608 - a number of this package
 
 
-def forget_messages(connection: Connection, sessions: Iterable[tuple[int, int]]) -> list[int]:
+def delete_session_messages(connection: Connection, sessions: Iterable[tuple[int, int]]) -> list[int]:
     """Delete the messages of deleted sessions, given by key and number of messages, but no more than one part.
 
     Returns the slots of their contents, which must then be blanked. Runs in the caller's transaction.
@@ -53,25 +53,25 @@ def forget_messages(connection: Connection, sessions: Iterable[tuple[int, int]])
     slots: list[int] = []
     for session_key, count in sessions:
         if len(slots) + count <= PART_ROWS:
-            slots += _forget(connection, session_key, PART_ROWS)[0]
+            slots += _delete_messages_and_vectors(connection, session_key, PART_ROWS)[0]
     return slots
 
 
-def forget_part(connection: Connection, session_keys: Sequence[int]) -> Sequence[int]:
+def erase_next_part(connection: Connection, session_keys: Sequence[int]) -> Sequence[int]:
     """Erase the next part of the messages and vectors of deleted sessions; return the sessions that may have more."""
     slots: list[int] = []
     done = 0
     while done < len(session_keys) and len(slots) < STEP_ROWS:
-        more, vectors = _forget(connection, session_keys[done], STEP_ROWS)
-        slots += more
-        if max(len(more), vectors) == STEP_ROWS:
+        deleted_slots, vectors = _delete_messages_and_vectors(connection, session_keys[done], STEP_ROWS)
+        slots += deleted_slots
+        if max(len(deleted_slots), vectors) == STEP_ROWS:
             break
         done += 1
-    blank(connection, slots)
+    blank_contents(connection, slots)
     return session_keys[done:]
 
 
-def _forget(connection: Connection, session_key: int, rows_max: int) -> tuple[list[int], int]:
+def _delete_messages_and_vectors(connection: Connection, session_key: int, rows_max: int) -> tuple[list[int], int]:
     """Delete messages, and blank vectors; return the slots of the messages, and the number of vectors."""
     values = (session_key, rows_max)
     slots = [slot for (slot,) in connection.execute(_MESSAGES, values)]
@@ -80,7 +80,7 @@ def _forget(connection: Connection, session_key: int, rows_max: int) -> tuple[li
     return slots, vectors
 
 
-def with_messages(connection: Connection, session_keys: Iterable[int]) -> Sequence[int]:
+def sessions_with_leftover_rows(connection: Connection, session_keys: Iterable[int]) -> Sequence[int]:
     """Return those of the deleted sessions that still have messages or vectors."""
     return [
         key
@@ -89,25 +89,25 @@ def with_messages(connection: Connection, session_keys: Iterable[int]) -> Sequen
     ]
 
 
-def blank(connection: Connection, slots: Sequence[int]) -> None:
+def blank_contents(connection: Connection, slots: Sequence[int]) -> None:
     """Blank the contents at the leading `slots`, up to one part, in the caller's transaction."""
-    free_before, done, rows = _free_pages(connection), 0, _ROWS_MIN
+    free_before, done, rows = _count_free_pages(connection), 0, _ROWS_MIN
     while done < min(len(slots), PART_ROWS):
-        some = slots[done : done + rows]
-        connection.execute(_BLANK, (msgspec.json.encode(some).decode(),))
-        done += len(some)
-        freed = _free_pages(connection) - free_before
+        chunk = slots[done : done + rows]
+        connection.execute(_BLANK, (msgspec.json.encode(chunk).decode(),))
+        done += len(chunk)
+        freed = _count_free_pages(connection) - free_before
         if freed >= PART_PAGES:
             return
         rows = min(2 * rows, _ROWS_MAX) if freed < PART_PAGES // 4 else _ROWS_MIN
 
 
-def left(connection: Connection, log_indexes: Collection[int]) -> list[int]:
+def find_orphaned_contents(connection: Connection, log_indexes: Collection[int]) -> list[int]:
     """Return up to one part of the slots in the entries at `log_indexes` that have content but no message."""
     entries = msgspec.json.encode(sorted(log_indexes)).decode()
-    return [slot for (slot,) in connection.execute(_LEFT, (entries, PART_ROWS))]
+    return [slot for (slot,) in connection.execute(_ORPHANED_CONTENTS, (entries, PART_ROWS))]
 
 
-def _free_pages(connection: Connection) -> int:
+def _count_free_pages(connection: Connection) -> int:
     (pages,) = connection.execute("PRAGMA freelist_count").fetchone()
     return int(pages)

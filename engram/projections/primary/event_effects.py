@@ -9,19 +9,19 @@ from typing import Final
 
 from engram.disk.database import Connection
 from engram.events import ENDINGS, RecordPut, SessionDeleted
-from engram.projections.primary.load_state import load
+from engram.projections.primary.load_state import load_batch_state
 from engram.projections.primary.queries import snapshot
-from engram.projections.state_machine.erasures import record_subject
-from engram.projections.state_machine.fold import RULES, Decoded, needs
-from engram.projections.state_machine.retention import PresentEffects
+from engram.projections.state_machine.erasures import record_trace_subject
+from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs
+from engram.projections.state_machine.retention import CurrentEffects
 
-_NAMED: Final = """
+_SESSION_ENTRIES: Final = """
 SELECT log_index FROM timeline WHERE session_key = ?1 AND log_index {beyond} ?2
 UNION SELECT log_index FROM traces WHERE session_key = ?1 AND log_index {beyond} ?2
 ORDER BY log_index {order} LIMIT ?3
 """
-_LIFE: Final = "SELECT session_key FROM sessions WHERE tenant = ? AND session_id = ?"
-_TOUCHED: Final = "SELECT 1 FROM timeline WHERE session_key = ? AND log_index = ?"
+_SESSION_KEY: Final = "SELECT session_key FROM sessions WHERE tenant = ? AND session_id = ?"
+_IN_TIMELINE: Final = "SELECT 1 FROM timeline WHERE session_key = ? AND log_index = ?"
 
 _NEXT_VERSION: Final = """
 SELECT min(log_index) FROM (
@@ -32,87 +32,94 @@ SELECT min(log_index) FROM (
 """
 
 
-def effective(connection: Connection, entries: Sequence[Decoded]) -> list[list[bool]]:
+def effective_event_flags(connection: Connection, entries: Sequence[DecodedEntry]) -> list[list[bool]]:
     """Return for each event of each entry whether it has an effect.
 
     Events that were refused, duplicates, or too late have none, nor do those whose data was deleted since, even if it is
     still in the log. The deletion of a session always has one.
     """
-    known = standing(connection, entries)
-    return [_effective(entry, known) for entry in entries]
+    effects = load_current_effects(connection, entries)
+    return [_entry_event_flags(entry, effects) for entry in entries]
 
 
-def without_effect(connection: Connection, entries: Sequence[Decoded]) -> set[int]:
+def find_entries_without_effect(connection: Connection, entries: Sequence[DecodedEntry]) -> set[int]:
     """Return the log indexes of `entries`, all of which were folded, that left nothing in the read models.
 
     They were refused, duplicates, or too late. Entries of a session that was deleted, or created again since, are never
     among them, nor are entries that delete one.
     """
     with snapshot(connection):
-        return {entry.log_index for entry in entries if entry.events and _had_none(connection, entry)}
+        return {entry.log_index for entry in entries if entry.events and _had_no_effect(connection, entry)}
 
 
-def _had_none(connection: Connection, entry: Decoded) -> bool:
-    life = connection.execute(_LIFE, (entry.events[0].tenant, entry.events[0].session_id)).fetchone()
-    if life is None or life[0] > entry.log_index or any(isinstance(event, SessionDeleted) for event in entry.events):
+def _had_no_effect(connection: Connection, entry: DecodedEntry) -> bool:
+    session_row = connection.execute(_SESSION_KEY, (entry.events[0].tenant, entry.events[0].session_id)).fetchone()
+    if (
+        session_row is None
+        or session_row[0] > entry.log_index
+        or any(isinstance(event, SessionDeleted) for event in entry.events)
+    ):
         return False
-    return connection.execute(_TOUCHED, (life[0], entry.log_index)).fetchone() is None
+    return connection.execute(_IN_TIMELINE, (session_row[0], entry.log_index)).fetchone() is None
 
 
-def named(
+def session_entry_indexes(
     connection: Connection, session_key: int, *, after: int = 0, limit: int, descending: bool = False
 ) -> list[int]:
     """Return the log indexes of the entries that are about a session, whether they had an effect or not.
 
     Those after the index `after`, or down from it.
     """
-    beyond, order = ("<", "DESC") if descending else (">", "ASC")
-    query = _NAMED.format(beyond=beyond, order=order)
+    comparison, order = ("<", "DESC") if descending else (">", "ASC")
+    query = _SESSION_ENTRIES.format(beyond=comparison, order=order)
     return [row[0] for row in connection.execute(query, (session_key, after, limit)).fetchall()]
 
 
-def _effective(entry: Decoded, standing: PresentEffects) -> list[bool]:
+def _entry_event_flags(entry: DecodedEntry, effects: CurrentEffects) -> list[bool]:
     if not entry.events:
         return []
-    life = standing.lives.get((entry.events[0].tenant, entry.events[0].session_id))
-    if life is None or (life.key, entry.log_index) not in standing.effective:
-        is_over = life is None or life.key > entry.log_index
-        return [is_over and isinstance(event, ENDINGS) for event in entry.events]
-    counted: list[bool] = []
-    made: dict[str, int] = {}
+    session = effects.sessions.get((entry.events[0].tenant, entry.events[0].session_id))
+    if session is None or (session.key, entry.log_index) not in effects.effective:
+        is_session_deleted = session is None or session.key > entry.log_index
+        return [is_session_deleted and isinstance(event, ENDINGS) for event in entry.events]
+    flags: list[bool] = []
+    position_by_subject: dict[str, int] = {}
     for event in entry.events:
         rules = RULES[type(event)]
-        subject = rules.makes(event)
-        counted.append(rules.counts(life, event, entry.log_index) is True and subject not in made)
-        if subject and counted[-1]:
-            made[subject] = len(counted) - 1
-        if (earlier := made.pop(rules.ends(event), None)) is not None:
-            counted[earlier] = False  # it was made and deleted again by one entry
-    return counted
+        subject = rules.created_subject(event)
+        flags.append(rules.had_effect(session, event, entry.log_index) is True and subject not in position_by_subject)
+        if subject and flags[-1]:
+            position_by_subject[subject] = len(flags) - 1
+        if (earlier := position_by_subject.pop(rules.deleted_subject(event), None)) is not None:
+            flags[earlier] = False  # it was made and deleted again by one entry
+    return flags
 
 
-def standing(connection: Connection, entries: Sequence[Decoded]) -> PresentEffects:
+def load_current_effects(connection: Connection, entries: Sequence[DecodedEntry]) -> CurrentEffects:
     """Return the present effects of `entries`, all of which must have been folded."""
     with snapshot(connection):
-        lives = load(connection, needs(entries)).lives
-        places = {
-            (life.key, entry.log_index)
+        sessions = load_batch_state(connection, collect_needs(entries)).sessions
+        candidates = {
+            (session.key, entry.log_index)
             for entry in entries
-            if entry.events and (life := lives.get((entry.events[0].tenant, entry.events[0].session_id))) is not None
+            if entry.events
+            and (session := sessions.get((entry.events[0].tenant, entry.events[0].session_id))) is not None
         }
-        effective = {place for place in places if connection.execute(_TOUCHED, place).fetchone() is not None}
+        effective = {
+            candidate for candidate in candidates if connection.execute(_IN_TIMELINE, candidate).fetchone() is not None
+        }
         versions = {
-            (life.key, entry.log_index, event.name): index
+            (session.key, entry.log_index, event.name): index
             for entry in entries
             for event in entry.events
             if isinstance(event, RecordPut)
-            and (life := lives.get((event.tenant, event.session_id))) is not None
-            and (index := _next_version(connection, life.key, entry.log_index, event.name)) is not None
+            and (session := sessions.get((event.tenant, event.session_id))) is not None
+            and (index := _next_record_version_index(connection, session.key, entry.log_index, event.name)) is not None
         }
-    return PresentEffects(lives, frozenset(effective), versions)
+    return CurrentEffects(sessions, frozenset(effective), versions)
 
 
-def _next_version(connection: Connection, session_key: int, log_index: int, name: str) -> int | None:
-    values = (session_key, log_index, record_subject(name), name)
+def _next_record_version_index(connection: Connection, session_key: int, log_index: int, name: str) -> int | None:
+    values = (session_key, log_index, record_trace_subject(name), name)
     index: int | None = connection.execute(_NEXT_VERSION, values).fetchone()[0]
     return index

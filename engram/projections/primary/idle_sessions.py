@@ -6,24 +6,24 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.projections.primary.tables import THING_TABLES
+from engram.projections.primary.tables import ITEM_TABLES
 from engram.session_ids import is_of_client
 
-_LATEST_THINGS: Final = ", ".join(
+_LATEST_ITEM_TIMES: Final = ", ".join(
     f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0), 0)"
-    for kept in THING_TABLES.values()
+    for kept in ITEM_TABLES.values()
 )
-_USED: Final = f"""
+_LAST_WRITE_TIMES: Final = f"""
 SELECT session_key, tenant, session_id, updated_index, (SELECT user_id FROM profiles p WHERE p.session_key = s.session_key), max(
   created_at_ms,
   coalesce((SELECT at_ms FROM messages m WHERE m.session_key = s.session_key ORDER BY ordinal DESC LIMIT 1), 0),
-  {_LATEST_THINGS}
+  {_LATEST_ITEM_TIMES}
 ) FROM sessions s WHERE session_key > ? ORDER BY session_key LIMIT ?
 """
 """Not `updated_at_ms`: another embedder, or a summary, changes a session, too."""
 
 
-class UnusedSession(NamedTuple):
+class IdleSession(NamedTuple):
     """A session without recent writes."""
 
     tenant: str
@@ -35,16 +35,16 @@ class UnusedSession(NamedTuple):
 class IdleScan(NamedTuple):
     """One page of a scan for idle sessions."""
 
-    unused: Sequence[UnusedSession]
+    sessions: Sequence[IdleSession]
     after: int | None
     """The session key after which the next page begins; None if this is the last page."""
 
 
-def unused(connection: Connection, *, after: int, before_ms: int, limit: int) -> IdleScan:
+def find_idle_sessions(connection: Connection, *, after: int, before_ms: int, limit: int) -> IdleScan:
     """Scan up to `limit` sessions after the session key `after` for those last written before `before_ms`.
 
     Document namespaces and users' home sessions are never included.
     """
-    rows = connection.execute(_USED, (after, limit)).fetchall()
-    found = [UnusedSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]
-    return IdleScan(found, rows[-1][0] if len(rows) == limit else None)
+    rows = connection.execute(_LAST_WRITE_TIMES, (after, limit)).fetchall()
+    idle = [IdleSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]
+    return IdleScan(idle, rows[-1][0] if len(rows) == limit else None)

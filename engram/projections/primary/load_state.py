@@ -3,16 +3,16 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from engram.disk.bulk import look_up
+from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary import keyring, named_items, summaries
-from engram.projections.primary.schema import metadata_of
-from engram.projections.state_machine.rules import Needs
+from engram.projections.primary.schema import decode_metadata
+from engram.projections.state_machine.rules import SessionNeeds
 from engram.projections.state_machine.state import BatchState, MessageState, SessionState
 from engram.projections.state_machine.summary_coverage import SummaryState
 
-_LIFE = """
+_SESSION = """
 WITH wanted (tenant, session_id) AS (VALUES (?,?))
 SELECT tenant, session_id, s.session_key, created_at_ms, agent_id, user_id, metadata, visibility, updated_at_ms,
   updated_index, message_count, token_count, pending_embeddings, abandoned_embeddings, next_ordinal,
@@ -27,79 +27,83 @@ FROM wanted CROSS JOIN messages USING (session_key, message_id) CROSS JOIN conte
 _TOMBSTONE = "SELECT 1 FROM tombstones WHERE session_key = ? AND message_id = ?"
 
 
-def load(
-    connection: Connection, needed: Mapping[tuple[str, str], Needs], stamps: tuple[int, int] | None = None
+def load_batch_state(
+    connection: Connection, needed: Mapping[tuple[str, str], SessionNeeds], times: tuple[int, int] | None = None
 ) -> BatchState:
     """Return a `BatchState` with the needed data that exists. `times` are its `last_at_ms` and `now_ms`, if the caller has them."""
-    view = BatchState(*(stamps or connection.execute("SELECT last_at_ms, now_ms FROM state").fetchone()))
+    batch = BatchState(*(times or connection.execute("SELECT last_at_ms, now_ms FROM state").fetchone()))
     if any(needs.user_hashes for needs in needed.values()):
-        needed = {**_owned(connection, needed), **needed}
-    for tenant, session_id, *columns in look_up(connection, _LIFE, list(needed)):
-        view.lives[tenant, session_id] = _life(columns, tenant, session_id)
-    lives = {life.key: (life, needed[session]) for session, life in view.lives.items()}
-    _load_messages(connection, lives)
-    for life, needs in lives.values():
-        if needs.things:
-            named_items.load(connection, life, needs)
-        if needs.summarized_ids or (needs.deleted_ids and life.summaries):
-            summaries.load(connection, life, needs)
+        needed = {**_needs_for_user_sessions(connection, needed), **needed}
+    for tenant, session_id, *columns in select_by_keys(connection, _SESSION, list(needed)):
+        batch.sessions[tenant, session_id] = _parse_session_row(columns, tenant, session_id)
+    sessions = {session.key: (session, needed[session_name]) for session_name, session in batch.sessions.items()}
+    _load_messages(connection, sessions)
+    for session, needs in sessions.values():
+        if needs.item_lookups:
+            named_items.load_items(connection, session, needs)
+        if needs.summarized_ids or (needs.deleted_ids and session.summaries):
+            summaries.load_summary_state(connection, session, needs)
     if key_ids := {key_id for needs in needed.values() for key_id in needs.key_ids}:
-        view.keys.known = keyring.find(connection, key_ids)
-    _load_tenants(connection, view, needed)
-    return view
+        batch.keys.by_id = keyring.find_keys(connection, key_ids)
+    _load_tenants(connection, batch, needed)
+    return batch
 
 
-def _owned(connection: Connection, needed: Mapping[tuple[str, str], Needs]) -> dict[tuple[str, str], Needs]:
+def _needs_for_user_sessions(
+    connection: Connection, needed: Mapping[tuple[str, str], SessionNeeds]
+) -> dict[tuple[str, str], SessionNeeds]:
     """Return the sessions of users all of whose sessions are needed."""
     users = [(tenant, user_hash) for (tenant, _), needs in needed.items() for user_hash in needs.user_hashes]
     query = "SELECT session_id FROM sessions WHERE tenant = ? AND user_hash = ?"
-    return {(user[0], row[0]): Needs() for user in users for row in connection.execute(query, user)}
+    return {(user[0], row[0]): SessionNeeds() for user in users for row in connection.execute(query, user)}
 
 
-def _load_tenants(connection: Connection, view: BatchState, needed: Mapping[tuple[str, str], Needs]) -> None:
+def _load_tenants(connection: Connection, batch: BatchState, needed: Mapping[tuple[str, str], SessionNeeds]) -> None:
     """Load what is known of the tenants: the default one matters only where it gets limits."""
     tenants = {tenant for tenant, session_id in needed if tenant != TENANT_DEFAULT or not session_id}
     if not tenants:
         return
-    view.keys.tenants = keyring.find_tenants(connection, tenants)
+    batch.keys.tenants = keyring.find_tenants(connection, tenants)
     changed = {tenant for tenant, session_id in needed if not session_id}
     if changed:
-        view.keys.sessions = {tenant: held.sessions for tenant, held in keyring.find_held(connection, changed).items()}
+        batch.keys.session_counts = {
+            tenant: usage.sessions for tenant, usage in keyring.find_usage(connection, changed).items()
+        }
     for (tenant, _), needs in needed.items():
         if needs.all_keys:
-            view.keys.known.update(keyring.find_of_tenant(connection, tenant))
+            batch.keys.by_id.update(keyring.find_tenant_keys(connection, tenant))
 
 
-def _life(row: Sequence[Any], tenant: str, session_id: str) -> SessionState:
-    life = SessionState(row[0], tenant, session_id, row[1], row[2], row[3], metadata_of(row[4]))
+def _parse_session_row(row: Sequence[Any], tenant: str, session_id: str) -> SessionState:
+    session = SessionState(row[0], tenant, session_id, row[1], row[2], row[3], decode_metadata(row[4]))
     (
-        life.visibility,
-        life.updated_at_ms,
-        life.updated_index,
-        life.message_count,
-        life.token_count,
-        life.pending,
-        life.abandoned,
-        life.next_ordinal,
-        life.vectors_index,
-        life.deletions,
+        session.visibility,
+        session.updated_at_ms,
+        session.updated_index,
+        session.message_count,
+        session.token_count,
+        session.pending_embeddings,
+        session.abandoned_embeddings,
+        session.next_ordinal,
+        session.vectors_index,
+        session.deletions,
         summary_count,
         summarized_count,
         given_up_ordinal,
-        life.text_bytes,
+        session.text_bytes,
     ) = row[5:]
     if summary_count or given_up_ordinal:
-        life.summaries = SummaryState(summary_count, summarized_count)
-    life.loaded = life.counters()
-    return life
+        session.summaries = SummaryState(summary_count, summarized_count)
+    session.loaded_counters = session.counters()
+    return session
 
 
-def _load_messages(connection: Connection, lives: Mapping[int, tuple[SessionState, Needs]]) -> None:
-    wanted = [(key, message_id) for key, (_, needs) in lives.items() for message_id in needs.message_ids]
-    for key, message_id, *columns in look_up(connection, _MESSAGE, wanted):
-        lives[key][0].messages[message_id] = MessageState(*columns)
-    for life, needs in lives.values():
-        if life.deletions:
-            for message_id in needs.message_ids - life.messages.keys():
-                if connection.execute(_TOMBSTONE, (life.key, message_id)).fetchone():
-                    life.tombstones.add(message_id)
+def _load_messages(connection: Connection, sessions: Mapping[int, tuple[SessionState, SessionNeeds]]) -> None:
+    message_keys = [(key, message_id) for key, (_, needs) in sessions.items() for message_id in needs.message_ids]
+    for key, message_id, *columns in select_by_keys(connection, _MESSAGE, message_keys):
+        sessions[key][0].messages[message_id] = MessageState(*columns)
+    for session, needs in sessions.values():
+        if session.deletions:
+            for message_id in needs.message_ids - session.messages.keys():
+                if connection.execute(_TOMBSTONE, (session.key, message_id)).fetchone():
+                    session.tombstones.add(message_id)

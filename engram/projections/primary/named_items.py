@@ -4,63 +4,80 @@
 
 from collections.abc import Iterable, Sequence
 
-from engram.disk.bulk import change_rows, insert_rows
+from engram.disk.bulk import insert_rows, update_or_delete_rows
 from engram.disk.database import Connection
-from engram.projections.primary.tables import THING_TABLES, ThingTable
+from engram.projections.primary.tables import ITEM_TABLES, ItemTable
 from engram.projections.state_machine.erasures import Erasure
-from engram.projections.state_machine.rules import Needs
+from engram.projections.state_machine.rules import SessionNeeds
 from engram.projections.state_machine.state import BatchState, SessionState
 
 
-def load(connection: Connection, life: SessionState, needs: Needs) -> None:
+def load_items(connection: Connection, session: SessionState, needs: SessionNeeds) -> None:
     """Load the items of a session that a batch needs."""
-    for (kind, field), values in needs.things.items():
-        kept, things = THING_TABLES[kind], life.of(kind)
+    for (kind, field), values in needs.item_lookups.items():
+        item_table, items = ITEM_TABLES[kind], session.items(kind)
         # Conditions that always hold let SQLite use partial indexes.
-        query = f"SELECT {kept.loaded} FROM {kept.table.name} WHERE session_key = ? AND session_key > 0 AND {field} <> '' AND {field} = ?"
+        query = f"SELECT {item_table.load_columns} FROM {item_table.table.name} WHERE session_key = ? AND session_key > 0 AND {field} <> '' AND {field} = ?"
         for value in sorted(values):
-            for row in connection.execute(query, (life.key, value)):
-                things[row[1]] = kept.state(*row)
+            for row in connection.execute(query, (session.key, value)):
+                items[row[1]] = item_table.from_row(*row)
 
 
-def take_out(connection: Connection, ended: Sequence[SessionState], lives: Sequence[SessionState]) -> None:
+def remove_items(
+    connection: Connection, deleted_sessions: Sequence[SessionState], sessions: Sequence[SessionState]
+) -> None:
     """Remove the items that a batch deleted or replaced. Call it before the rows of deleted sessions are removed."""
-    for kind, kept in THING_TABLES.items():
-        name = kept.table.name
-        out = f"UPDATE {name} SET session_key = 0" if kept.lingers_for else kept.table.forget
-        gone = [(slot,) for life in (*ended, *lives) if kind in life.things for slot in life.things[kind].gone]
-        change_rows(connection, f"{out} WHERE slot = ?", gone)
-        uncount = f"UPDATE state SET {name} = {name} - (SELECT {kept.counted} FROM sessions WHERE session_key = ?)"
-        change_rows(connection, uncount, [(life.key,) for life in ended])
+    for kind, item_table in ITEM_TABLES.items():
+        name = item_table.table.name
+        remove_sql = (
+            f"UPDATE {name} SET session_key = 0" if item_table.deferred_erasure_kind else item_table.table.blank_sql
+        )
+        removed_slots = [
+            (slot,)
+            for session in (*deleted_sessions, *sessions)
+            if kind in session.items_by_kind
+            for slot in session.items_by_kind[kind].removed_slots
+        ]
+        update_or_delete_rows(connection, f"{remove_sql} WHERE slot = ?", removed_slots)
+        decrement_sql = (
+            f"UPDATE state SET {name} = {name} - (SELECT {item_table.count_column} FROM sessions WHERE session_key = ?)"
+        )
+        update_or_delete_rows(connection, decrement_sql, [(session.key,) for session in deleted_sessions])
 
 
-def insert(connection: Connection, view: BatchState, lives: Sequence[SessionState]) -> None:
+def insert_items(connection: Connection, batch: BatchState, sessions: Sequence[SessionState]) -> None:
     """Insert the items that a batch added, and update the counts. Call it after the rows of new sessions are written."""
-    for kind, kept in THING_TABLES.items():
-        changed = [(life.key, life.things[kind]) for life in lives if kind in life.things]
-        new = [(key, thing) for key, things in changed for thing in things.new.values()]
-        new += [(0, thing) for of_kind, thing in view.brief if of_kind is kind]
-        rows = sorted((thing.slot, key, *kept.row(thing)) for key, thing in new)  # the table takes them at its end only
-        insert_rows(connection, kept.table.insert, rows)
-        _count(
-            connection, kept, [(more, key) for key, things in changed if (more := len(things.new) - len(things.gone))]
+    for kind, item_table in ITEM_TABLES.items():
+        changed = [(session.key, session.items_by_kind[kind]) for session in sessions if kind in session.items_by_kind]
+        added = [(key, item) for key, items in changed for item in items.added.values()]
+        added += [(0, item) for item_kind, item in batch.transient_items if item_kind is kind]
+        rows = sorted(
+            (item.slot, key, *item_table.to_row(item)) for key, item in added
+        )  # the table takes them at its end only
+        insert_rows(connection, item_table.table.insert_sql, rows)
+        _update_counts(
+            connection,
+            item_table,
+            [(delta, key) for key, items in changed if (delta := len(items.added) - len(items.removed_slots))],
         )
 
 
-def _count(connection: Connection, kept: ThingTable, changes: Sequence[tuple[int, int]]) -> None:
+def _update_counts(connection: Connection, item_table: ItemTable, changes: Sequence[tuple[int, int]]) -> None:
     """Add to the counts of sessions, given with their keys, and to the total."""
     if changes:
-        name = kept.table.name
-        change_rows(
-            connection, f"UPDATE sessions SET {kept.counted} = {kept.counted} + ? WHERE session_key = ?", changes
+        name = item_table.table.name
+        update_or_delete_rows(
+            connection,
+            f"UPDATE sessions SET {item_table.count_column} = {item_table.count_column} + ? WHERE session_key = ?",
+            changes,
         )
-        connection.execute(f"UPDATE state SET {name} = {name} + ?", (sum(more for more, _ in changes),))
+        connection.execute(f"UPDATE state SET {name} = {name} + ?", (sum(delta for delta, _ in changes),))
 
 
-def drop_texts(connection: Connection, erasures: Iterable[Erasure]) -> None:
+def blank_erased_items(connection: Connection, erasures: Iterable[Erasure]) -> None:
     """Blank deleted items that are now erased from the log, in the caller's transaction."""
-    tables = {kept.lingers_for: kept.table for kept in THING_TABLES.values()}
+    tables = {item_table.deferred_erasure_kind: item_table.table for item_table in ITEM_TABLES.values()}
     for erasure in erasures:
         if erasure.kind in tables:
-            statement = f"{tables[erasure.kind].forget} WHERE slot = ? AND session_key = 0"
+            statement = f"{tables[erasure.kind].blank_sql} WHERE slot = ? AND session_key = 0"
             connection.execute(statement, (erasure.source_index,))

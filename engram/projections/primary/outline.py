@@ -2,17 +2,17 @@
 
 from typing import Final, Literal, NamedTuple
 
-from engram.disk.bulk import look_up
+from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
 from engram.events import Role
-from engram.projections.state_machine.state import log_index_of
+from engram.projections.state_machine.state import slot_log_index
 
-_FROM: Final = """
+_FIRST_MESSAGE_FROM: Final = """
 WITH wanted (session_key, ordinal) AS (VALUES (?,?))
 SELECT m.ordinal, coalesce(m.occurred_at_ms, m.at_ms), m.slot, m.message_id, m.role, m.tokens FROM wanted w CROSS JOIN messages m ON m.session_key = w.session_key
 AND m.ordinal = (SELECT min(ordinal) FROM messages WHERE session_key = w.session_key AND ordinal >= w.ordinal)
 """
-_LAST: Final = "SELECT max(ordinal) FROM messages WHERE session_key = ? AND ordinal < ?"
+_LAST_ORDINAL: Final = "SELECT max(ordinal) FROM messages WHERE session_key = ? AND ordinal < ?"
 
 
 _MARKS: Final = """
@@ -36,7 +36,7 @@ class SessionMark(NamedTuple):
     log_index: int
 
 
-class Point(NamedTuple):
+class OutlinePoint(NamedTuple):
     """A sampled message of a session."""
 
     ordinal: int
@@ -47,17 +47,22 @@ class Point(NamedTuple):
     tokens: int
 
 
-def outline(connection: Connection, session_key: int, next_ordinal: int, parts: int) -> list[Point]:
+def sample_messages(connection: Connection, session_key: int, next_ordinal: int, parts: int) -> list[OutlinePoint]:
     """Return at most `parts` messages before `next_ordinal`, evenly spaced by their ordinals, the first and the last among them."""
-    last = connection.execute(_LAST, (session_key, next_ordinal)).fetchone()[0]
+    last = connection.execute(_LAST_ORDINAL, (session_key, next_ordinal)).fetchone()[0]
     if last is None:
         return []
-    wanted = dict.fromkeys((session_key, last * part // (parts - 1)) for part in range(parts))
-    found = set(look_up(connection, _FROM, list(wanted)))  # where messages were deleted, several times the next one
-    return [Point(ordinal, when_ms, log_index_of(slot), *said) for ordinal, when_ms, slot, *said in sorted(found)]
+    sample_keys = dict.fromkeys((session_key, last * part // (parts - 1)) for part in range(parts))
+    rows = set(
+        select_by_keys(connection, _FIRST_MESSAGE_FROM, list(sample_keys))
+    )  # where messages were deleted, several times the next one
+    return [
+        OutlinePoint(ordinal, when_ms, slot_log_index(slot), *columns)
+        for ordinal, when_ms, slot, *columns in sorted(rows)
+    ]
 
 
-def marks(connection: Connection, session_key: int, next_ordinal: int, parts: int) -> list[SessionMark]:
+def session_marks(connection: Connection, session_key: int, next_ordinal: int, parts: int) -> list[SessionMark]:
     """Return when the present facts were pinned, the present summaries were made, and messages were deleted.
 
     There is at most one mark of each kind in each of `parts` equal parts of the session.

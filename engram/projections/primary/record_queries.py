@@ -5,14 +5,14 @@ from typing import Any, Final
 
 import msgspec
 
-from engram.disk.bulk import look_up
+from engram.disk.bulk import select_by_keys
 from engram.disk.database import Connection
-from engram.projections.primary.embeddings import whole_entries
-from engram.projections.primary.queries import EVERY, snapshot
+from engram.projections.primary.embeddings import fetch_whole_entries
+from engram.projections.primary.queries import NO_LIMIT, snapshot
 from engram.projections.primary.rows import DocumentRow, ExpiredRecord, RecordChanges, RecordPosition, RecordRow
-from engram.projections.state_machine.state import PRESENT, first_slot, log_index_of
+from engram.projections.state_machine.state import PRESENT, first_slot, slot_log_index
 
-_ROW: Final = """
+_SELECT_RECORDS: Final = """
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
   changed_slot, changed_at_ms FROM records
 WHERE session_key = ? AND session_key > 0
@@ -21,7 +21,7 @@ _EXPIRED: Final = """
 SELECT tenant, session_id, name, slot >> 20 FROM records r JOIN sessions s USING (session_key)
 WHERE r.session_key > 0 AND expires_at_ms > 0 AND expires_at_ms <= ? ORDER BY expires_at_ms LIMIT ?
 """
-_AT: Final = """
+_BY_SLOT: Final = """
 WITH wanted (slot) AS (VALUES (?))
 SELECT session_key, slot, name, collection, key, value, paths, message_id, expires_at_ms, at_ms, created_at_ms,
   changed_slot, changed_at_ms
@@ -43,8 +43,10 @@ _SLOT_MAX: Final = 2**63 - 1
 
 def record(connection: Connection, horizon: int, session_key: int, name: str) -> RecordRow | None:
     """Return a record; None if there is none, or if its version at the horizon was replaced since."""
-    row = connection.execute(f"{_ROW} AND name = ? AND slot < ?", (session_key, name, first_slot(horizon + 1)))
-    return next(map(_row, row.fetchall()), None)
+    row = connection.execute(
+        f"{_SELECT_RECORDS} AND name = ? AND slot < ?", (session_key, name, first_slot(horizon + 1))
+    )
+    return next(map(_parse_record_row, row.fetchall()), None)
 
 
 def records(
@@ -52,24 +54,32 @@ def records(
 ) -> list[RecordRow]:
     """Return the records of a session in order of their last change, after the slot `after`, or down from it."""
     first, end = (0, after or first_slot(horizon + 1)) if descending else (after + 1, first_slot(horizon + 1))
-    query = f"{_ROW} AND slot >= ? AND slot < ? ORDER BY slot {'DESC' if descending else 'ASC'} LIMIT ?"
-    return [_row(row) for row in connection.execute(query, (session_key, first, end, limit)).fetchall()]
+    query = f"{_SELECT_RECORDS} AND slot >= ? AND slot < ? ORDER BY slot {'DESC' if descending else 'ASC'} LIMIT ?"
+    return [_parse_record_row(row) for row in connection.execute(query, (session_key, first, end, limit)).fetchall()]
 
 
-def record_changes(connection: Connection, session_key: int, after: int, known: Collection[str]) -> RecordChanges:
+def record_changes(
+    connection: Connection, session_key: int, after: int, previous_names: Collection[str]
+) -> RecordChanges:
     """Return how the records of a session have changed since the slot `after`, when it had `previous_names`."""
     with snapshot(connection):
-        added = records(connection, PRESENT, session_key, after=after, limit=EVERY)
+        added = records(connection, PRESENT, session_key, after=after, limit=NO_LIMIT)
         row = connection.execute("SELECT record_count FROM sessions WHERE session_key = ?", (session_key,)).fetchone()
-        if row is not None and row[0] == len({*known, *(each.name for each in added)}):
+        if row is not None and row[0] == len({*previous_names, *(record_row.name for record_row in added)}):
             return RecordChanges(added, ())
-        there = connection.execute("SELECT name FROM records WHERE session_key = ? AND session_key > 0", (session_key,))
-        return RecordChanges(added, set(known) - {name for (name,) in there.fetchall()})
+        current_names = connection.execute(
+            "SELECT name FROM records WHERE session_key = ? AND session_key > 0", (session_key,)
+        )
+        return RecordChanges(added, set(previous_names) - {name for (name,) in current_names.fetchall()})
 
 
-def records_at(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:
+def records_by_slot(connection: Connection, slots: Sequence[int]) -> list[RecordRow]:
     """Return the versions with these slots that are still the present ones, in no order."""
-    return [_row(row) for row in look_up(connection, _AT, [(slot,) for slot in slots])] if slots else []
+    return (
+        [_parse_record_row(row) for row in select_by_keys(connection, _BY_SLOT, [(slot,) for slot in slots])]
+        if slots
+        else []
+    )
 
 
 def latest_records(
@@ -81,17 +91,17 @@ def latest_records(
     return [RecordPosition(*row) for row in rows]
 
 
-def records_changed_at(connection: Connection, positions: Sequence[RecordPosition]) -> list[RecordRow]:
+def records_at_positions(connection: Connection, positions: Sequence[RecordPosition]) -> list[RecordRow]:
     """Return records in the order given, as they are now; those that were deleted since are missing."""
-    by_slot = {row.slot: row for row in records_at(connection, [position.slot for position in positions])}
+    by_slot = {row.slot: row for row in records_by_slot(connection, [position.slot for position in positions])}
     rows = (by_slot.get(each.slot) or record(connection, PRESENT, each.session_key, each.name) for each in positions)
     return [row for row in rows if row is not None]
 
 
-def documents_after(connection: Connection, cursor: int, limit: int) -> list[DocumentRow]:
+def documents_changed_after(connection: Connection, cursor: int, limit: int) -> list[DocumentRow]:
     """Return the documents of all namespaces that changed after the log index `cursor`, in log order; an entry is never cut."""
-    rows = whole_entries(connection, _DOCUMENTS, cursor, limit)
-    return [DocumentRow(tenant, session_id, _row(row)) for _, tenant, session_id, *row in rows]
+    rows = fetch_whole_entries(connection, _DOCUMENTS, cursor, limit)
+    return [DocumentRow(tenant, session_id, _parse_record_row(row)) for _, tenant, session_id, *row in rows]
 
 
 def expired_records(connection: Connection, now_ms: int, limit: int) -> list[ExpiredRecord]:
@@ -99,7 +109,7 @@ def expired_records(connection: Connection, now_ms: int, limit: int) -> list[Exp
     return [ExpiredRecord(*row) for row in connection.execute(_EXPIRED, (now_ms, limit)).fetchall()]
 
 
-def _row(row: Sequence[Any]) -> RecordRow:
+def _parse_record_row(row: Sequence[Any]) -> RecordRow:
     (
         session_key,
         slot,
@@ -121,14 +131,14 @@ def _row(row: Sequence[Any]) -> RecordRow:
         collection,
         key,
         value,
-        _paths.decode(paths) if paths else None,
+        _paths_decoder.decode(paths) if paths else None,
         message_id or None,
         expires_at_ms or None,
         at_ms,
-        log_index_of(slot),
+        slot_log_index(slot),
         created_at_ms,
         *changed,
     )
 
 
-_paths = msgspec.json.Decoder(tuple[str, ...])
+_paths_decoder = msgspec.json.Decoder(tuple[str, ...])

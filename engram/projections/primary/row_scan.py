@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from engram.disk.database import Connection
 from engram.projections.primary.queries import snapshot
 from engram.projections.primary.tables import RECORDS, TEXT_TABLES
-from engram.projections.state_machine.state import ENTRY_BITS, first_slot, log_index_of
+from engram.projections.state_machine.state import ENTRY_BITS, first_slot, slot_log_index
 
 Row = tuple[Any, ...]
 """The key, then the columns. Of a slot only the log index is compared: where an entry lost a row, the others have lower slots."""
@@ -32,47 +32,49 @@ class ReadModel(NamedTuple):
     columns: Sequence[str]
     identity: Sequence[str]
     """Columns that tell the rows of one entry apart, where the key is a slot."""
-    added: int = 0
+    added_column_count: int = 0
     """Columns at the end that earlier versions do not have. Their nodes come to the same digest as long as they are NULL."""
-    is_later: bool = False
+    is_new_table: bool = False
     """Whether nodes of earlier versions lack it. It has a digest only when it has rows, so those nodes come to the same digests."""
 
     @property
-    def is_slotted(self) -> bool:
+    def is_keyed_by_slot(self) -> bool:
         """Whether the key is a slot."""
         return self.key[0] == SLOT
 
     @property
-    def select(self) -> str:
+    def select_sql(self) -> str:
         """The query for all rows, as far as its condition."""
         return f"SELECT {', '.join([*self.key, *self.columns])} FROM {self.source} WHERE {self.condition}"
 
     @property
-    def order(self) -> str:
+    def order_by_sql(self) -> str:
         """What follows ORDER BY."""
         return ", ".join(self.key)
 
-    def comparable(self, row: Row) -> Row:
+    def normalize_row(self, row: Row) -> Row:
         """Return a row in a form that is equal in all stores whose reads have the same results."""
-        return (log_index_of(row[0]), *row[1:]) if self.is_slotted else row
+        return (slot_log_index(row[0]), *row[1:]) if self.is_keyed_by_slot else row
 
-    def digested(self, row: Row) -> Row:
+    def row_for_digest(self, row: Row) -> Row:
         """Return the part of a row that is digested. It is the same on older nodes, unless the row has values in columns that they lack."""
-        row = self.comparable(row)
-        is_known_to_all = self.added and row[-self.added :].count(None) == self.added
-        return row[: -self.added] if is_known_to_all else row
+        row = self.normalize_row(row)
+        added_columns_are_null = (
+            self.added_column_count and row[-self.added_column_count :].count(None) == self.added_column_count
+        )
+        return row[: -self.added_column_count] if added_columns_are_null else row
 
-    def value(self, row: Row, column: str) -> Any:
+    def column_value(self, row: Row, column: str) -> Any:
         """Return one column of a row; the name is without the table's."""
         names = [name.split(".")[-1].strip('"') for name in (*self.key, *self.columns)]
         return row[names.index(column)]
 
 
-def _columns(text: str) -> Sequence[str]:
+def _split_columns(text: str) -> Sequence[str]:
     return tuple(text.split())
 
 
-_OF_SESSIONS: Final = "+session_key IN (SELECT session_key FROM sessions)"
+_SESSION_EXISTS: Final = "+session_key IN (SELECT session_key FROM sessions)"
 """Messages of a session that ended may wait for the eraser, on each node for another time. The plus keeps the order of the slots cheap."""
 
 READ_MODELS: Final[Collection[ReadModel]] = (
@@ -81,37 +83,44 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         "(SELECT *, nullif(record_count, 0) AS records FROM sessions) s LEFT JOIN profiles p ON p.session_key = s.session_key",
         "true",
         ("s.session_key",),
-        _columns(
+        _split_columns(
             "tenant session_id agent_id user_id metadata agent_hash user_hash visibility created_at_ms updated_at_ms"
             " updated_index message_count fact_count token_count pending_embeddings abandoned_embeddings next_ordinal"
             " vectors_index deletions summary_count summarized_count conversation_ordinal given_up_ordinal stranded_count"
             " records"
         ),
         (),
-        added=1,
+        added_column_count=1,
     ),
     ReadModel(
         "messages",
         "messages CROSS JOIN contents USING (slot)",
-        _OF_SESSIONS,
+        _SESSION_EXISTS,
         (SLOT,),
-        _columns(
+        _split_columns(
             "session_key ordinal message_id role name text tokens occurred_at_ms at_ms metadata embedding vectors_index"
             " model data original utc_offset_min"
         ),
         ("session_key", "ordinal"),
-        added=3,
+        added_column_count=3,
     ),
     ReadModel(
         "vectors",
         "vectors",
-        f"session_key > 0 AND {_OF_SESSIONS}",
+        f"session_key > 0 AND {_SESSION_EXISTS}",
         (SLOT,),
-        _columns('session_key ordinal chunk start "end" vector'),
+        _split_columns('session_key ordinal chunk start "end" vector'),
         ("session_key", "ordinal", "chunk"),
     ),
     *(
-        ReadModel(table.name, table.name, "session_key > 0", (SLOT,), ("session_key", *table.names), table.order)
+        ReadModel(
+            table.name,
+            table.name,
+            "session_key > 0",
+            (SLOT,),
+            ("session_key", *table.column_names),
+            table.identity_columns,
+        )
         for table in TEXT_TABLES
         if table is not RECORDS
     ),
@@ -120,10 +129,10 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         f"(SELECT *, nullif(changed_slot, slot) >> {ENTRY_BITS} AS changed_index, nullif(changed_at_ms, at_ms) AS changed_ms FROM records)",
         "session_key > 0",
         (SLOT,),
-        ("session_key", *RECORDS.names[:-2], "changed_index", "changed_ms"),
-        RECORDS.order,
-        added=2,
-        is_later=True,
+        ("session_key", *RECORDS.column_names[:-2], "changed_index", "changed_ms"),
+        RECORDS.identity_columns,
+        added_column_count=2,
+        is_new_table=True,
     ),
     ReadModel("setbacks", "setbacks", "true", ("session_key", "log_index", "ordinal"), ("next_ordinal",), ()),
     ReadModel("tombstones", "tombstones", "true", ("session_key", "message_id"), (), ()),
@@ -141,34 +150,34 @@ READ_MODELS: Final[Collection[ReadModel]] = (
         "(SELECT *, nullif(records, 0) AS records_there FROM state)",
         "true",
         ("only_row",),
-        _columns("sessions messages facts pending abandoned summaries records_there"),
+        _split_columns("sessions messages facts pending abandoned summaries records_there"),
         (),
-        added=1,
+        added_column_count=1,
     ),
 )
 
 
-Key = tuple[Any, ...]
+RowKey = tuple[Any, ...]
 
 _PART_END: Final = "SELECT max(slot) FROM (SELECT slot FROM contents WHERE slot > ? ORDER BY slot LIMIT ?)"
-_FORGOTTEN: Final = (
+_UNERASED_CONTENT: Final = (
     "SELECT slot FROM contents WHERE slot > ? AND slot <= ? AND slot NOT IN (SELECT slot FROM messages)"
     " AND (text <> '' OR coalesce(name, metadata, data, original) IS NOT NULL)"
     " AND NOT EXISTS (SELECT 1 FROM erasures WHERE log_is_clean = 0) ORDER BY slot LIMIT 1"  # the eraser is at it
 )
 
 
-class Slice(NamedTuple):
+class RowSlice(NamedTuple):
     """Consecutive rows of a read model, all of one state."""
 
     applied_index: int
     """The state: the last entry that these rows have in them."""
     rows: list[Row]
-    end: Key | None
+    end: RowKey | None
     """Key of the last row, or beyond it: the next slice begins after it. None: there are no more rows."""
 
 
-class Names(NamedTuple):
+class ClientIds(NamedTuple):
     """The ids by which clients know a row's session and message; None for those that do not exist."""
 
     tenant: str | None
@@ -176,7 +185,7 @@ class Names(NamedTuple):
     message_id: str | None
 
 
-class Forgotten(NamedTuple):
+class UnerasedContentScan(NamedTuple):
     """One page of a scan for content of deleted messages."""
 
     slot: int | None
@@ -185,23 +194,25 @@ class Forgotten(NamedTuple):
     """Slot of the last text that was searched: the next ones begin after it. None: there are no more."""
 
 
-def read_slice(connection: Connection, model: ReadModel, after: Key | None, limit: int) -> Slice:
+def read_slice(connection: Connection, model: ReadModel, after: RowKey | None, limit: int) -> RowSlice:
     """Return up to `limit` rows after the key `after`, and the rest of an entry that would be cut."""
     with snapshot(connection):
         (applied_index,) = connection.execute("SELECT applied_index FROM state").fetchone()
-        rows = _rows(connection, model, after, None, limit)
+        rows = _fetch_rows(connection, model, after, None, limit)
         if len(rows) < limit:
-            return Slice(applied_index, rows, None)
-        end = _key(model, rows[-1])
-        if model.is_slotted:
-            end, last = (first_slot(log_index_of(end[0]) + 1) - 1,), end
-            rows += _rows(connection, model, last, end, -1)
-    return Slice(applied_index, rows, end)
+            return RowSlice(applied_index, rows, None)
+        end = _row_key(model, rows[-1])
+        if model.is_keyed_by_slot:
+            end, last = (first_slot(slot_log_index(end[0]) + 1) - 1,), end
+            rows += _fetch_rows(connection, model, last, end, -1)
+    return RowSlice(applied_index, rows, end)
 
 
-def read_range(connection: Connection, model: ReadModel, after: Key | None, end: Key | None, limit: int) -> list[Row]:
+def read_range(
+    connection: Connection, model: ReadModel, after: RowKey | None, end: RowKey | None, limit: int
+) -> list[Row]:
     """Return up to `limit` rows after the key `after` up to the key `end`."""
-    return _rows(connection, model, after, end, limit)
+    return _fetch_rows(connection, model, after, end, limit)
 
 
 def count_rows(connection: Connection) -> int:
@@ -210,33 +221,35 @@ def count_rows(connection: Connection) -> int:
     return sum(connection.execute(query).fetchone()[0] for query in queries)
 
 
-def names(connection: Connection, session_key: int, ordinal: int | None) -> Names:
+def find_client_ids(connection: Connection, session_key: int, ordinal: int | None) -> ClientIds:
     """Return the ids of a session, and of its message with that ordinal."""
     query = "SELECT tenant, session_id FROM sessions WHERE session_key = ?"
     tenant, session_id = connection.execute(query, (session_key,)).fetchone() or (None, None)
     query = "SELECT message_id FROM messages WHERE session_key = ? AND ordinal = ?"
     (message_id,) = connection.execute(query, (session_key, ordinal)).fetchone() or (None,)
-    return Names(tenant, session_id, message_id)
+    return ClientIds(tenant, session_id, message_id)
 
 
-def forgotten_part(connection: Connection, after: int, limit: int) -> Forgotten:
+def scan_for_unerased_content(connection: Connection, after: int, limit: int) -> UnerasedContentScan:
     """Search up to `limit` texts after the slot `after` for those of deleted messages."""
     with snapshot(connection):
         (end,) = connection.execute(_PART_END, (after, limit)).fetchone()
         if end is None:
-            return Forgotten(None, None)
-        row = connection.execute(_FORGOTTEN, (after, end)).fetchone()
-    return Forgotten(None if row is None else int(row[0]), end)
+            return UnerasedContentScan(None, None)
+        row = connection.execute(_UNERASED_CONTENT, (after, end)).fetchone()
+    return UnerasedContentScan(None if row is None else int(row[0]), end)
 
 
-def _rows(connection: Connection, model: ReadModel, after: Key | None, end: Key | None, limit: int) -> list[Row]:
-    query, values = model.select, list[Any]()
+def _fetch_rows(
+    connection: Connection, model: ReadModel, after: RowKey | None, end: RowKey | None, limit: int
+) -> list[Row]:
+    query, values = model.select_sql, list[Any]()
     for comparison, bound in ((">", after), ("<=", end)):
         if bound is not None:
-            query += f" AND ({model.order}) {comparison} ({', '.join('?' * len(bound))})"
+            query += f" AND ({model.order_by_sql}) {comparison} ({', '.join('?' * len(bound))})"
             values += bound
-    return connection.execute(f"{query} ORDER BY {model.order} LIMIT ?", (*values, limit)).fetchall()
+    return connection.execute(f"{query} ORDER BY {model.order_by_sql} LIMIT ?", (*values, limit)).fetchall()
 
 
-def _key(model: ReadModel, row: Row) -> Key:
+def _row_key(model: ReadModel, row: Row) -> RowKey:
     return row[: len(model.key)]

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from engram.events import Label, Role, Visibility
-from engram.projections.state_machine.state import log_index_of
+from engram.projections.state_machine.state import slot_log_index
 
 EmbeddingStatus = Literal["done", "pending", "abandoned"]
 
@@ -146,9 +146,9 @@ class RecordRow(NamedTuple):
     @property
     def version(self) -> int:
         """The version that clients see: the log index of the last change."""
-        return log_index_of(self.changed_slot)
+        return slot_log_index(self.changed_slot)
 
-    def is_over(self, now_ms: int) -> bool:
+    def is_expired(self, now_ms: int) -> bool:
         """Return whether it has expired: then readers do not see it any more."""
         return self.expires_at_ms is not None and self.expires_at_ms <= now_ms
 
@@ -175,7 +175,7 @@ class RecordChanges(NamedTuple):
 
     added: Sequence[RecordRow]
     """New versions, in order."""
-    gone: Collection[str]
+    deleted_names: Collection[str]
     """Names of records that were deleted."""
 
 
@@ -264,12 +264,12 @@ class EmbeddedRow(NamedTuple):
     log_index: int
 
 
-class Space(NamedTuple):
+class EmbeddingSpace(NamedTuple):
     """An embedding space: vectors can only be compared if they have the same model and dimension."""
 
     model: str
     dimension: int
 
-    def holds(self, row: EmbeddedRow) -> bool:
+    def contains(self, row: EmbeddedRow) -> bool:
         """Return whether the row's vector is in this space."""
         return row.model == self.model and len(row.vector) == 2 * self.dimension

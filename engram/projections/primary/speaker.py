@@ -8,10 +8,10 @@ from engram.chat_formats.sanitize import sanitize_message
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
 
-RESULT: Final = '"tool_result"'
+TOOL_RESULT_MARKER: Final = '"tool_result"'
 """Part of the JSON of every such message."""
 
-USER_SPEAKS: Final = """
+HAS_USER_TEXT_SQL: Final = """
 role = 'user' AND tokens > 0 AND NOT EXISTS (
   SELECT 1 FROM contents c WHERE c.slot = messages.slot AND instr(c.original, '"tool_result"') AND NOT EXISTS (
     SELECT 1 FROM json_each(c.original, '$.content')
@@ -19,21 +19,21 @@ role = 'user' AND tokens > 0 AND NOT EXISTS (
   )
 )
 """
-"""`user_speaks` as an SQL condition on a row of `messages`."""
+"""`has_user_text` as an SQL condition on a row of `messages`."""
 
 
-def speaker(message: MessageRow) -> Role:
+def speaker_role(message: MessageRow) -> Role:
     """Return the role of who speaks in a message: `tool` for tool results with the role `user`."""
-    if message.role != "user" or message.original is None or RESULT not in message.original:
+    if message.role != "user" or message.original is None or TOOL_RESULT_MARKER not in message.original:
         return message.role
-    return "user" if user_speaks(message) else "tool"
+    return "user" if has_user_text(message) else "tool"
 
 
-def user_speaks(message: MessageRow) -> bool:
+def has_user_text(message: MessageRow) -> bool:
     """Return whether a message holds words of the user, not only what tools returned."""
     if message.role != "user" or not message.text:
         return False
-    if message.original is None or RESULT not in message.original:
+    if message.original is None or TOOL_RESULT_MARKER not in message.original:
         return True
     content = sanitize_message(msgspec.json.decode(message.original)).get("content")
     return isinstance(content, list) and any(part.get("type") == "text" for part in content)

@@ -9,29 +9,31 @@ from collections.abc import Iterable, Mapping
 
 from engram.disk.database import Connection
 from engram.projections.state_machine import users
-from engram.projections.state_machine.state import Subject, Tombstone
+from engram.projections.state_machine.state import Tombstone, TombstoneSubject
 
-_DIG = """
+_UPSERT = """
 INSERT INTO graves VALUES (?1, ?2)
 ON CONFLICT DO UPDATE SET at_ms = iif(?3, excluded.at_ms, max(at_ms, excluded.at_ms))
 """
 
 
-def write(connection: Connection, graves: Iterable[Tombstone]) -> None:
+def save(connection: Connection, tombstones: Iterable[Tombstone]) -> None:
     """Store the deletion times, in the caller's transaction."""
-    for subject, at_ms, clock_back in graves:
-        connection.execute(_DIG, (_key(subject), at_ms, clock_back))
+    for subject, at_ms, clock_back in tombstones:
+        connection.execute(_UPSERT, (_hash_key(subject), at_ms, clock_back))
 
 
-def read(connection: Connection, subjects: Iterable[Subject], now_ms: int) -> Mapping[Subject, int]:
+def deletion_times(
+    connection: Connection, subjects: Iterable[TombstoneSubject], now_ms: int
+) -> Mapping[TombstoneSubject, int]:
     """Return when each subject was last deleted. Omit those never deleted, or deleted after `now_ms`."""
-    found: dict[Subject, int] = {}
+    deleted_at_ms: dict[TombstoneSubject, int] = {}
     for subject in subjects:
-        row = connection.execute("SELECT at_ms FROM graves WHERE grave = ?", (_key(subject),)).fetchone()
+        row = connection.execute("SELECT at_ms FROM graves WHERE grave = ?", (_hash_key(subject),)).fetchone()
         if row is not None and row[0] <= now_ms:
-            found[subject] = row[0]
-    return found
+            deleted_at_ms[subject] = row[0]
+    return deleted_at_ms
 
 
-def _key(subject: Subject | int) -> int:
-    return subject if isinstance(subject, int) else users.grave_of(subject)
+def _hash_key(subject: TombstoneSubject | int) -> int:
+    return subject if isinstance(subject, int) else users.hash_tombstone_subject(subject)

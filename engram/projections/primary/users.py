@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.events import owner_hash
 
-FIRST: Final = -(2**63)
+USER_HASH_MIN: Final = -(2**63)
 """Before the hash of any user."""
 
 _USERS: Final = """
@@ -24,7 +24,7 @@ SELECT user_hash, (
 """Each step finds the next user in the index: a page costs the same, however many sessions the users have."""
 
 
-class Listed(NamedTuple):
+class ListedUser(NamedTuple):
     """A user in a list."""
 
     user_hash: int
@@ -32,9 +32,9 @@ class Listed(NamedTuple):
     user_id: str
 
 
-def users(connection: Connection, *, tenant: str, after: int, limit: int) -> list[Listed]:
+def list_users(connection: Connection, *, tenant: str, after: int, limit: int) -> list[ListedUser]:
     """Return users who have sessions, those after the hash `after`."""
-    return [Listed(*row) for row in connection.execute(_USERS, (tenant, after, limit)).fetchall()]
+    return [ListedUser(*row) for row in connection.execute(_USERS, (tenant, after, limit)).fetchall()]
 
 
 _ENTRIES: Final = """
@@ -45,7 +45,7 @@ SELECT DISTINCT log_index FROM timeline WHERE log_index > ?4 AND session_key IN 
 """
 
 
-def entries(connection: Connection, *, tenant: str, user_id: str, after: int) -> "array[int]":
+def user_entry_indexes(connection: Connection, *, tenant: str, user_id: str, after: int) -> "array[int]":
     """Return the log indexes of the entries that had an effect on sessions of a user, those after the index `after`."""
     values = (tenant, owner_hash(tenant, user_id), user_id, after)
     return array("q", [log_index for (log_index,) in connection.execute(_ENTRIES, values)])

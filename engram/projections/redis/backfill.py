@@ -13,33 +13,41 @@ import msgspec
 
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.client import Probe, Put, RedisStore
+from engram.projections.redis.client import RedisStore, SessionProbe, SessionWrite
 from engram.projections.redis.layout import (
     FORMAT,
     RedisState,
-    ShortTerm,
+    SessionWindow,
     decode_header,
     encode_facts,
     encode_header,
     encode_message,
 )
-from engram.projections.redis.queries import ROWS_MAX, Known, SessionAsked, Stamp, missing, short_terms, stamps
+from engram.projections.redis.queries import (
+    ROWS_MAX,
+    RedisContents,
+    SessionVersion,
+    UpdateRequest,
+    find_missing_sessions,
+    read_session_updates,
+    read_session_versions,
+)
 
-STAMPS: Final = 200
+PAGE_SESSIONS: Final = 200
 """Sessions compared in one step."""
 
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 REBUILD_ROWS_MAX: Final = 2_000
 """Messages of one write: no request waits for a stopped node."""
 
 
-class Written(NamedTuple):
+class WriteBatch(NamedTuple):
     """The writes and removals of one Redis transaction."""
 
-    puts: Sequence[Put]
+    puts: Sequence[SessionWrite]
     removals: Sequence[SessionName]
-    known: dict[SessionName, Known]
+    contents: dict[SessionName, RedisContents]
     """What Redis has afterwards of the sessions to which new messages can be appended."""
 
     @property
@@ -48,57 +56,59 @@ class Written(NamedTuple):
         return [*(put.name for put in self.puts), *self.removals]
 
 
-Write = Callable[[Written, bool], Awaitable[None]]
+BatchWriter = Callable[[WriteBatch, bool], Awaitable[None]]
 """Writes it in one transaction; the flag says whether it may remove data that the server's files still have."""
 
 
-async def read(
+async def build_write_batch(
     source: PrimaryStore,
     names: Sequence[SessionName],
-    known: dict[SessionName, Known],
+    contents: dict[SessionName, RedisContents],
     *,
     window: int,
     store: str,
     rows_max: int = ROWS_MAX,
-) -> Written:
+) -> WriteBatch:
     """Return what is to be written for the first of `names`, as many as fit into a step; one at least."""
-    wanted = [SessionAsked(name, known.get(name)) for name in names]
-    found = await source.ask(partial(short_terms, wanted=wanted, window=window, rows_max=rows_max))
-    puts: list[Put] = []
-    learnt: dict[SessionName, Known] = {}
-    for name, short_term, is_whole in found:
+    requests = [UpdateRequest(name, contents.get(name)) for name in names]
+    updates = await source.run_query(partial(read_session_updates, requests=requests, window=window, rows_max=rows_max))
+    puts: list[SessionWrite] = []
+    new_contents: dict[SessionName, RedisContents] = {}
+    for name, short_term, is_whole in updates:
         if short_term is None:
             continue
-        after = _known(short_term, None if is_whole else known[name], window)
+        after = _contents_after_write(short_term, None if is_whole else contents[name], window)
         puts.append(
-            Put(
+            SessionWrite(
                 name=name,
                 header=encode_header(
                     short_term.session, store, window=window, messages=after.messages, facts=len(short_term.facts)
                 ),
                 messages=list(map(encode_message, short_term.recent)),
-                is_whole=is_whole,
-                core=encode_facts(short_term.facts),
+                replaces_list=is_whole,
+                facts=encode_facts(short_term.facts),
             )
         )
         if not (short_term.session.pending_embeddings or short_term.session.abandoned_embeddings):
-            learnt[name] = after  # else the messages that are there will change when their vectors come
-    return Written(puts, [each.name for each in found if each.short_term is None], learnt)
+            new_contents[name] = after  # else the messages that are there will change when their vectors come
+    return WriteBatch(puts, [update.name for update in updates if update.window is None], new_contents)
 
 
-def _known(short_term: ShortTerm, before: Known | None, window: int) -> Known:
+def _contents_after_write(short_term: SessionWindow, before: RedisContents | None, window: int) -> RedisContents:
     """Return what Redis has of a session after `short_term` was written: added to `before`, or alone."""
     session, recent = short_term.session, short_term.recent
     messages = len(recent) + (0 if before is None else before.messages)
     characters = sum(message.characters for message in recent) + (0 if before is None else before.characters)
-    return Known(session.session_key, session.next_ordinal, session.deletions, min(window, messages), characters)
+    return RedisContents(
+        session.session_key, session.next_ordinal, session.deletions, min(window, messages), characters
+    )
 
 
 class Backfill:
     """One pass that compares and repairs the whole key space. Call `step` until `is_done`."""
 
     def __init__(
-        self, source: PrimaryStore, redis: RedisStore, *, store: str, write: Write, rows_max: int = ROWS_MAX
+        self, source: PrimaryStore, redis: RedisStore, *, store: str, write: BatchWriter, rows_max: int = ROWS_MAX
     ) -> None:
         self._source = source
         self._redis = redis
@@ -117,17 +127,17 @@ class Backfill:
     async def step(self) -> None:
         """Do the next part of it."""
         if self._cursor is None:
-            await self._compare()
+            await self._compare_next_page()
         else:
-            await self._sweep(self._cursor)
+            await self._remove_surplus_keys(self._cursor)
 
-    async def _compare(self) -> None:
-        page = await self._source.ask(partial(stamps, after=self._after, limit=STAMPS))
+    async def _compare_next_page(self) -> None:
+        page = await self._source.run_query(partial(read_session_versions, after=self._after, limit=PAGE_SESSIONS))
         if not page:
             self._cursor = 0
             return
-        probes = await self._redis.probe([stamp.name for stamp in page])
-        await self._bring(
+        probes = await self._redis.probe_sessions([stamp.name for stamp in page])
+        await self._write_differing_sessions(
             [
                 (stamp.name, probe.header is not None or bool(probe.messages or probe.facts))
                 for stamp, probe in zip(page, probes, strict=True)
@@ -137,53 +147,57 @@ class Backfill:
         self._after = page[-1].session_key
         self.compared += len(page)
 
-    async def _bring(self, differing: Sequence[tuple[SessionName, bool]]) -> None:
-        replaced = {name for name, is_there in differing if is_there}
+    async def _write_differing_sessions(self, differing: Sequence[tuple[SessionName, bool]]) -> None:
+        replaced = {name for name, exists in differing if exists}
         names = [name for name, _ in differing]
         while names:
-            written = await read(
+            batch = await build_write_batch(
                 self._source, names, {}, window=self._redis.window, store=self._store, rows_max=self._rows_max
             )
-            await self._write(written, not replaced.isdisjoint(written.names))
-            done = set(written.names)
+            await self._write(batch, not replaced.isdisjoint(batch.names))
+            done = set(batch.names)
             names = [name for name in names if name not in done]
-            self.messages += sum(len(put.messages) for put in written.puts)
+            self.messages += sum(len(put.messages) for put in batch.puts)
 
-    async def _sweep(self, cursor: int) -> None:
+    async def _remove_surplus_keys(self, cursor: int) -> None:
         scanned = await self._redis.scan(cursor)
-        gone = await self._source.ask(partial(missing, names=list(scanned.names))) if scanned.names else []
-        if gone:
-            await self._write(Written((), gone, {}), True)  # noqa: FBT003  called through a Callable
-        if scanned.strays:
-            await self._redis.remove_strays(scanned.strays)
+        deleted_names = (
+            await self._source.run_query(partial(find_missing_sessions, names=list(scanned.names)))
+            if scanned.names
+            else []
+        )
+        if deleted_names:
+            await self._write(WriteBatch((), deleted_names, {}), True)  # noqa: FBT003  called through a Callable
+        if scanned.stray_keys:
+            await self._redis.delete_keys(scanned.stray_keys)
         self._cursor = scanned.cursor
         self.is_done = scanned.cursor == 0
 
 
-async def clear(redis: RedisStore) -> None:
+async def clear_key_space(redis: RedisStore) -> None:
     """Remove every key of the key space, the state first, so that readers stop trusting it.
 
     Raises:
         RedisFailedError: Redis failed.
     """
-    await redis.remove_strays([redis.keys.state.encode()])
+    await redis.delete_keys([redis.keys.state.encode()])
     cursor = 0
     while True:
         scanned = await redis.scan(cursor)
-        keys = [key.encode() for name in scanned.names for key in redis.keys.of(name)]
-        if keys or scanned.strays:
-            await redis.remove_strays([*keys, *scanned.strays])
+        keys = [key.encode() for name in scanned.names for key in redis.keys.session_keys(name)]
+        if keys or scanned.stray_keys:
+            await redis.delete_keys([*keys, *scanned.stray_keys])
         cursor = scanned.cursor
         if cursor == 0:
             return
 
 
-def is_current(stamp: Stamp, probe: Probe, store: str, window: int) -> bool:
+def is_current(stamp: SessionVersion, probe: SessionProbe, store: str, window: int) -> bool:
     """Return whether Redis has the same state of a session as the primary store."""
-    known = decode_header(probe.header)
-    if known is None:
+    decoded_header = decode_header(probe.header)
+    if decoded_header is None:
         return False
-    header, session = known
+    header, session = decoded_header
     return (
         header.format == FORMAT
         and header.store == store
@@ -205,21 +219,21 @@ async def rebuild(redis: RedisStore, source: PrimaryStore, progress: Callable[[i
         RedisFailedError: Redis failed.
         RedisChangedError: Another program writes to the same key space.
     """
-    await clear(redis)
+    await clear_key_space(redis)
     state = RedisState(store=log_store, epoch="rebuild", number=0, applied=0, complete=False, unscrubbed=True)
-    await redis.begin(state)
+    await redis.overwrite_state(state)
 
-    async def write(written: Written, _: bool) -> None:  # noqa: FBT001  called through a Callable
+    async def write(batch: WriteBatch, _: bool) -> None:  # noqa: FBT001  called through a Callable
         nonlocal state
         before, state = state, msgspec.structs.replace(state, number=state.number + 1)
-        await redis.write(before, state, written.puts, written.removals)
+        await redis.write(before, state, batch.puts, batch.removals)
 
-    filling = Backfill(source, redis, store=log_store, write=write, rows_max=REBUILD_ROWS_MAX)
-    while not filling.is_done:
-        compared = filling.compared
-        await filling.step()
-        progress(filling.compared - compared)
+    backfill = Backfill(source, redis, store=log_store, write=write, rows_max=REBUILD_ROWS_MAX)
+    while not backfill.is_done:
+        compared = backfill.compared
+        await backfill.step()
+        progress(backfill.compared - compared)
     await redis.write(
         state, msgspec.structs.replace(state, number=state.number + 1, applied=source.applied_index, complete=True)
     )
-    return filling.messages
+    return backfill.messages

@@ -15,10 +15,10 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from engram.errors import ConfigError
 from engram.projections.primary.rows import SessionName
-from engram.projections.redis.layout import KeySpace, RedisState, Stored, decode_state, encode_state
+from engram.projections.redis.layout import KeySpace, RawSession, RedisState, decode_state, encode_state
 
-CONNECT_S: Final = 2.0
-STEP_S: Final = 5.0
+CONNECT_TIMEOUT_S: Final = 2.0
+STEP_TIMEOUT_S: Final = 5.0
 """How long one step of the feed may take. Readers have a deadline of their own, and it is shorter."""
 
 READERS_MAX: Final = 32
@@ -37,7 +37,7 @@ class RedisFailedError(Exception):
     """The server is unreachable, slow, or refused a command; it is safe to retry later."""
 
 
-class RedisAwayError(RedisFailedError):
+class RedisUnreachableError(RedisFailedError):
     """The connection was lost, or there was none."""
 
 
@@ -49,18 +49,18 @@ class RedisChangedError(Exception):
     """The state of the key space is not the one that was written last. Nothing was written."""
 
 
-class Put(NamedTuple):
+class SessionWrite(NamedTuple):
     """A session to be written."""
 
     name: SessionName
     header: bytes
     messages: Sequence[bytes]
-    is_whole: bool
+    replaces_list: bool
     """The list is replaced by `messages`, else they are added to its end."""
-    core: dict[str, bytes]
+    facts: dict[str, bytes]
 
 
-class Probe(NamedTuple):
+class SessionProbe(NamedTuple):
     """What Redis has of a session."""
 
     header: bytes | None
@@ -68,22 +68,22 @@ class Probe(NamedTuple):
     facts: int
 
 
-class Scanned(NamedTuple):
+class ScanPage(NamedTuple):
     """A part of the key space."""
 
     cursor: int
     """0: that was the last part."""
     names: set[SessionName]
-    strays: list[bytes]
+    stray_keys: list[bytes]
     """Keys of this key space that engram does not write."""
 
 
-class Persistence(NamedTuple):
+class PersistenceInfo(NamedTuple):
     """How the server persists its data."""
 
-    appends: bool
+    has_aof: bool
     """It writes an append-only file."""
-    snapshots: bool
+    has_snapshots: bool
     """There may be a snapshot file."""
     is_writing: bool
     """One of both is being written."""
@@ -101,10 +101,10 @@ class RedisStore:
     def __init__(self, url: str, keys: KeySpace, *, window: int) -> None:
         self.keys = keys
         self.window = window
-        self._driver = _driver()
-        self._secrets = _secrets(url)
-        self._writer = self._client(url, connections=2)
-        self._reader = self._client(url, connections=READERS_MAX)
+        self._driver = _import_driver()
+        self._secrets = _extract_passwords(url)
+        self._writer = self._create_client(url, connections=2)
+        self._reader = self._create_client(url, connections=READERS_MAX)
 
     async def close(self) -> None:
         """Close all connections; the next call opens new ones."""
@@ -112,18 +112,22 @@ class RedisStore:
             await client.aclose()
             await client.connection_pool.disconnect()
 
-    async def state(self) -> RedisState | None:
+    async def read_state(self) -> RedisState | None:
         """Return the state of the key space; None when there is none that was written by this version."""
-        async with self._guarded():
+        async with self._deadline_and_error_mapping():
             return decode_state(await self._writer.get(self.keys.state))
 
-    async def begin(self, state: RedisState) -> None:
+    async def overwrite_state(self, state: RedisState) -> None:
         """Write a state, whatever is there."""
-        async with self._guarded():
+        async with self._deadline_and_error_mapping():
             await self._writer.set(self.keys.state, encode_state(state))
 
     async def write(
-        self, before: RedisState, after: RedisState, puts: Sequence[Put] = (), removals: Sequence[SessionName] = ()
+        self,
+        before: RedisState,
+        after: RedisState,
+        puts: Sequence[SessionWrite] = (),
+        removals: Sequence[SessionName] = (),
     ) -> None:
         """Write and remove sessions, and replace the state `before` by `after`: all of it or nothing.
 
@@ -131,129 +135,130 @@ class RedisStore:
             RedisChangedError: The state is not `before`.
             RedisFailedError: The outcome is unknown: the state shows it.
         """
-        async with self._guarded(), self._writer.pipeline(transaction=True) as pipeline:
+        async with self._deadline_and_error_mapping(), self._writer.pipeline(transaction=True) as pipeline:
             await pipeline.watch(self.keys.state)
             if await pipeline.get(self.keys.state) != encode_state(before):
                 raise RedisChangedError("the state of Redis is not the one that was written last")
             pipeline.multi()
             pipeline.set(self.keys.state, encode_state(after))
             for put in puts:
-                self._put(pipeline, put)
+                self._queue_session_write(pipeline, put)
             for name in removals:
-                pipeline.delete(*self.keys.of(name))
+                pipeline.delete(*self.keys.session_keys(name))
             await pipeline.execute()
 
-    async def remove(self, names: Collection[SessionName]) -> None:
+    async def remove_sessions(self, names: Collection[SessionName]) -> None:
         """Remove sessions, and first the state, without a transaction: a full server accepts that, too."""
-        await self.remove_strays([self.keys.state.encode()])
-        keys = [key.encode() for name in names for key in self.keys.of(name)]
+        await self.delete_keys([self.keys.state.encode()])
+        keys = [key.encode() for name in names for key in self.keys.session_keys(name)]
         for start in range(0, len(keys), SCAN_KEYS):
-            await self.remove_strays(keys[start : start + SCAN_KEYS])
+            await self.delete_keys(keys[start : start + SCAN_KEYS])
 
-    async def remove_strays(self, strays: Sequence[bytes]) -> None:
+    async def delete_keys(self, keys: Sequence[bytes]) -> None:
         """Remove keys by their names."""
-        async with self._guarded():
-            await self._writer.delete(*strays)
+        async with self._deadline_and_error_mapping():
+            await self._writer.delete(*keys)
 
-    async def read(self, name: SessionName, limit: int) -> Stored:
+    async def read(self, name: SessionName, limit: int) -> RawSession:
         """Return the state, and of a session its header, its last `limit` messages and its facts, as of one moment."""
         try:
             return await self._read(name, limit, transaction=True)
         except RedisFullError:
             stored = await self._read(name, limit, transaction=False)
-        async with self._guarded():
+        async with self._deadline_and_error_mapping():
             if await self._reader.get(self.keys.state) != stored.state:  # each write replaces it
                 raise RedisFailedError("what was read has changed meanwhile")
         return stored
 
-    async def _read(self, name: SessionName, limit: int, *, transaction: bool) -> Stored:
-        keys = self.keys.of(name)
-        async with self._guarded(), self._reader.pipeline(transaction=transaction) as pipeline:
+    async def _read(self, name: SessionName, limit: int, *, transaction: bool) -> RawSession:
+        keys = self.keys.session_keys(name)
+        async with self._deadline_and_error_mapping(), self._reader.pipeline(transaction=transaction) as pipeline:
             pipeline.get(self.keys.state)
             pipeline.get(keys.header)
             if limit:
                 pipeline.lrange(keys.messages, -limit, -1)
-            pipeline.hgetall(keys.core)
+            pipeline.hgetall(keys.facts)
             state, header, *messages, core = await pipeline.execute()
-        return Stored(state, header, messages[0] if limit else (), core)
+        return RawSession(state, header, messages[0] if limit else (), core)
 
-    async def probe(self, names: Sequence[SessionName]) -> list[Probe]:
+    async def probe_sessions(self, names: Sequence[SessionName]) -> list[SessionProbe]:
         """Return what Redis has of each of `names`."""
-        async with self._guarded(), self._writer.pipeline(transaction=False) as pipeline:
+        async with self._deadline_and_error_mapping(), self._writer.pipeline(transaction=False) as pipeline:
             for name in names:
-                keys = self.keys.of(name)
+                keys = self.keys.session_keys(name)
                 pipeline.get(keys.header)
                 pipeline.llen(keys.messages)
-                pipeline.hlen(keys.core)
-            answers = await pipeline.execute(raise_on_error=False)
+                pipeline.hlen(keys.facts)
+            responses = await pipeline.execute(raise_on_error=False)
         # A key of another type answers with an error: then it is not what it should be.
-        plain = [None if isinstance(answer, Exception) else answer for answer in answers]
+        plain = [None if isinstance(response, Exception) else response for response in responses]
         return [
-            Probe(header, messages or 0, facts or 0) for header, messages, facts in zip(*[iter(plain)] * 3, strict=True)
+            SessionProbe(header, messages or 0, facts or 0)
+            for header, messages, facts in zip(*[iter(plain)] * 3, strict=True)
         ]
 
-    async def scan(self, cursor: int) -> Scanned:
+    async def scan(self, cursor: int) -> ScanPage:
         """Return the sessions that a part of the server's keys belongs to; begin with the cursor 0."""
-        async with self._guarded():
+        async with self._deadline_and_error_mapping():
             cursor, keys = await self._writer.scan(cursor, match=self.keys.pattern, count=SCAN_KEYS)
         names: set[SessionName] = set()
         strays: list[bytes] = []
         for key in keys:
-            name = self.keys.session_of(key.decode(errors="replace"))
+            name = self.keys.parse_session_name(key.decode(errors="replace"))
             if name is not None:
                 names.add(name)
             elif key != self.keys.state.encode():
                 strays.append(key)
-        return Scanned(int(cursor), names, strays)
+        return ScanPage(int(cursor), names, strays)
 
-    async def persistence(self) -> Persistence:
+    async def read_persistence_info(self) -> PersistenceInfo:
         """Return how the server persists its data."""
-        async with self._guarded():
-            facts = await self._writer.info("persistence")
-            appends = bool(facts.get("aof_enabled"))
-            loaded = not appends and bool(facts.get("rdb_last_load_keys_loaded"))
-            snapshots = loaded or bool(facts.get("rdb_saves")) or await self._saves()
-        writing = ("aof_rewrite_in_progress", "aof_rewrite_scheduled", "rdb_bgsave_in_progress")
-        ends = ("aof_last_bgrewrite_status", "rdb_last_bgsave_status")
-        return Persistence(
-            appends=appends,
-            snapshots=snapshots,
-            is_writing=any(facts.get(name) for name in writing),
-            has_failed=any(facts.get(name, "ok") != "ok" for name in ends),
+        async with self._deadline_and_error_mapping():
+            info = await self._writer.info("persistence")
+            appends = bool(info.get("aof_enabled"))
+            loaded = not appends and bool(info.get("rdb_last_load_keys_loaded"))
+            snapshots = loaded or bool(info.get("rdb_saves")) or await self._has_snapshot_schedule()
+        in_progress_fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled", "rdb_bgsave_in_progress")
+        status_fields = ("aof_last_bgrewrite_status", "rdb_last_bgsave_status")
+        return PersistenceInfo(
+            has_aof=appends,
+            has_snapshots=snapshots,
+            is_writing=any(info.get(name) for name in in_progress_fields),
+            has_failed=any(info.get(name, "ok") != "ok" for name in status_fields),
         )
 
-    async def rewrite_files(self, persistence: Persistence) -> None:
+    async def rewrite_files(self, persistence: PersistenceInfo) -> None:
         """Let the server rewrite its files, without what was removed; `persistence` tells when it is done."""
         try:
-            if persistence.appends:
-                async with self._guarded():
+            if persistence.has_aof:
+                async with self._deadline_and_error_mapping():
                     await self._writer.bgrewriteaof()
         finally:  # a server may allow one of them
-            if persistence.snapshots:
-                async with self._guarded():
+            if persistence.has_snapshots:
+                async with self._deadline_and_error_mapping():
                     await self._writer.bgsave(schedule=True)
 
-    async def _saves(self) -> bool:
+    async def _has_snapshot_schedule(self) -> bool:
         """Return whether the server writes snapshots by itself; servers that others run may not say."""
         try:
             return bool((await self._writer.config_get("save")).get("save"))
         except self._driver.ResponseError:
             return False
 
-    def _put(self, pipeline: Any, put: Put) -> None:
-        keys = self.keys.of(put.name)
+    def _queue_session_write(self, pipeline: Any, put: SessionWrite) -> None:
+        keys = self.keys.session_keys(put.name)
         pipeline.set(keys.header, put.header)
-        if put.is_whole:
+        if put.replaces_list:
             pipeline.delete(keys.messages)
         if put.messages:
             pipeline.rpush(keys.messages, *put.messages)
-            if not put.is_whole:
+            if not put.replaces_list:
                 pipeline.ltrim(keys.messages, -self.window, -1)
-        pipeline.delete(keys.core)
-        if put.core:
-            pipeline.hset(keys.core, mapping=put.core)
+        pipeline.delete(keys.facts)
+        if put.facts:
+            pipeline.hset(keys.facts, mapping=put.facts)
 
-    def _client(self, url: str, *, connections: int) -> Any:
+    def _create_client(self, url: str, *, connections: int) -> Any:
         for option in parse_qs(urlsplit(url).query):
             if not option.startswith(OPTION_PREFIX):
                 raise ConfigError(
@@ -264,11 +269,11 @@ class RedisStore:
             pool = self._driver.asyncio.BlockingConnectionPool.from_url(
                 url,
                 max_connections=connections,
-                timeout=STEP_S,
+                timeout=STEP_TIMEOUT_S,
                 # Its own deadlines make a task of every command, and can lose a cancellation on the way (Python 3.11's
                 # wait_for); there is one around each step instead.
                 socket_timeout=None,
-                socket_connect_timeout=CONNECT_S,
+                socket_connect_timeout=CONNECT_TIMEOUT_S,
                 socket_keepalive=True,
                 protocol=2,
                 decode_responses=False,
@@ -278,39 +283,41 @@ class RedisStore:
             )
             pool.make_connection()
         except (TypeError, ValueError, self._driver.RedisError) as error:
-            raise ConfigError(f"REDIS_URL (its value is not shown) cannot be used: {self._told(error)}") from None
+            raise ConfigError(
+                f"REDIS_URL (its value is not shown) cannot be used: {self._format_error(error)}"
+            ) from None
         return self._driver.asyncio.Redis.from_pool(pool)
 
     @asynccontextmanager
-    async def _guarded(self) -> AsyncIterator[None]:
+    async def _deadline_and_error_mapping(self) -> AsyncIterator[None]:
         try:
-            async with asyncio.timeout(STEP_S):
+            async with asyncio.timeout(STEP_TIMEOUT_S):
                 yield
         except self._driver.WatchError as error:
             if isinstance(error.__context__, self._driver.RedisError):  # the connection was lost, and with it the watch
-                raise RedisFailedError(self._told(error.__context__)) from None
+                raise RedisFailedError(self._format_error(error.__context__)) from None
             raise RedisChangedError("the state of Redis was replaced by another program") from error
         except self._driver.OutOfMemoryError:
             raise RedisFullError("OutOfMemoryError: the server has no memory left; see its maxmemory") from None
         except (self._driver.RedisError, OSError, TimeoutError) as error:
-            is_away = isinstance(error, (self._driver.ConnectionError, ConnectionError))
-            raise (RedisAwayError if is_away else RedisFailedError)(self._told(error)) from None
+            is_unreachable = isinstance(error, (self._driver.ConnectionError, ConnectionError))
+            raise (RedisUnreachableError if is_unreachable else RedisFailedError)(self._format_error(error)) from None
 
-    def _told(self, error: BaseException) -> str:
-        said = str(error)[:ERROR_CHARACTERS_MAX] or f"no answer within {STEP_S:g} s"
+    def _format_error(self, error: BaseException) -> str:
+        message = str(error)[:ERROR_CHARACTERS_MAX] or f"no answer within {STEP_TIMEOUT_S:g} s"
         for secret in self._secrets:
-            said = said.replace(secret, "***")
-        return f"{type(error).__name__}: {said}"
+            message = message.replace(secret, "***")
+        return f"{type(error).__name__}: {message}"
 
 
-def _driver() -> Any:
+def _import_driver() -> Any:
     """Import the driver late: it takes a tenth of a second, which nodes without Redis save."""
     import redis.asyncio  # noqa: PLC0415
 
     return redis
 
 
-def _secrets(url: str) -> Sequence[str]:
+def _extract_passwords(url: str) -> Sequence[str]:
     """Return the password of an address, as it is written there and as it is sent."""
     password = urlsplit(url).password
     return [password, unquote(password)] if password else []

@@ -1,6 +1,6 @@
 """The feed of Redis: one task that keeps this node's key space up to date, and knows whether readers can trust it.
 
-The projector's store calls `changed` for every batch, before its verdicts are given; `run` writes those sessions.
+The projector's store calls `on_sessions_changed` for every batch, before its verdicts are given; `run` writes those sessions.
 
 Only what was seen since an epoch began is trusted. The feed begins one when it starts, and whenever the state in Redis is not
 the one it wrote last. Then everything is compared, in steps, while readers are sent to the primary store. A server that was
@@ -18,27 +18,27 @@ import msgspec
 from engram.errors import StorageError
 from engram.projections.primary.rows import SessionName
 from engram.projections.primary.store import PrimaryStore
-from engram.projections.redis.backfill import Backfill, Written, clear, read
+from engram.projections.redis.backfill import Backfill, WriteBatch, build_write_batch, clear_key_space
 from engram.projections.redis.client import (
-    RedisAwayError,
     RedisChangedError,
     RedisFailedError,
     RedisFullError,
     RedisStore,
+    RedisUnreachableError,
 )
 from engram.projections.redis.layout import RedisState
-from engram.projections.redis.pending import Changes, Scrubbing
-from engram.projections.redis.queries import Known
-from engram.projections.redis.status import Outage, RedisOptions, RedisStatus
+from engram.projections.redis.pending import ChangedSessions, RedisFileScrubber
+from engram.projections.redis.queries import RedisContents
+from engram.projections.redis.status import OutageLogger, RedisOptions, RedisStatus
 from engram.util.clock import Clock
 
 if TYPE_CHECKING:
     from engram.observability.metrics import Metrics
 
-KNOWN_MAX = 20_000
+TRACKED_SESSIONS_MAX = 20_000
 """Sessions whose content in Redis is remembered, some 5 MB: only new messages are sent for them."""
 
-STOP_S = 1.0
+STOP_TIMEOUT_S = 1.0
 """How long shutdown waits for the last write. The next start finds what is not written then."""
 
 _log = logging.getLogger(__name__)
@@ -65,20 +65,20 @@ class RedisFeed:
         self._observer = observer
         self._new_id = new_id
         self._options = options or RedisOptions()
-        self._changes = Changes()
+        self._changes = ChangedSessions()
         self._removed: set[SessionName] = set()
         """Changed sessions that lost something."""
-        self._known: dict[SessionName, Known] = {}
-        self._written: RedisState | None = None
+        self._contents: dict[SessionName, RedisContents] = {}
+        self._written_state: RedisState | None = None
         """The state that was written last, as far as is known."""
-        self._attempted: RedisState | None = None
+        self._attempted_state: RedisState | None = None
         """The state of a write whose outcome is unknown."""
-        self._filling: Backfill | None = None
-        self._drops = False
+        self._backfill: Backfill | None = None
+        self._must_clear = False
         """Whether the key space is emptied before everything is compared."""
-        self._scrubbing = Scrubbing(store, clock)
-        self._serves = False
-        self._outage = Outage()
+        self._scrubber = RedisFileScrubber(store, clock)
+        self._is_serving = False
+        self._outage = OutageLogger()
         self._is_full = False
         """The server has no memory left, as far as is known: it takes no transaction, but single commands that delete."""
         self._is_emptied = False
@@ -87,10 +87,12 @@ class RedisFeed:
         self._last_error: str | None = None
         self._retry_s = self._options.retry_s
         self._wake = asyncio.Event()
-        self._moved = asyncio.Event()
+        self._progress = asyncio.Event()
         """Set, and replaced, whenever changes were written or Redis was given up."""
 
-    def changed(self, names: Collection[SessionName], removed: Collection[SessionName], log_index: int) -> None:
+    def on_sessions_changed(
+        self, names: Collection[SessionName], removed: Collection[SessionName], log_index: int
+    ) -> None:
         """Note that the entries up to `log_index` changed the sessions `names`, and took something out of `removed`."""
         if not names:
             return
@@ -100,61 +102,61 @@ class RedisFeed:
             self._removed.clear()
         self._wake.set()
 
-    def repair(self, name: SessionName) -> None:
+    def repair_session(self, name: SessionName) -> None:
         """Write a session again, which a reader found incomplete."""
-        self._known.pop(name, None)
+        self._contents.pop(name, None)
         self._changes.add([name], self._source.applied_index)
         self._wake.set()
 
     def refill(self) -> None:
         """Drop everything, and write it again; `status` tells how far that is."""
-        self._drops = True
-        self._doubt()
+        self._must_clear = True
+        self._invalidate_state()
 
     def status(self) -> RedisStatus:
         """Return its state."""
-        state = self._written
+        state = self._written_state
         return RedisStatus(
-            ready=self._serves and self._last_error is None,
-            applied=0 if state is None or not state.complete else self._reaches(),
+            ready=self._is_serving and self._last_error is None,
+            applied=0 if state is None or not state.complete else self._written_up_to_index(),
             waiting_sessions=len(self._changes),
-            compared_sessions=None if self._filling is None else self._filling.compared,
+            compared_sessions=None if self._backfill is None else self._backfill.compared,
             unscrubbed=state is None or state.unscrubbed,
             last_error=self._last_error,
         )
 
-    def waiting(self) -> Changes:
+    def pending_sessions(self) -> ChangedSessions:
         """Return the sessions that have changed and are not written yet."""
         return self._changes
 
-    def trusted(self, name: SessionName) -> RedisState | None:
+    def trusted_state(self, name: SessionName) -> RedisState | None:
         """Return the oldest state with which Redis has the current `name`; None: read from the primary store."""
-        return self._written if self._serves and name not in self._changes else None
+        return self._written_state if self._is_serving and name not in self._changes else None
 
     def is_trusted(self, seen: RedisState | None, since: RedisState) -> bool:
         """Return whether a response with the state `seen` can be used; `since` was the last known state at the request."""
         return seen is not None and seen.epoch == since.epoch and seen.number >= since.number and seen.complete
 
-    def suspect(self, operation: str, error: str) -> None:
+    def report_read_failure(self, operation: str, error: str) -> None:
         """Stop reads from Redis, after a reader's failure, until the feed has checked it."""
-        self._observer.short_term_store_failed(operation)
+        self._observer.count_redis_failure(operation)
         self._last_error = f"{operation}: {error}"
-        self._serves = False
+        self._is_serving = False
         self._wake.set()
 
-    async def wait_past(self, log_index: int, timeout_s: float) -> None:
+    async def wait_until_written(self, log_index: int, timeout_s: float) -> None:
         """Return when Redis has all changes up to `log_index`, or is unavailable, or after `timeout_s`."""
         try:
             async with asyncio.timeout(timeout_s):
-                while self._is_awaited(log_index):
-                    await self._moved.wait()
+                while self._is_still_pending(log_index):
+                    await self._progress.wait()
         except TimeoutError:
             _log.warning("Redis still holds what was forgotten", extra={"log_index": log_index})
 
-    def _is_awaited(self, log_index: int) -> bool:
+    def _is_still_pending(self, log_index: int) -> bool:
         if self._is_full:
             return bool(self._removed)
-        return self._last_error is None and self._written is not None and self._reaches() < log_index
+        return self._last_error is None and self._written_state is not None and self._written_up_to_index() < log_index
 
     async def run(self) -> None:
         """Feed until cancelled; pending changes are written then, if that is possible at once."""
@@ -163,191 +165,199 @@ class RedisFeed:
                 try:
                     await self._resume()
                     while True:
-                        await self._round()
+                        await self._run_round()
                 except RedisChangedError as error:
-                    await self._distrust(error)
+                    await self._handle_unexpected_state(error)
                 except RedisFailedError as error:
-                    await self._fail(error)
+                    await self._handle_failure(error)
         finally:
-            await self._end()
+            await self._flush_and_close()
 
     async def _resume(self) -> None:
         """Read the state of the server, and continue from it if it is the one that was written last."""
         self._operation = "open"
-        found = await self._store.state()
-        self._known.clear()
-        if found is not None and found in (self._written, self._attempted) and not self._changes.has_overflowed:
-            self._written = found
+        server_state = await self._store.read_state()
+        self._contents.clear()
+        if (
+            server_state is not None
+            and server_state in (self._written_state, self._attempted_state)
+            and not self._changes.has_overflowed
+        ):
+            self._written_state = server_state
         else:
-            await self._begin(found)
-        self._attempted = None
+            await self._begin_epoch(server_state)
+        self._attempted_state = None
         if not self._is_full:
             self._last_error = None
-        self._serve()
+        self._update_serving()
 
-    async def _begin(self, found: RedisState | None) -> None:
+    async def _begin_epoch(self, server_state: RedisState | None) -> None:
         """Begin an epoch: everything is compared."""
-        is_clean = found is not None and found.store == self._log_store and not found.unscrubbed
+        is_clean = server_state is not None and server_state.store == self._log_store and not server_state.unscrubbed
         state = RedisState(
             store=self._log_store, epoch=self._new_id(), number=0, applied=0, complete=False, unscrubbed=not is_clean
         )
-        if self._drops:
-            await clear(self._store)
-            self._drops, self._is_emptied = False, True
+        if self._must_clear:
+            await clear_key_space(self._store)
+            self._must_clear, self._is_emptied = False, True
         try:
-            await self._store.begin(state)
+            await self._store.overwrite_state(state)
         except RedisFullError:
-            self._drops = not self._is_emptied  # its data cannot be trusted, and the memory is needed
+            self._must_clear = not self._is_emptied  # its data cannot be trusted, and the memory is needed
             raise
         self._is_emptied = False
-        self._changes.forget()
+        self._changes.clear()
         self._removed.clear()
-        self._written = state
-        self._filling = Backfill(self._source, self._store, store=self._log_store, write=self._write_filling)
+        self._written_state = state
+        self._backfill = Backfill(self._source, self._store, store=self._log_store, write=self._write_backfill_batch)
 
-    def _doubt(self) -> None:
+    def _invalidate_state(self) -> None:
         """Forget the known state: everything must be compared."""
-        self._serves = False
-        self._written = self._attempted = None
+        self._is_serving = False
+        self._written_state = self._attempted_state = None
         self._wake.set()
 
-    def _serve(self) -> None:
-        self._serves = self._written is not None and self._written.complete
-        self._tell()
+    def _update_serving(self) -> None:
+        self._is_serving = self._written_state is not None and self._written_state.complete
+        self._notify_progress()
 
-    def _tell(self) -> None:
-        self._moved.set()
-        self._moved = asyncio.Event()
+    def _notify_progress(self) -> None:
+        self._progress.set()
+        self._progress = asyncio.Event()
 
-    async def _round(self) -> None:
+    async def _run_round(self) -> None:
         self._wake.clear()
         if self._changes.has_overflowed:
             raise RedisChangedError("more sessions changed than can be tracked")
-        if self._written is None or not self._serves:
-            await self._check()
+        if self._written_state is None or not self._is_serving:
+            await self._check_server_state()
         started_s = self._clock.monotonic_s()
         await self._write_changes()
-        if self._filling is not None:
-            await self._fill(self._filling)
-        await self._scrub()
+        if self._backfill is not None:
+            await self._advance_backfill(self._backfill)
+        await self._scrub_server_files()
         self._last_error = None
         self._is_full = False
-        if self._serves:
+        if self._is_serving:
             self._retry_s = self._options.retry_s
             self._outage.end()
         await self._pause(self._clock.monotonic_s() - started_s)
 
-    async def _check(self) -> None:
+    async def _check_server_state(self) -> None:
         """Make sure that the server has the state that was written last."""
         self._operation = "open"
-        if await self._store.state() != self._expected():
+        if await self._store.read_state() != self._expected_state():
             raise RedisChangedError("the state of Redis is not the one that was written last")
-        self._serve()
+        self._update_serving()
 
     async def _write_changes(self) -> None:
         self._operation = "write"
-        names = self._changes.take(self._options.sessions_max)
+        names = self._changes.take_batch(self._options.sessions_max)
         while names:
-            written = await read(self._source, names, self._known, window=self._store.window, store=self._log_store)
-            done = written.names
-            await self._write(written, removes=not self._removed.isdisjoint(done))
+            batch = await build_write_batch(
+                self._source, names, self._contents, window=self._store.window, store=self._log_store
+            )
+            done = batch.names
+            await self._write_batch(batch, removes=not self._removed.isdisjoint(done))
             self._removed.difference_update(name for name in done if name not in self._changes)
             names = [name for name in names if name not in set(done)]
 
-    async def _write_filling(self, written: Written, removes: bool) -> None:  # noqa: FBT001  called through a Callable
-        await self._write(written, removes=removes)
+    async def _write_backfill_batch(self, batch: WriteBatch, removes: bool) -> None:  # noqa: FBT001  called through a Callable
+        await self._write_batch(batch, removes=removes)
 
-    async def _write(self, written: Written, *, removes: bool) -> None:
+    async def _write_batch(self, batch: WriteBatch, *, removes: bool) -> None:
         """Write sessions, with the state that follows."""
-        before = self._expected()
+        before = self._expected_state()
         after = msgspec.structs.replace(
             before,
             number=before.number + 1,
-            applied=self._reaches(without=frozenset(written.names)),
-            unscrubbed=before.unscrubbed or removes or bool(written.removals),
+            applied=self._written_up_to_index(without=frozenset(batch.names)),
+            unscrubbed=before.unscrubbed or removes or bool(batch.removals),
         )
-        await self._replace(before, after, written)
-        if len(self._known) > KNOWN_MAX:
-            self._known.clear()
-        for name in written.names:
-            self._known.pop(name, None)
-        self._known.update(written.known)
-        self._changes.done(written.names)
-        if removes or written.removals:
-            self._scrubbing.want()
-        self._tell()
+        await self._commit_state(before, after, batch)
+        if len(self._contents) > TRACKED_SESSIONS_MAX:
+            self._contents.clear()
+        for name in batch.names:
+            self._contents.pop(name, None)
+        self._contents.update(batch.contents)
+        self._changes.mark_written(batch.names)
+        if removes or batch.removals:
+            self._scrubber.request_rewrite()
+        self._notify_progress()
 
-    async def _replace(self, before: RedisState, after: RedisState, written: Written | None = None) -> None:
-        self._attempted = after
-        await self._store.write(before, after, *(() if written is None else (written.puts, written.removals)))
-        self._written, self._attempted = after, None
+    async def _commit_state(self, before: RedisState, after: RedisState, batch: WriteBatch | None = None) -> None:
+        self._attempted_state = after
+        await self._store.write(before, after, *(() if batch is None else (batch.puts, batch.removals)))
+        self._written_state, self._attempted_state = after, None
 
-    def _expected(self) -> RedisState:
-        if self._written is None:
+    def _expected_state(self) -> RedisState:
+        if self._written_state is None:
             raise RedisChangedError("it must be filled again")
-        return self._written
+        return self._written_state
 
-    def _reaches(self, without: Container[SessionName] = ()) -> int:
+    def _written_up_to_index(self, without: Container[SessionName] = ()) -> int:
         """Return the last log entry up to which all changes are in Redis, apart from sessions not compared yet."""
-        first = self._changes.first_index(without)
+        first = self._changes.first_pending_index(without)
         return self._source.applied_index if first is None else first - 1
 
-    async def _fill(self, filling: Backfill) -> None:
+    async def _advance_backfill(self, backfill: Backfill) -> None:
         self._operation = "fill"
-        if not filling.is_done:
-            await filling.step()
-        if not filling.is_done:
+        if not backfill.is_done:
+            await backfill.step()
+        if not backfill.is_done:
             return
-        before = self._expected()
-        await self._replace(before, msgspec.structs.replace(before, number=before.number + 1, complete=True))
-        self._filling = None  # only now: if the write above fails, it must be repeated
+        before = self._expected_state()
+        await self._commit_state(before, msgspec.structs.replace(before, number=before.number + 1, complete=True))
+        self._backfill = None  # only now: if the write above fails, it must be repeated
         if before.unscrubbed:
-            self._scrubbing.want()
-        self._serve()
-        _log.info("Redis is filled", extra={"sessions": filling.compared, "messages": filling.messages})
+            self._scrubber.request_rewrite()
+        self._update_serving()
+        _log.info("Redis is filled", extra={"sessions": backfill.compared, "messages": backfill.messages})
 
-    async def _scrub(self) -> None:
+    async def _scrub_server_files(self) -> None:
         """Clean the server's files of removed data."""
         self._operation = "scrub"
-        if self._filling is None and await self._rewrite_files():
-            before = self._expected()
-            await self._replace(before, msgspec.structs.replace(before, number=before.number + 1, unscrubbed=False))
+        if self._backfill is None and await self._rewrite_files():
+            before = self._expected_state()
+            await self._commit_state(
+                before, msgspec.structs.replace(before, number=before.number + 1, unscrubbed=False)
+            )
 
     async def _rewrite_files(self) -> bool:
         """Do the next step of rewriting them; return whether they are clean now."""
         try:
-            return await self._scrubbing.step()
-        except RedisAwayError:
+            return await self._scrubber.step()
+        except RedisUnreachableError:
             raise
         except RedisFailedError as error:  # a server that others run may not allow it; all else goes on
-            self._observer.short_term_store_failed("scrub")
-            if not self._scrubbing.is_refused:
+            self._observer.count_redis_failure("scrub")
+            if not self._scrubber.is_refused:
                 _log.warning("Redis does not rewrite its files", extra={"error": str(error)})
-            self._scrubbing.postpone()
+            self._scrubber.postpone()
             return False
 
-    async def _fail(self, error: RedisFailedError) -> None:
+    async def _handle_failure(self, error: RedisFailedError) -> None:
         self._is_full = isinstance(error, RedisFullError)
         # The data of a full server is right, apart from changes that it has not taken.
-        self._give_up(f"{self._operation}: {error}", serves=self._serves and self._is_full)
+        self._record_failure(f"{self._operation}: {error}", is_serving=self._is_serving and self._is_full)
         self._outage.begin("Redis failed", self._last_error or "")
         await self._wait_to_retry()
 
-    async def _distrust(self, error: RedisChangedError) -> None:
-        if not self._outage.is_told:
+    async def _handle_unexpected_state(self, error: RedisChangedError) -> None:
+        if not self._outage.is_logged:
             _log.warning("comparing everything in Redis", extra={"reason": str(error)})
-        self._doubt()
-        self._tell()
-        if self._filling is not None:  # again, and before everything was compared: another program writes there
-            self._give_up(f"{error}; does another engram use this NODE_ID on this server?")
+        self._invalidate_state()
+        self._notify_progress()
+        if self._backfill is not None:  # again, and before everything was compared: another program writes there
+            self._record_failure(f"{error}; does another engram use this NODE_ID on this server?")
             self._outage.begin("Redis cannot be used", self._last_error or "")
             await self._wait_to_retry()
 
-    def _give_up(self, reason: str, *, serves: bool = False) -> None:
-        self._serves = serves
+    def _record_failure(self, reason: str, *, is_serving: bool = False) -> None:
+        self._is_serving = is_serving
         self._last_error = reason
-        self._observer.short_term_store_failed(self._operation)
-        self._tell()
+        self._observer.count_redis_failure(self._operation)
+        self._notify_progress()
 
     async def _wait_to_retry(self) -> None:
         ends_s = self._clock.monotonic_s() + self._retry_s
@@ -358,26 +368,26 @@ class RedisFeed:
                 continue
             self._wake.clear()
             with suppress(RedisFailedError):
-                await self._forget_without_room()
+                await self._erase_on_full_server()
             with suppress(TimeoutError):
-                async with asyncio.timeout(self._scrubbing.idle_s(left_s)):
+                async with asyncio.timeout(self._scrubber.idle_s(left_s)):
                     await self._wake.wait()
 
-    async def _forget_without_room(self) -> None:
+    async def _erase_on_full_server(self) -> None:
         """Delete from a full server what is to be forgotten, and before that the state, so that everything is compared."""
-        if gone := set(self._removed):
-            await self._store.remove(gone)
-            self._removed -= gone  # nothing can have been written there meanwhile
-            self._doubt()
-            self._scrubbing.want()
-            self._tell()
+        if removed_names := set(self._removed):
+            await self._store.remove_sessions(removed_names)
+            self._removed -= removed_names  # nothing can have been written there meanwhile
+            self._invalidate_state()
+            self._scrubber.request_rewrite()
+            self._notify_progress()
         await self._rewrite_files()
 
-    async def _end(self) -> None:
+    async def _flush_and_close(self) -> None:
         """Write pending changes, if that is possible at once, and close."""
         with suppress(RedisFailedError, RedisChangedError, StorageError, TimeoutError):
-            async with asyncio.timeout(STOP_S):
-                if self._serves and self._changes:
+            async with asyncio.timeout(STOP_TIMEOUT_S):
+                if self._is_serving and self._changes:
                     await self._resume()  # a write may have been cut off: then it is known now what came of it
                     await self._write_changes()
         await self._store.close()
@@ -385,14 +395,14 @@ class RedisFeed:
     async def _pause(self, worked_s: float) -> None:
         """Pause after a write, and, if nothing is pending, until something changes."""
         options = self._options
-        if self._filling is not None:
+        if self._backfill is not None:
             await asyncio.sleep(worked_s * (1 - options.fill_share) / options.fill_share)
             return
         await asyncio.sleep(options.period_s)
         if self._changes or self._wake.is_set():
             return
         try:
-            async with asyncio.timeout(self._scrubbing.idle_s(options.check_s)):
+            async with asyncio.timeout(self._scrubber.idle_s(options.check_s)):
                 await self._wake.wait()
         except TimeoutError:
-            await self._check()
+            await self._check_server_state()

@@ -16,9 +16,9 @@ HEADER: Final = "session"
 """A string: the session as readers see it, and how much of it is here."""
 MESSAGES: Final = "messages"
 """A list: the latest messages, oldest first."""
-CORE: Final = "core"
+FACTS: Final = "core"
 """A hash: fact id -> fact, with its place in the order of pinning."""
-PARTS: Final = (HEADER, MESSAGES, CORE)
+KEY_SUFFIXES: Final = (HEADER, MESSAGES, FACTS)
 
 _COLONS: Final = 4
 """In the key of a session's part."""
@@ -32,7 +32,7 @@ class SessionKeys(NamedTuple):
 
     header: str
     messages: str
-    core: str
+    facts: str
 
 
 class KeySpace:
@@ -44,24 +44,24 @@ class KeySpace:
         self.pattern: Final = f"{self.prefix}*"
         """Pattern with which SCAN finds all of them."""
 
-    def of(self, name: SessionName) -> SessionKeys:
+    def session_keys(self, name: SessionName) -> SessionKeys:
         """Return the keys of a session."""
-        start = f"{self.prefix}{_escaped(name.tenant)}:{_escaped(name.session_id)}:"
-        return SessionKeys(start + HEADER, start + MESSAGES, start + CORE)
+        start = f"{self.prefix}{_escape_key_part(name.tenant)}:{_escape_key_part(name.session_id)}:"
+        return SessionKeys(start + HEADER, start + MESSAGES, start + FACTS)
 
-    def session_of(self, key: str) -> SessionName | None:
+    def parse_session_name(self, key: str) -> SessionName | None:
         """Return the session that `key` belongs to; None when it is not a key that engram writes for a session."""
         if not key.startswith(self.prefix) or key.count(":") != _COLONS:
             return None
         tenant, session_id, part = key[len(self.prefix) :].split(":")
-        return SessionName(_unescaped(tenant), _unescaped(session_id)) if part in PARTS else None
+        return SessionName(_unescape_key_part(tenant), _unescape_key_part(session_id)) if part in KEY_SUFFIXES else None
 
 
-def _escaped(name: str) -> str:
+def _escape_key_part(name: str) -> str:
     return name.replace("%", "%25").replace(":", "%3A")
 
 
-def _unescaped(name: str) -> str:
+def _unescape_key_part(name: str) -> str:
     return name.replace("%3A", ":").replace("%25", "%")
 
 
@@ -87,7 +87,7 @@ class RedisState(msgspec.Struct, frozen=True, kw_only=True):
     """Data was removed that the server's files may still have."""
 
 
-class Header(msgspec.Struct, frozen=True, kw_only=True):
+class SessionHeader(msgspec.Struct, frozen=True, kw_only=True):
     """How much of a session is here. Its JSON object has the fields of the session, too."""
 
     format: int = FORMAT
@@ -100,7 +100,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     """Fields of the hash."""
 
 
-class ShortTerm(NamedTuple):
+class SessionWindow(NamedTuple):
     """The part of a session that Redis stores: its latest messages, oldest first, and its facts in order of pinning."""
 
     session: SessionRow
@@ -113,20 +113,22 @@ class ShortTerm(NamedTuple):
         return SessionName(self.session.tenant, self.session.session_id)
 
 
-class Stored(NamedTuple):
+class RawSession(NamedTuple):
     """The undecoded responses of Redis for one session, in the order of the commands."""
 
     state: bytes | None
     header: bytes | None
     messages: Sequence[bytes]
-    core: Mapping[bytes, bytes]
+    facts: Mapping[bytes, bytes]
 
 
-class UnreadableError(ValueError):
+class UnreadableValueError(ValueError):
     """A value in Redis was not written by engram, or not completely."""
 
 
-def _decoder(row: type[SessionRow | MessageRow | FactRow], *before: tuple[str, type]) -> msgspec.json.Decoder[Any]:
+def _build_row_decoder(
+    row: type[SessionRow | MessageRow | FactRow], *before: tuple[str, type]
+) -> msgspec.json.Decoder[Any]:
     """Return a decoder for an object with the fields `before` and those of `row`: msgspec writes a tuple as an array."""
     types, defaults = get_type_hints(row, include_extras=True), row._field_defaults
     fields = [(name, types[name], defaults.get(name, msgspec.NODEFAULT)) for name in row._fields]
@@ -134,11 +136,11 @@ def _decoder(row: type[SessionRow | MessageRow | FactRow], *before: tuple[str, t
 
 
 _encode = msgspec.json.Encoder().encode
-_state = msgspec.json.Decoder(RedisState)
-_header = msgspec.json.Decoder(Header)
-_session = _decoder(SessionRow)
-_message = _decoder(MessageRow)
-_fact = _decoder(FactRow, ("order", int))
+_state_decoder = msgspec.json.Decoder(RedisState)
+_header_decoder = msgspec.json.Decoder(SessionHeader)
+_session_decoder = _build_row_decoder(SessionRow)
+_message_decoder = _build_row_decoder(MessageRow)
+_fact_decoder = _build_row_decoder(FactRow, ("order", int))
 
 
 def encode_state(state: RedisState) -> bytes:
@@ -151,23 +153,23 @@ def decode_state(data: bytes | None) -> RedisState | None:
     if data is None:
         return None
     try:
-        return _state.decode(data)
+        return _state_decoder.decode(data)
     except msgspec.DecodeError:
         return None
 
 
 def encode_header(session: SessionRow, store: str, *, window: int, messages: int, facts: int) -> bytes:
     """Return the value of a session's key."""
-    held = {"format": FORMAT, "store": store, "window": window, "messages": messages, "facts": facts}
-    return _encode({**held, **session._asdict()})
+    header = {"format": FORMAT, "store": store, "window": window, "messages": messages, "facts": facts}
+    return _encode({**header, **session._asdict()})
 
 
-def decode_header(data: bytes | None) -> tuple[Header, SessionRow] | None:
+def decode_header(data: bytes | None) -> tuple[SessionHeader, SessionRow] | None:
     """Return the header in `data`, and the session; None when this version cannot decode it."""
     if data is None:
         return None
     try:
-        return _header.decode(data), SessionRow(*msgspec.structs.astuple(_session.decode(data)))
+        return _header_decoder.decode(data), SessionRow(*msgspec.structs.astuple(_session_decoder.decode(data)))
     except msgspec.DecodeError:
         return None
 
@@ -188,7 +190,7 @@ def decode_messages(values: Sequence[bytes]) -> list[MessageRow]:
     Raises:
         UnreadableError: One of them is no message.
     """
-    return [MessageRow(*_fields(_message, value)) for value in values]
+    return [MessageRow(*_decode_fields(_message_decoder, value)) for value in values]
 
 
 def decode_facts(values: Mapping[bytes, bytes]) -> list[FactRow]:
@@ -197,12 +199,12 @@ def decode_facts(values: Mapping[bytes, bytes]) -> list[FactRow]:
     Raises:
         UnreadableError: One of them is no fact.
     """
-    ordered = sorted(_fields(_fact, value) for value in values.values())
+    ordered = sorted(_decode_fields(_fact_decoder, value) for value in values.values())
     return [FactRow(*fields[1:]) for fields in ordered]
 
 
-def _fields(decoder: msgspec.json.Decoder[Any], value: bytes) -> tuple[Any, ...]:
+def _decode_fields(decoder: msgspec.json.Decoder[Any], value: bytes) -> tuple[Any, ...]:
     try:
         return msgspec.structs.astuple(decoder.decode(value))
     except msgspec.DecodeError as error:
-        raise UnreadableError(str(error)) from error
+        raise UnreadableValueError(str(error)) from error

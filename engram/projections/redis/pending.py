@@ -20,31 +20,31 @@ CHANGES_MAX: Final = 100_000
 POLL_S: Final = 0.25
 """How often a server that writes its files is asked whether it is done."""
 
-SHARE: Final = 0.1
+TIME_SHARE_MAX: Final = 0.1
 """At most this part of the time is spent writing files."""
 
-REFUSED_S: Final = 5.0
+RETRY_S: Final = 5.0
 
-REFUSED_S_MAX: Final = 600.0
+RETRY_MAX_S: Final = 600.0
 """Maximal delay before a server that refuses is asked again; doubled each time. It may rewrite one of two files, at full cost."""
 
 
-class Changes:
+class ChangedSessions:
     """Sessions that wait to be written, each with the first entry of the log that changed it."""
 
     def __init__(self, *, changes_max: int = CHANGES_MAX) -> None:
         self._waiting: dict[SessionName, int] = {}
         """In the order of their entries."""
-        self._taken: dict[SessionName, int] = {}
+        self._in_flight: dict[SessionName, int] = {}
         self.changes_max = changes_max
         self.has_overflowed = False
         """There were too many; they were dropped."""
 
     def __len__(self) -> int:
-        return len(self._waiting) + len(self._taken)
+        return len(self._waiting) + len(self._in_flight)
 
     def __contains__(self, name: object) -> bool:
-        return name in self._waiting or name in self._taken
+        return name in self._waiting or name in self._in_flight
 
     def add(self, names: Iterable[SessionName], log_index: int) -> None:
         """Note that the entry at `log_index` changed sessions; it never decreases."""
@@ -54,66 +54,66 @@ class Changes:
             self._waiting.clear()
             self.has_overflowed = True
 
-    def take(self, count: int) -> Sequence[SessionName]:
+    def take_batch(self, count: int) -> Sequence[SessionName]:
         """Return up to `count` sessions to be written now, the longest waiting ones; those taken before come again.
 
         A session that changed again since it was taken is written in its latest state, so that change is taken with it.
         """
-        for name in self._taken:
+        for name in self._in_flight:
             self._waiting.pop(name, None)
-        for name in list(self._waiting)[: max(0, count - len(self._taken))]:
-            self._taken[name] = self._waiting.pop(name)
-        return list(self._taken)
+        for name in list(self._waiting)[: max(0, count - len(self._in_flight))]:
+            self._in_flight[name] = self._waiting.pop(name)
+        return list(self._in_flight)
 
-    def done(self, names: Iterable[SessionName]) -> None:
+    def mark_written(self, names: Iterable[SessionName]) -> None:
         """Note that sessions were written, as of when they were taken or later."""
         for name in names:
-            self._taken.pop(name, None)
+            self._in_flight.pop(name, None)
 
-    def forget(self) -> None:
+    def clear(self) -> None:
         """Drop all changes: every session is going to be compared."""
         self._waiting.clear()
-        self._taken.clear()
+        self._in_flight.clear()
         self.has_overflowed = False
 
-    def first_index(self, without: Container[SessionName] = ()) -> int | None:
+    def first_pending_index(self, without: Container[SessionName] = ()) -> int | None:
         """Return the first log entry with changes to write, apart from those taken for `without`; None: there are none."""
-        taken = (log_index for name, log_index in self._taken.items() if name not in without)
-        firsts = [next(changes, None) for changes in (taken, iter(self._waiting.values()))]
+        in_flight = (log_index for name, log_index in self._in_flight.items() if name not in without)
+        firsts = [next(changes, None) for changes in (in_flight, iter(self._waiting.values()))]
         return min((first for first in firsts if first is not None), default=None)
 
 
-class Scrubbing:
+class RedisFileScrubber:
     """Asks the server to rewrite its files, and waits for the end."""
 
     def __init__(self, redis: RedisStore, clock: Clock) -> None:
         self._redis = redis
         self._clock = clock
-        self._is_wanted = False
+        self._is_requested = False
         self._started_s: float | None = None
         self._is_stale = False
         """Data was removed after the server had begun to write the files."""
         self._not_before_s = 0.0
         self._refusals = 0
 
-    def want(self) -> None:
+    def request_rewrite(self) -> None:
         """Request a rewrite: data was removed from Redis."""
-        self._is_wanted = True
+        self._is_requested = True
         self._is_stale = True
 
     def idle_s(self, longest_s: float) -> float:
         """Return how long nothing needs to be done, `longest_s` at most."""
-        return min(longest_s, POLL_S) if self._is_wanted else longest_s
+        return min(longest_s, POLL_S) if self._is_requested else longest_s
 
     async def step(self) -> bool:
         """Do what is due; return True once the files have none of the removed data."""
         now_s = self._clock.monotonic_s()
-        if not self._is_wanted or now_s < self._not_before_s:
+        if not self._is_requested or now_s < self._not_before_s:
             return False
         self._not_before_s = now_s + POLL_S
-        persistence = await self._redis.persistence()
-        if not (persistence.appends or persistence.snapshots):
-            return self._end()
+        persistence = await self._redis.read_persistence_info()
+        if not (persistence.has_aof or persistence.has_snapshots):
+            return self._finish()
         if persistence.is_writing:
             return False
         if self._started_s is None or self._is_stale or persistence.has_failed:
@@ -125,8 +125,8 @@ class Scrubbing:
                 raise
             self._started_s, self._refusals = now_s, 0
             return False
-        self._not_before_s = now_s + (now_s - self._started_s) * (1 / SHARE - 1)
-        return self._end()
+        self._not_before_s = now_s + (now_s - self._started_s) * (1 / TIME_SHARE_MAX - 1)
+        return self._finish()
 
     @property
     def is_refused(self) -> bool:
@@ -135,10 +135,10 @@ class Scrubbing:
 
     def postpone(self) -> None:
         """Note a refusal, and wait before the next request, longer each time."""
-        self._not_before_s = self._clock.monotonic_s() + min(REFUSED_S_MAX, REFUSED_S * 2.0 ** min(self._refusals, 10))
+        self._not_before_s = self._clock.monotonic_s() + min(RETRY_MAX_S, RETRY_S * 2.0 ** min(self._refusals, 10))
         self._refusals += 1
 
-    def _end(self) -> bool:
-        self._is_wanted = False
+    def _finish(self) -> bool:
+        self._is_requested = False
         self._started_s = None
         return True

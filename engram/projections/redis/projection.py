@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import FactRow, RecordRow, SessionName, SessionRow, SummaryRow
-from engram.projections.primary.speaker import user_speaks
+from engram.projections.primary.speaker import has_user_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.projections.redis.feed import RedisFeed
 from engram.projections.redis.layout import (
     FORMAT,
     KeySpace,
-    Stored,
-    UnreadableError,
+    RawSession,
+    UnreadableValueError,
     decode_facts,
     decode_header,
     decode_messages,
@@ -30,7 +30,7 @@ from engram.util.clock import Clock
 if TYPE_CHECKING:
     from engram.observability.metrics import Metrics
 
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 DEADLINE_S: Final = 0.05
 """A hundred times a normal response time, and an acceptable delay for one read."""
@@ -38,11 +38,11 @@ DEADLINE_S: Final = 0.05
 WINDOW_MAX: Final = 500
 """Messages of a session kept in Redis. Requests for more are answered by the primary store."""
 
-FORGET_S: Final = 1.0
+ERASURE_WAIT_S: Final = 1.0
 """How long a deletion waits for Redis to forget, beyond the milliseconds that it takes."""
 
 
-class _Incomplete(NamedTuple):
+class _IncompleteSession(NamedTuple):
     """Redis has less of a session than it should, or nothing."""
 
 
@@ -62,21 +62,25 @@ class ShortTermMemory:
         """Index of the last log entry that reads see."""
         return self._primary.applied_index
 
-    async def scope(self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None) -> list[SessionRow]:
+    async def owner_sessions(
+        self, tenant: str, *, agent_id: str | None = None, user_id: str | None = None
+    ) -> list[SessionRow]:
         """Return every session of an agent or user."""
-        return await self._primary.scope(tenant, agent_id=agent_id, user_id=user_id)
+        return await self._primary.owner_sessions(tenant, agent_id=agent_id, user_id=user_id)
 
     async def session(self, session_id: str, tenant: str) -> SessionRow | None:
         """Return a session; None when it is unknown."""
         return await self._primary.session(session_id, tenant)
 
-    async def of_records(self, session: SessionRow, work: Callable[[Sequence[RecordRow]], Answer]) -> Answer:
+    async def derive_from_records(
+        self, session: SessionRow, derive: Callable[[Sequence[RecordRow]], ResultT]
+    ) -> ResultT:
         """Return the result of `derive` for all records of a session; Redis does not store records."""
-        return await self._primary.of_records(session, work)
+        return await self._primary.derive_from_records(session, derive)
 
-    async def facts_of(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
+    async def facts_by_session(self, session_keys: Collection[int]) -> dict[int, list[FactRow]]:
         """Return the pinned facts of each session by its key: many at a time, which Redis is not asked for."""
-        return await self._primary.facts_of(session_keys)
+        return await self._primary.facts_by_session(session_keys)
 
     async def summaries(
         self, session_key: int, *, after: int | None = None, limit: int, descending: bool = False
@@ -87,66 +91,68 @@ class ShortTermMemory:
         """
         return await self._primary.summaries(session_key, after=after, limit=limit, descending=descending)
 
-    async def core(self, session_id: str, tenant: str) -> list[FactRow] | None:
+    async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
         """Return the pinned facts in order of pinning; None when the session is unknown."""
-        known = await self.conversation(session_id, tenant, 0)
-        return None if known is None else known.facts
+        conversation = await self.conversation(session_id, tenant, 0)
+        return None if conversation is None else conversation.facts
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         """Return a session with its last `limit` messages and its facts; None when it is unknown."""
         name = SessionName(tenant, session_id)
-        found = await self._ask(name, limit)
-        if isinstance(found, Conversation):
-            return found
-        known = await self._primary.conversation(session_id, tenant, limit)
-        if known is not None and isinstance(found, _Incomplete):
-            self._feed.repair(name)
-        return known
+        from_redis = await self._read_from_redis(name, limit)
+        if isinstance(from_redis, Conversation):
+            return from_redis
+        conversation = await self._primary.conversation(session_id, tenant, limit)
+        if conversation is not None and isinstance(from_redis, _IncompleteSession):
+            self._feed.repair_session(name)
+        return conversation
 
-    async def _ask(self, name: SessionName, limit: int) -> Conversation | _Incomplete | None:
+    async def _read_from_redis(self, name: SessionName, limit: int) -> Conversation | _IncompleteSession | None:
         """Return the response of Redis; None when it must not be asked, or its response cannot be used."""
-        since = self._feed.trusted(name)
+        since = self._feed.trusted_state(name)
         if since is None:
             return None
         try:
             async with asyncio.timeout(self._deadline_s):
                 stored = await self._redis.read(name, limit)
         except (RedisFailedError, TimeoutError) as error:
-            self._feed.suspect("read", str(error) or f"no answer within {self._deadline_s:g} s")
+            self._feed.report_read_failure("read", str(error) or f"no answer within {self._deadline_s:g} s")
             return None
         if not self._feed.is_trusted(decode_state(stored.state), since):
-            self._feed.suspect("read", "the state of Redis is not the one that was written last")
+            self._feed.report_read_failure("read", "the state of Redis is not the one that was written last")
             return None
-        return _conversation(stored, name, limit)
+        return _validate_and_decode(stored, name, limit)
 
 
-def _conversation(stored: Stored, name: SessionName, limit: int) -> Conversation | _Incomplete | None:
-    known = decode_header(stored.header)
-    if known is None:
-        return _Incomplete()
-    header, session = known
+def _validate_and_decode(stored: RawSession, name: SessionName, limit: int) -> Conversation | _IncompleteSession | None:
+    decoded_header = decode_header(stored.header)
+    if decoded_header is None:
+        return _IncompleteSession()
+    header, session = decoded_header
     if header.format != FORMAT or (session.tenant, session.session_id) != name:
-        return _Incomplete()
+        return _IncompleteSession()
     if min(limit, session.message_count) > header.messages:
         return None  # more than is kept there
-    if len(stored.messages) != min(limit, header.messages) or len(stored.core) != header.facts:
-        return _Incomplete()
-    conversation = _decoded(session, stored)
+    if len(stored.messages) != min(limit, header.messages) or len(stored.facts) != header.facts:
+        return _IncompleteSession()
+    conversation = _decode_conversation(session, stored)
     if isinstance(conversation, Conversation) and _lacks_question(conversation):
         return None
     return conversation
 
 
-def _lacks_question(known: Conversation) -> bool:
+def _lacks_question(conversation: Conversation) -> bool:
     """Return whether the user's last message is older than the messages that were read from Redis."""
-    return 0 < len(known.recent) < known.session.message_count and not any(map(user_speaks, known.recent))
+    return 0 < len(conversation.recent) < conversation.session.message_count and not any(
+        map(has_user_text, conversation.recent)
+    )
 
 
-def _decoded(session: SessionRow, stored: Stored) -> Conversation | _Incomplete:
+def _decode_conversation(session: SessionRow, stored: RawSession) -> Conversation | _IncompleteSession:
     try:
-        return Conversation(session, decode_messages(stored.messages), decode_facts(stored.core))
-    except UnreadableError:
-        return _Incomplete()
+        return Conversation(session, decode_messages(stored.messages), decode_facts(stored.facts))
+    except UnreadableValueError:
+        return _IncompleteSession()
 
 
 def open_redis(url: str, *, node_id: int | None, window: int) -> RedisStore:
@@ -175,15 +181,15 @@ class RedisProjection:
         self.feed = RedisFeed(redis, primary, log_store=log_store, clock=clock, observer=observer, new_id=new_id)
         self.memory = ShortTermMemory(redis, self.feed, primary)
         self._primary = primary
-        primary.watch(self.feed.changed)
+        primary.add_watcher(self.feed.on_sessions_changed)
 
     def lag_entries(self) -> int:
         """Return by how many entries of the log Redis is behind the primary store."""
         return max(0, self._primary.applied_index - self.feed.status().applied)
 
-    def detail(self) -> str:
+    def describe_status(self) -> str:
         """Return one line about how it is doing."""
-        return _detail(self.feed.status())
+        return _format_status(self.feed.status())
 
 
 class RedisErasureWaiter:
@@ -196,10 +202,10 @@ class RedisErasureWaiter:
     async def wait_erased(self, index: int) -> None:
         """Return when the data deleted at `index` is gone from the files, and from Redis, which gets ERASURE_WAIT_S at most."""
         await self._eraser.wait_erased(index)
-        await self._feed.wait_past(index, FORGET_S)
+        await self._feed.wait_until_written(index, ERASURE_WAIT_S)
 
 
-def _detail(status: RedisStatus) -> str:
+def _format_status(status: RedisStatus) -> str:
     waiting = f"{status.waiting_sessions} sessions to write" if status.waiting_sessions else "current"
     if status.last_error is not None:
         return f"{status.last_error}; {status.waiting_sessions} sessions to write"

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.projections.primary import queries
 from engram.projections.primary.rows import MessageRow, SessionName, SessionRow
-from engram.projections.redis.layout import ShortTerm
+from engram.projections.redis.layout import SessionWindow
 from engram.projections.state_machine.state import PRESENT
 
 ROWS_MAX: Final = 200
@@ -18,11 +18,11 @@ ROWS_MAX: Final = 200
 TEXT_CHARACTERS_MAX: Final = 1_000_000
 """Of one session's window, the newest message aside: messages may have 1 MiB, and a context shows few of that size."""
 
-_PART: Final = 32
+_PAGE_MESSAGES: Final = 32
 """Messages of one session read at a time."""
 
 
-class Stamp(NamedTuple):
+class SessionVersion(NamedTuple):
     """Identifies the state of a session, to check whether its copy in Redis is current."""
 
     session_key: int
@@ -33,7 +33,7 @@ class Stamp(NamedTuple):
     fact_count: int
 
 
-class Known(NamedTuple):
+class RedisContents(NamedTuple):
     """What Redis is known to hold of a session: only later messages need to be written."""
 
     session_key: int
@@ -45,85 +45,96 @@ class Known(NamedTuple):
     """Total length of these messages."""
 
 
-class SessionAsked(NamedTuple):
+class UpdateRequest(NamedTuple):
     """A session to be written, and what Redis has of it already."""
 
     name: SessionName
-    known: Known | None
+    contents: RedisContents | None
 
 
-class SessionFound(NamedTuple):
+class SessionUpdate(NamedTuple):
     """A session as it is now; None when it is gone."""
 
     name: SessionName
-    short_term: ShortTerm | None
-    is_whole: bool
+    window: SessionWindow | None
+    replaces_list: bool
     """Whether the messages replace the list in Redis, instead of being appended to it."""
 
 
-def stamps(connection: Connection, after: int, limit: int) -> list[Stamp]:
+def read_session_versions(connection: Connection, after: int, limit: int) -> list[SessionVersion]:
     """Return the stamps of sessions in order of creation, after the session key `after`."""
     query = (
         "SELECT session_key, tenant, session_id, updated_index, updated_at_ms, fact_count FROM sessions"
         " WHERE session_key > ? ORDER BY session_key LIMIT ?"
     )
     rows = connection.execute(query, (after, limit)).fetchall()
-    return [Stamp(key, SessionName(tenant, session_id), *rest) for key, tenant, session_id, *rest in rows]
+    return [SessionVersion(key, SessionName(tenant, session_id), *rest) for key, tenant, session_id, *rest in rows]
 
 
-def missing(connection: Connection, names: Sequence[SessionName]) -> list[SessionName]:
+def find_missing_sessions(connection: Connection, names: Sequence[SessionName]) -> list[SessionName]:
     """Return the names without a session."""
     query = "SELECT 1 FROM sessions WHERE tenant = ? AND session_id = ?"
     return [name for name in names if connection.execute(query, name).fetchone() is None]
 
 
-def short_terms(
-    connection: Connection, wanted: Sequence[SessionAsked], window: int, rows_max: int = ROWS_MAX
-) -> list[SessionFound]:
+def read_session_updates(
+    connection: Connection, requests: Sequence[UpdateRequest], window: int, rows_max: int = ROWS_MAX
+) -> list[SessionUpdate]:
     """Return the updates for the leading `requests`: at least one, and more until they have `rows_max` rows."""
-    found: list[SessionFound] = []
+    updates: list[SessionUpdate] = []
     rows = 0
     with queries.snapshot(connection):
-        for each in wanted:
-            found.append(_found(connection, each, window))
-            short_term = found[-1].short_term
+        for request in requests:
+            updates.append(_read_session_update(connection, request, window))
+            short_term = updates[-1].window
             rows += 1 if short_term is None else 1 + len(short_term.recent) + len(short_term.facts)
             if rows >= rows_max:
                 break
-    return found
+    return updates
 
 
-def _found(connection: Connection, wanted: SessionAsked, window: int) -> SessionFound:
-    session = queries.session(connection, PRESENT, wanted.name.session_id, wanted.name.tenant)
+def _read_session_update(connection: Connection, request: UpdateRequest, window: int) -> SessionUpdate:
+    session = queries.session(connection, PRESENT, request.name.session_id, request.name.tenant)
     if session is None:
-        return SessionFound(wanted.name, None, is_whole=True)
+        return SessionUpdate(request.name, None, replaces_list=True)
     facts = queries.facts(connection, PRESENT, session.session_key) if session.fact_count else []
-    if wanted.known is not None and (added := _added(connection, session, wanted.known, window)) is not None:
-        return SessionFound(wanted.name, ShortTerm(session, added, facts), is_whole=False)
-    return SessionFound(wanted.name, ShortTerm(session, _latest(connection, session, window), facts), is_whole=True)
+    if (
+        request.contents is not None
+        and (added := _read_new_messages(connection, session, request.contents, window)) is not None
+    ):
+        return SessionUpdate(request.name, SessionWindow(session, added, facts), replaces_list=False)
+    return SessionUpdate(
+        request.name,
+        SessionWindow(session, _read_latest_messages(connection, session, window), facts),
+        replaces_list=True,
+    )
 
 
-def _added(connection: Connection, session: SessionRow, known: Known, window: int) -> list[MessageRow] | None:
+def _read_new_messages(
+    connection: Connection, session: SessionRow, contents: RedisContents, window: int
+) -> list[MessageRow] | None:
     """Return the messages after what is known; None when all must be written again."""
-    count = session.next_ordinal - known.next_ordinal
-    if session.session_key != known.session_key or session.deletions != known.deletions or count >= window:
+    count = session.next_ordinal - contents.next_ordinal
+    if session.session_key != contents.session_key or session.deletions != contents.deletions or count >= window:
         return None
     if session.pending_embeddings or session.abandoned_embeddings:  # the state of an embedding may change in old ones
         return None
     if count == 0:
         return []
-    added = queries.messages_between(connection, session.session_key, known.next_ordinal, session.next_ordinal, window)
-    characters = known.characters + sum(message.characters for message in added)
+    added = queries.messages_between(
+        connection, session.session_key, contents.next_ordinal, session.next_ordinal, window
+    )
+    characters = contents.characters + sum(message.characters for message in added)
     return added if characters <= TEXT_CHARACTERS_MAX else None
 
 
-def _latest(connection: Connection, session: SessionRow, window: int) -> list[MessageRow]:
+def _read_latest_messages(connection: Connection, session: SessionRow, window: int) -> list[MessageRow]:
     """Return the latest messages, oldest first: `window` at most, and fewer when their texts are long."""
     latest: list[MessageRow] = []
     characters = 0
     before = session.next_ordinal
     while len(latest) < window:
-        limit = min(_PART, window - len(latest))
+        limit = min(_PAGE_MESSAGES, window - len(latest))
         part = queries.messages_between(connection, session.session_key, 0, before, limit, descending=True)
         for message in part:
             characters += message.characters

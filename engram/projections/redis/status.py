@@ -38,20 +38,20 @@ class RedisStatus(NamedTuple):
     """The last error; None after the next success."""
 
 
-class Outage:
+class OutageLogger:
     """Logs once that Redis cannot be used, and once that it can again, however many retries there are."""
 
     def __init__(self) -> None:
-        self.is_told = False
+        self.is_logged = False
 
     def begin(self, what: str, reason: str) -> None:
         """Note that it cannot be used."""
-        if not self.is_told:
+        if not self.is_logged:
             _log.warning("%s; the primary store answers for it", what, extra={"error": reason})
-        self.is_told = True
+        self.is_logged = True
 
     def end(self) -> None:
         """Note that it answers readers again."""
-        if self.is_told:
+        if self.is_logged:
             _log.info("Redis is used again")
-        self.is_told = False
+        self.is_logged = False

@@ -3,7 +3,7 @@
 from enum import StrEnum
 from typing import NamedTuple
 
-ERASED = b""
+ERASED_PAYLOAD = b""
 """The payload of an entry that was erased completely."""
 
 
@@ -26,16 +26,16 @@ class ErasureKind(StrEnum):
     """The entries that delete sessions of a forgotten user, whose digest is the subject."""
 
 
-PARTS = frozenset({ErasureKind.STALE, ErasureKind.SUMMARY})
+PARTIAL_KINDS = frozenset({ErasureKind.STALE, ErasureKind.SUMMARY})
 """Kinds whose events are removed from their entry without a replacement."""
 
-WITHOUT_SESSION = frozenset({ErasureKind.ENTRY, ErasureKind.KEY, ErasureKind.DELETIONS}) | PARTS
+SESSIONLESS_KINDS = frozenset({ErasureKind.ENTRY, ErasureKind.KEY, ErasureKind.DELETIONS}) | PARTIAL_KINDS
 """Kinds that are found in the log without a session."""
 
-WITH_MESSAGES = frozenset({ErasureKind.SESSION, ErasureKind.MESSAGE})
+MESSAGE_ERASING_KINDS = frozenset({ErasureKind.SESSION, ErasureKind.MESSAGE})
 """Kinds that erase messages."""
 
-LONG_TERM = WITH_MESSAGES | {ErasureKind.RECORD}
+LONG_TERM_KINDS = MESSAGE_ERASING_KINDS | {ErasureKind.RECORD}
 """Kinds that must be erased from the long-term store, too."""
 
 
@@ -59,29 +59,29 @@ class Erasure(NamedTuple):
     """For a fact: its text, which identifies copies of it; not a column of the row. None once it is erased from the log."""
 
 
-def message_subject(message_id: str) -> str:
+def message_trace_subject(message_id: str) -> str:
     """Return the trace subject of the entries that contain a message."""
     return "m" + message_id
 
 
-def fact_subject(fact_id: str) -> str:
+def fact_trace_subject(fact_id: str) -> str:
     """Return the trace subject of the entries that contain a fact."""
     return "f" + fact_id
 
 
-def record_subject(name: str) -> str:
+def record_trace_subject(name: str) -> str:
     """Return the trace subject of the entries that contain a record. It never equals a fact id, so it can name a tombstone, too."""
     return "r\x1f" + name
 
 
-SUBJECTS = {
-    ErasureKind.MESSAGE: message_subject,
-    ErasureKind.FACT: fact_subject,
-    ErasureKind.RECORD: record_subject,
+TRACE_SUBJECT_BY_KIND = {
+    ErasureKind.MESSAGE: message_trace_subject,
+    ErasureKind.FACT: fact_trace_subject,
+    ErasureKind.RECORD: record_trace_subject,
 }
 """The function that builds the trace subject, for each kind that erases one item of a session."""
 
 
-def subject_of(erasure: Erasure) -> str:
+def erasure_trace_subject(erasure: Erasure) -> str:
     """Return the trace subject of the message, fact or record that an erasure removes."""
-    return SUBJECTS[erasure.kind](erasure.subject)
+    return TRACE_SUBJECT_BY_KIND[erasure.kind](erasure.subject)

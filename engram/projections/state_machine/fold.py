@@ -11,10 +11,17 @@ from typing import Any, Final, NamedTuple
 from engram.events import Event, MessageEmbedded, TenantDeleted, UserForgotten
 from engram.projections.state_machine import facts, keys, messages, records, sessions, summaries, users
 from engram.projections.state_machine.erasures import ErasureKind
-from engram.projections.state_machine.rules import CONFLICT, DELETED, UNTOUCHED, EntrySoFar, Needs, Rules
+from engram.projections.state_machine.rules import (
+    CONFLICT,
+    DELETED,
+    NO_OBJECTION,
+    EventRules,
+    SessionNeeds,
+    StagedEntry,
+)
 from engram.projections.state_machine.state import BatchState, SessionState, Verdict
 
-RULES: Final[Mapping[type[Event], Rules[Any]]] = {
+RULES: Final[Mapping[type[Event], EventRules[Any]]] = {
     **sessions.RULES,
     **messages.RULES,
     **facts.RULES,
@@ -25,57 +32,61 @@ RULES: Final[Mapping[type[Event], Rules[Any]]] = {
 }
 
 
-class Decoded(NamedTuple):
+class DecodedEntry(NamedTuple):
     """A log entry with its decoded events. It has none if it is empty, erased, or internal to the log."""
 
     log_index: int
     events: Sequence[Event]
 
 
-def needs(entries: Iterable[Decoded]) -> dict[tuple[str, str], Needs]:
+def collect_needs(entries: Iterable[DecodedEntry]) -> dict[tuple[str, str], SessionNeeds]:
     """Return what must be loaded of each session, by tenant and session id, to fold `entries`."""
-    wanted: dict[tuple[str, str], Needs] = {}
+    needs_by_session: dict[tuple[str, str], SessionNeeds] = {}
     for entry in entries:
         if not entry.events:
             continue
-        session = (entry.events[0].tenant, entry.events[0].session_id)
-        need = wanted.get(session)
-        if need is None:
-            need = wanted[session] = Needs()
+        session_name = (entry.events[0].tenant, entry.events[0].session_id)
+        session_needs = needs_by_session.get(session_name)
+        if session_needs is None:
+            session_needs = needs_by_session[session_name] = SessionNeeds()
         for event in entry.events:
-            RULES[type(event)].need(event, need)
-        need.key_ids.update(keys.named(entry.events))
-        need.all_keys |= isinstance(entry.events[0], TenantDeleted | UserForgotten)
-    return wanted
+            RULES[type(event)].declare_needs(event, session_needs)
+        session_needs.key_ids.update(keys.referenced_key_ids(entry.events))
+        session_needs.all_keys |= isinstance(entry.events[0], TenantDeleted | UserForgotten)
+    return needs_by_session
 
 
-def fold(view: BatchState, entries: Iterable[Decoded]) -> list[list[Verdict]]:
+def fold(batch: BatchState, entries: Iterable[DecodedEntry]) -> list[list[Verdict]]:
     """Fold entries into `batch`, in order; return the verdicts on each entry's events."""
-    return [_fold_entry(view, entry) for entry in entries]
+    return [_fold_entry(batch, entry) for entry in entries]
 
 
-def _fold_entry(view: BatchState, entry: Decoded) -> list[Verdict]:
+def _fold_entry(batch: BatchState, entry: DecodedEntry) -> list[Verdict]:
     if not entry.events:
         return []
-    view.begin_entry(entry.log_index)
-    view.last_at_ms = max(view.last_at_ms, *(event.at_ms for event in entry.events))
-    life = view.find(entry.events[0])
-    if keys.is_forbidden(view, life, entry.events):
+    batch.begin_entry(entry.log_index)
+    batch.last_at_ms = max(batch.last_at_ms, *(event.at_ms for event in entry.events))
+    session = batch.find_session(entry.events[0])
+    if keys.is_forbidden(batch, session, entry.events):
         # As a whole, and at once: if a part stayed in the log, it would later be unknown that it was refused.
-        view.erase(entry.events[0], ErasureKind.ENTRY, "", life)
+        batch.request_erasure(entry.events[0], ErasureKind.ENTRY, "", session)
         return [keys.FORBIDDEN] * len(entry.events)
-    refused = _refusal(life, entry.events)
-    if refused is not None:
-        _keep_erasable(view, life, entry.events, refused)
-        return refused
-    verdicts = [RULES[type(event)].fold(view, event) for event in entry.events]
-    view.end_entry()
-    if life is not None and life.touched_index != entry.log_index and view.find(entry.events[0]) is life:
-        view.trace(life, "")
+    refusal_verdicts = _check_entry(session, entry.events)
+    if refusal_verdicts is not None:
+        _trace_or_erase_refused_entry(batch, session, entry.events, refusal_verdicts)
+        return refusal_verdicts
+    verdicts = [RULES[type(event)].fold(batch, event) for event in entry.events]
+    batch.end_entry()
+    if (
+        session is not None
+        and session.touched_index != entry.log_index
+        and batch.find_session(entry.events[0]) is session
+    ):
+        batch.add_trace(session, "")
     return verdicts
 
 
-def _refusal(life: SessionState | None, events: Sequence[Event]) -> list[Verdict] | None:
+def _check_entry(session: SessionState | None, events: Sequence[Event]) -> list[Verdict] | None:
     """Return the verdicts on the events of an entry that is refused as a whole; None if it is not refused.
 
     The events that cause the refusal get CONFLICT or DELETED. The others get the verdict that they would have had otherwise, with 0 as
@@ -83,23 +94,27 @@ def _refusal(life: SessionState | None, events: Sequence[Event]) -> list[Verdict
     """
     if len(events) == 1 or (len(events) == 2 and isinstance(events[1], MessageEmbedded)):  # noqa: PLR2004
         rules = RULES[type(events[0])]
-        verdict = rules.check_first(events[0]) if life is None else rules.check(life, events[0])
-        refused = verdict is CONFLICT or verdict is DELETED
-        return [verdict, *(UNTOUCHED for _ in events[1:])] if refused else None
-    staged = EntrySoFar(life)
-    verdicts = [RULES[type(event)].check_next(staged, event) for event in events]
+        verdict = rules.check_without_session(events[0]) if session is None else rules.check(session, events[0])
+        is_refused = verdict is CONFLICT or verdict is DELETED
+        return [verdict, *(NO_OBJECTION for _ in events[1:])] if is_refused else None
+    staged = StagedEntry(session)
+    verdicts = [RULES[type(event)].check_in_entry(staged, event) for event in events]
     return verdicts if CONFLICT in verdicts or DELETED in verdicts else None
 
 
-def _keep_erasable(
-    view: BatchState, life: SessionState | None, events: Sequence[Event], refused: Sequence[Verdict]
+def _trace_or_erase_refused_entry(
+    batch: BatchState, session: SessionState | None, events: Sequence[Event], refusal_verdicts: Sequence[Verdict]
 ) -> None:
     """Make sure that a refused entry gets erased: together with the data that it refers to, or now if that is already deleted."""
-    is_kept = DELETED not in refused and all(RULES[type(event)].keeps_refused for event in events)
-    if life is None or not is_kept or not any(RULES[type(event)].is_about(life, event) for event in events):
-        view.erase(events[0], ErasureKind.ENTRY, "", life)
+    stays_in_log = DELETED not in refusal_verdicts and all(RULES[type(event)].keeps_refused_entry for event in events)
+    if (
+        session is None
+        or not stays_in_log
+        or not any(RULES[type(event)].targets_existing(session, event) for event in events)
+    ):
+        batch.request_erasure(events[0], ErasureKind.ENTRY, "", session)
         return
-    view.trace(life, "")
+    batch.add_trace(session, "")
     for event in events:
-        for subject in RULES[type(event)].subjects(life, event):
-            view.trace(life, subject)
+        for subject in RULES[type(event)].trace_subjects(session, event):
+            batch.add_trace(session, subject)

@@ -28,7 +28,7 @@ class Tenant(NamedTuple):
     """The entry that deleted it; 0: it is not deleted. The row is kept, so that writes in flight are refused."""
 
 
-class Key(NamedTuple):
+class ApiKey(NamedTuple):
     """An API key without its secret. The fields are the columns of the table `keys`."""
 
     key_id: str
@@ -52,11 +52,11 @@ class Key(NamedTuple):
         """The sessions of its tenant that it is restricted to."""
         return Reach(user_id=self.user_id, agent_id=self.agent_id, session_prefix=self.session_prefix)
 
-    def is_for(self, tenant: str) -> bool:
+    def allows_tenant(self, tenant: str) -> bool:
         """Return whether the key can access a tenant's memory."""
         return tenant == self.tenant or "operator" in self.rights
 
-    def is_good(self, at_ms: int) -> bool:
+    def is_valid_at(self, at_ms: int) -> bool:
         """Return whether the key is neither revoked nor expired at `at_ms`."""
         return not self.revoked_index and (self.expires_at_ms is None or at_ms < self.expires_at_ms)
 
@@ -65,18 +65,18 @@ class KeyState:
     """The existing keys that a batch names, and its changes to keys and tenants."""
 
     def __init__(self) -> None:
-        self.known: dict[str, Key] = {}
-        self.changed: dict[str, Key] = {}
+        self.by_id: dict[str, ApiKey] = {}
+        self.changed_keys: dict[str, ApiKey] = {}
         self.tenants: dict[str, Tenant] = {}
         """The existing tenants that the batch is about."""
-        self.sessions: dict[str, int] = {}
+        self.session_counts: dict[str, int] = {}
         """Number of sessions, before the batch, of each tenant that it creates, changes or deletes."""
         self.changed_tenants: dict[str, Tenant] = {}
 
-    def change(self, key: Key) -> None:
+    def put_key(self, key: ApiKey) -> None:
         """Note that a key was created or changed."""
-        self.known[key.key_id] = self.changed[key.key_id] = key
+        self.by_id[key.key_id] = self.changed_keys[key.key_id] = key
 
-    def change_tenant(self, tenant: Tenant) -> None:
+    def put_tenant(self, tenant: Tenant) -> None:
         """Note that a tenant was created or changed."""
         self.tenants[tenant.tenant] = self.changed_tenants[tenant.tenant] = tenant

@@ -10,21 +10,21 @@ from engram.chat_formats.compare import has_same_calls_and_media, is_same_json
 from engram.events import Event, MessageAppended, MessageDeleted, MessageEmbedded, WorkAbandoned
 from engram.limits import check_chunks, check_id, check_message
 from engram.projections.state_machine import records, summaries
-from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_subject
+from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject
 from engram.projections.state_machine.rules import (
     CONFLICT,
     DELETED,
-    UNTOUCHED,
-    Deletes,
-    EntrySoFar,
-    Needs,
-    Rules,
-    in_place_of,
+    NO_OBJECTION,
+    DeletionRules,
+    EventRules,
+    SessionNeeds,
+    StagedEntry,
+    replacement_fields,
 )
 from engram.projections.state_machine.state import (
-    ABANDONED,
-    DONE,
-    PENDING,
+    EMBEDDING_ABANDONED,
+    EMBEDDING_DONE,
+    EMBEDDING_PENDING,
     BatchState,
     MessageState,
     Outcome,
@@ -34,295 +34,295 @@ from engram.projections.state_machine.state import (
 )
 
 
-def bytes_of(text: str) -> int:
+def utf8_size(text: str) -> int:
     """Return the size of a text in UTF-8, in bytes."""
     return len(text) if text.isascii() else len(text.encode())
 
 
-def is_same_message(known: MessageState | MessageAppended, event: MessageAppended) -> bool:
+def is_same_message(existing: MessageState | MessageAppended, event: MessageAppended) -> bool:
     """Return whether `event` repeats the message that has its id.
 
     An event without `data` or `original` matches any value of that field. Nodes of the first version write neither, and all nodes must
     agree on what is a duplicate.
     """
     return (
-        known.text == event.text
-        and known.role == event.role
-        and (event.data is None or event.data == known.data or is_same_json(event.data, known.data))
+        existing.text == event.text
+        and existing.role == event.role
+        and (event.data is None or event.data == existing.data or is_same_json(event.data, existing.data))
         and (
             event.original is None
-            or event.original == known.original
-            or has_same_calls_and_media(event.original, known.original)
+            or event.original == existing.original
+            or has_same_calls_and_media(event.original, existing.original)
         )
     )
 
 
-def is_of(event: MessageEmbedded, message: MessageState, log_index: int) -> bool:
+def embeds_message(event: MessageEmbedded, message: MessageState, log_index: int) -> bool:
     """Return whether the vectors in the entry at `log_index` were made from the message."""
     return message.log_index == (event.source_index or log_index)
 
 
-OnMessage = TypeVar("OnMessage", MessageAppended, MessageEmbedded, WorkAbandoned)
+MessageEventT = TypeVar("MessageEventT", MessageAppended, MessageEmbedded, WorkAbandoned)
 
 
-class OfMessage(Rules[OnMessage]):
+class MessageEventRules(EventRules[MessageEventT]):
     """Rules common to all events about one message."""
 
-    def id_of(self, event: OnMessage) -> str:
+    def client_id(self, event: MessageEventT) -> str:
         return event.message_id
 
-    def check_limits(self, event: OnMessage) -> None:
+    def check_limits(self, event: MessageEventT) -> None:
         check_id("message_id", event.message_id)
 
-    def need(self, event: OnMessage, needs: Needs) -> None:
+    def declare_needs(self, event: MessageEventT, needs: SessionNeeds) -> None:
         needs.message_ids.add(event.message_id)
 
-    def subjects(self, life: SessionState, event: OnMessage) -> Iterable[str]:  # noqa: ARG002
-        return (message_subject(event.message_id),)
+    def trace_subjects(self, session: SessionState, event: MessageEventT) -> Iterable[str]:  # noqa: ARG002
+        return (message_trace_subject(event.message_id),)
 
-    def is_about(self, life: SessionState, event: OnMessage) -> bool:
-        return event.message_id in life.messages
+    def targets_existing(self, session: SessionState, event: MessageEventT) -> bool:
+        return event.message_id in session.messages
 
-    def carries(self, event: OnMessage, erasure: Erasure) -> bool:
+    def contains_erased_data(self, event: MessageEventT, erasure: Erasure) -> bool:
         return erasure.kind is ErasureKind.MESSAGE and event.message_id == erasure.subject
 
 
-class _Appended(OfMessage[MessageAppended]):
+class _MessageAppendedRules(MessageEventRules[MessageAppended]):
     """A message was added."""
 
     has_tokens = True
-    called = "message"
+    display_name = "message"
 
     def check_limits(self, event: MessageAppended) -> None:
         check_message(event)
 
-    def counts(self, life: SessionState, event: MessageAppended, log_index: int) -> bool | None:
-        message = life.messages.get(event.message_id)
+    def had_effect(self, session: SessionState, event: MessageAppended, log_index: int) -> bool | None:
+        message = session.messages.get(event.message_id)
         return None if message is None or message.log_index > log_index else message.log_index == log_index
 
-    def makes(self, event: MessageAppended) -> str:
-        return message_subject(event.message_id)
+    def created_subject(self, event: MessageAppended) -> str:
+        return message_trace_subject(event.message_id)
 
-    def check(self, life: SessionState, event: MessageAppended) -> Verdict:
-        message = life.messages.get(event.message_id)
+    def check(self, session: SessionState, event: MessageAppended) -> Verdict:
+        message = session.messages.get(event.message_id)
         if message is None:
-            return DELETED if event.message_id in life.tombstones else UNTOUCHED
+            return DELETED if event.message_id in session.tombstones else NO_OBJECTION
         return Verdict(Outcome.DUPLICATE, message.log_index) if is_same_message(message, event) else CONFLICT
 
-    def check_next(self, staged: EntrySoFar, event: MessageAppended) -> Verdict:
-        staged.begin(event)
-        subject = message_subject(event.message_id)
-        if subject in staged.things:
-            said = staged.things[subject]
-            if said is None:
+    def check_in_entry(self, staged: StagedEntry, event: MessageAppended) -> Verdict:
+        staged.ensure_session(event)
+        subject = message_trace_subject(event.message_id)
+        if subject in staged.items_by_subject:
+            staged_message = staged.items_by_subject[subject]
+            if staged_message is None:
                 return DELETED
-            return UNTOUCHED if is_same_message(said, event) else CONFLICT
-        verdict = UNTOUCHED if staged.life is None else self.check(staged.life, event)
-        if verdict is UNTOUCHED:
-            staged.things[subject] = event
+            return NO_OBJECTION if is_same_message(staged_message, event) else CONFLICT
+        verdict = NO_OBJECTION if staged.session is None else self.check(staged.session, event)
+        if verdict is NO_OBJECTION:
+            staged.items_by_subject[subject] = event
         return verdict
 
-    def fold(self, view: BatchState, event: MessageAppended) -> Verdict:
+    def fold(self, batch: BatchState, event: MessageAppended) -> Verdict:
         """Add a message to its session, which is created if it is unknown.
 
         `check` has verified that an existing message with the same id is identical. A message is pending until it gets its vectors, which may
         be in the same entry. One without a text gets none.
         """
-        life = view.open(event)
+        session = batch.get_or_create_session(event)
         message_id = event.message_id
-        known = life.messages.get(message_id)
-        if known is not None:
-            life.repeated[message_id] = view.log_index
-            view.trace(life, message_subject(message_id))
-            return Verdict(Outcome.DUPLICATE, known.log_index)
+        existing = session.messages.get(message_id)
+        if existing is not None:
+            session.duplicate_messages[message_id] = batch.log_index
+            batch.add_trace(session, message_trace_subject(message_id))
+            return Verdict(Outcome.DUPLICATE, existing.log_index)
         message = MessageState(
-            view.take_slot(),
-            life.next_ordinal,
+            batch.allocate_slot(),
+            session.next_ordinal,
             event.role,
             event.text,
             event.tokens,
             event.at_ms,
-            PENDING if event.text else DONE,
+            EMBEDDING_PENDING if event.text else EMBEDDING_DONE,
             data=event.data,
             original=event.original,
             event=event,
         )
-        life.messages[message_id] = life.new_messages[message_id] = message
-        life.next_ordinal += 1
-        life.message_count += 1
-        life.token_count += event.tokens
-        life.text_bytes += bytes_of(event.text)
-        life.pending += message.embedding == PENDING
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+        session.messages[message_id] = session.new_messages[message_id] = message
+        session.next_ordinal += 1
+        session.message_count += 1
+        session.token_count += event.tokens
+        session.text_bytes += utf8_size(event.text)
+        session.pending_embeddings += message.embedding == EMBEDDING_PENDING
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-class _Embedded(OfMessage[MessageEmbedded]):
+class _MessageEmbeddedRules(MessageEventRules[MessageEmbedded]):
     """A message got its vectors."""
 
     def check_limits(self, event: MessageEmbedded) -> None:
         super().check_limits(event)
         check_chunks(event)
 
-    def counts(self, life: SessionState, event: MessageEmbedded, log_index: int) -> bool | None:
-        message = life.messages.get(event.message_id)
-        return None if message is None or message.log_index > log_index else is_of(event, message, log_index)
+    def had_effect(self, session: SessionState, event: MessageEmbedded, log_index: int) -> bool | None:
+        message = session.messages.get(event.message_id)
+        return None if message is None or message.log_index > log_index else embeds_message(event, message, log_index)
 
-    def carries(self, event: MessageEmbedded, erasure: Erasure) -> bool:
+    def contains_erased_data(self, event: MessageEmbedded, erasure: Erasure) -> bool:
         if erasure.kind is ErasureKind.STALE:
             return event.message_id == erasure.subject and event.source_index == erasure.source_index
-        return super().carries(event, erasure)
+        return super().contains_erased_data(event, erasure)
 
-    def fold(self, view: BatchState, event: MessageEmbedded) -> Verdict:
+    def fold(self, batch: BatchState, event: MessageEmbedded) -> Verdict:
         """Set or replace the vectors of a message.
 
         They must have been computed from the message that has the id now. Otherwise they belong to a deleted text, and are erased at once.
         """
-        life = view.find(event)
-        message = None if life is None else life.messages.get(event.message_id)
-        if life is None or message is None or message.log_index != (event.source_index or view.log_index):
-            return _refuse_vectors(view, life, message, event)
-        if message.log_index != view.log_index:
-            view.trace(life, message_subject(event.message_id))
+        session = batch.find_session(event)
+        message = None if session is None else session.messages.get(event.message_id)
+        if session is None or message is None or message.log_index != (event.source_index or batch.log_index):
+            return _refuse_vectors(batch, session, message, event)
+        if message.log_index != batch.log_index:
+            batch.add_trace(session, message_trace_subject(event.message_id))
             if message.event is None:
-                life.changed_messages[event.message_id] = message
-        if message.vectors_index and message.ordinal not in life.new_vectors:
-            life.gone_vectors.append((message.ordinal, message.vectors_index))
-        life.new_vectors[message.ordinal] = [
-            VectorWrite(view.take_slot(), message.ordinal, number, chunk.start, chunk.end, chunk.vector)
+                session.changed_messages[event.message_id] = message
+        if message.vectors_index and message.ordinal not in session.new_vectors:
+            session.deleted_vectors.append((message.ordinal, message.vectors_index))
+        session.new_vectors[message.ordinal] = [
+            VectorWrite(batch.allocate_slot(), message.ordinal, number, chunk.start, chunk.end, chunk.vector)
             for number, chunk in enumerate(event.chunks)
         ]
-        life.pending -= message.embedding == PENDING
-        life.abandoned -= message.embedding == ABANDONED
-        message.embedding = DONE
-        message.vectors_index = view.log_index
+        session.pending_embeddings -= message.embedding == EMBEDDING_PENDING
+        session.abandoned_embeddings -= message.embedding == EMBEDDING_ABANDONED
+        message.embedding = EMBEDDING_DONE
+        message.vectors_index = batch.log_index
         message.model = event.model
-        life.vectors_index = view.log_index
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+        session.vectors_index = batch.log_index
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-class _Abandoned(OfMessage[WorkAbandoned]):
+class _WorkAbandonedRules(MessageEventRules[WorkAbandoned]):
     """Work on a message was given up."""
 
-    def arrives(self, life: SessionState | None, event: WorkAbandoned, buried_ms: int) -> Outcome:  # noqa: ARG002
+    def import_outcome(self, session: SessionState | None, event: WorkAbandoned, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         return Outcome.UNKNOWN
 
-    def fold(self, view: BatchState, event: WorkAbandoned) -> Verdict:
+    def fold(self, batch: BatchState, event: WorkAbandoned) -> Verdict:
         """Mark the message's work as given up, unless it is done already or the message is gone."""
-        life = view.find(event)
-        message = None if life is None else life.messages.get(event.message_id)
-        if life is None or message is None or (event.work == "embedding" and message.embedding == DONE):
+        session = batch.find_session(event)
+        message = None if session is None else session.messages.get(event.message_id)
+        if session is None or message is None or (event.work == "embedding" and message.embedding == EMBEDDING_DONE):
             return Verdict(Outcome.UNKNOWN, 0)
-        if event.work == "embedding" and message.embedding == PENDING:
-            message.embedding = ABANDONED
-            life.pending -= 1
-            life.abandoned += 1
+        if event.work == "embedding" and message.embedding == EMBEDDING_PENDING:
+            message.embedding = EMBEDDING_ABANDONED
+            session.pending_embeddings -= 1
+            session.abandoned_embeddings += 1
             if message.event is None:
-                life.changed_messages[event.message_id] = message
+                session.changed_messages[event.message_id] = message
         if event.work == "summary":
-            summaries.give_up(view, life, message)
-        view.trace(life, message_subject(event.message_id))
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+            summaries.record_summary_failure(batch, session, message)
+        batch.add_trace(session, message_trace_subject(event.message_id))
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-class _Deleted(Deletes[MessageDeleted]):
+class _MessageDeletedRules(DeletionRules[MessageDeleted]):
     """A message was deleted."""
 
-    forgets = ErasureKind.MESSAGE
+    erasure_kind = ErasureKind.MESSAGE
 
-    def id_of(self, event: MessageDeleted) -> str:
+    def client_id(self, event: MessageDeleted) -> str:
         return event.message_id
 
     def check_limits(self, event: MessageDeleted) -> None:
         check_id("message_id", event.message_id)
 
-    def need(self, event: MessageDeleted, needs: Needs) -> None:
+    def declare_needs(self, event: MessageDeleted, needs: SessionNeeds) -> None:
         needs.message_ids.add(event.message_id)
         needs.deleted_ids = needs.deleted_ids or set()
         needs.deleted_ids.add(event.message_id)
-        records.need_of(needs, event.message_id)
+        records.require_derived_records(needs, event.message_id)
 
-    def check_next(self, staged: EntrySoFar, event: MessageDeleted) -> Verdict:
-        if staged.life is not None or staged.created is not None:
-            staged.things[message_subject(event.message_id)] = None
-        return UNTOUCHED
+    def check_in_entry(self, staged: StagedEntry, event: MessageDeleted) -> Verdict:
+        if staged.session is not None or staged.created is not None:
+            staged.items_by_subject[message_trace_subject(event.message_id)] = None
+        return NO_OBJECTION
 
-    def ends(self, event: MessageDeleted) -> str:
-        return message_subject(event.message_id)
+    def deleted_subject(self, event: MessageDeleted) -> str:
+        return message_trace_subject(event.message_id)
 
-    def stub(self, event: Event, subject: str) -> MessageDeleted:
-        return MessageDeleted(**in_place_of(event), message_id=subject)
+    def build_deletion_stub(self, event: Event, subject: str) -> MessageDeleted:
+        return MessageDeleted(**replacement_fields(event), message_id=subject)
 
-    def arrives(self, life: SessionState | None, event: MessageDeleted, buried_ms: int) -> Outcome:  # noqa: ARG002
+    def import_outcome(self, session: SessionState | None, event: MessageDeleted, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         """A message newer than the deletion stays. A repeated deletion is accepted if it is the session's latest change."""
-        if life is None:
+        if session is None:
             return Outcome.UNKNOWN
-        if event.message_id in life.tombstones:
-            return Outcome.ACCEPTED if event.at_ms > life.updated_at_ms else Outcome.DUPLICATE
-        known = life.messages.get(event.message_id)
-        is_younger = life.created_at_ms > event.at_ms if known is None else known.at_ms >= event.at_ms
-        return Outcome.UNKNOWN if is_younger else Outcome.ACCEPTED
+        if event.message_id in session.tombstones:
+            return Outcome.ACCEPTED if event.at_ms > session.updated_at_ms else Outcome.DUPLICATE
+        existing = session.messages.get(event.message_id)
+        is_newer = session.created_at_ms > event.at_ms if existing is None else existing.at_ms >= event.at_ms
+        return Outcome.UNKNOWN if is_newer else Outcome.ACCEPTED
 
-    def is_about(self, life: SessionState, event: MessageDeleted) -> bool:
-        return event.message_id in life.messages
+    def targets_existing(self, session: SessionState, event: MessageDeleted) -> bool:
+        return event.message_id in session.messages
 
-    def fold(self, view: BatchState, event: MessageDeleted) -> Verdict:
+    def fold(self, batch: BatchState, event: MessageDeleted) -> Verdict:
         """Delete a message and leave a tombstone, so that its id is not reused.
 
         An unknown message of a known session also leaves one, and uses up an ordinal: when a message is erased from the log, its deletion
         replaces it, and later messages must keep their ordinals.
         """
-        life = view.find(event)
-        if life is None:
+        session = batch.find_session(event)
+        if session is None:
             return Verdict(Outcome.UNKNOWN, 0)
         message_id = event.message_id
-        message = life.messages.pop(message_id, None)
+        message = session.messages.pop(message_id, None)
         if message is not None:
-            _remove_message(view, life, message_id, message)
-        elif message_id not in life.tombstones:
-            life.next_ordinal += 1
-        if message_id not in life.tombstones:
-            life.tombstones.add(message_id)
-            life.new_tombstones.append(message_id)
-            life.deletions += 1
-        life.vectors_index = view.log_index
-        view.touch(life, event)
-        view.erase(event, ErasureKind.MESSAGE, message_id, life)
-        return Verdict(Outcome.UNKNOWN, 0) if message is None else Verdict(Outcome.ACCEPTED, view.log_index)
+            _remove_message(batch, session, message_id, message)
+        elif message_id not in session.tombstones:
+            session.next_ordinal += 1
+        if message_id not in session.tombstones:
+            session.tombstones.add(message_id)
+            session.new_tombstones.append(message_id)
+            session.deletions += 1
+        session.vectors_index = batch.log_index
+        batch.mark_updated(session, event)
+        batch.request_erasure(event, ErasureKind.MESSAGE, message_id, session)
+        return Verdict(Outcome.UNKNOWN, 0) if message is None else Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-def _remove_message(view: BatchState, life: SessionState, message_id: str, message: MessageState) -> None:
-    life.message_count -= 1
-    life.token_count -= message.tokens
-    life.text_bytes -= bytes_of(message.text)
-    life.pending -= message.embedding == PENDING
-    life.abandoned -= message.embedding == ABANDONED
-    if life.new_vectors.pop(message.ordinal, None) is None and message.vectors_index:
-        life.gone_vectors.append((message.ordinal, message.vectors_index))
-    life.changed_messages.pop(message_id, None)
-    if life.new_messages.pop(message_id, None) is None:
-        life.gone_messages.append(message.slot)
-    view.traces.append((life.key, message_subject(message_id), message.log_index))
-    summaries.forget_of(view, life, message_id, message)
-    records.forget_of(view, life, message_id)
+def _remove_message(batch: BatchState, session: SessionState, message_id: str, message: MessageState) -> None:
+    session.message_count -= 1
+    session.token_count -= message.tokens
+    session.text_bytes -= utf8_size(message.text)
+    session.pending_embeddings -= message.embedding == EMBEDDING_PENDING
+    session.abandoned_embeddings -= message.embedding == EMBEDDING_ABANDONED
+    if session.new_vectors.pop(message.ordinal, None) is None and message.vectors_index:
+        session.deleted_vectors.append((message.ordinal, message.vectors_index))
+    session.changed_messages.pop(message_id, None)
+    if session.new_messages.pop(message_id, None) is None:
+        session.deleted_message_slots.append(message.slot)
+    batch.traces.append((session.key, message_trace_subject(message_id), message.log_index))
+    summaries.remove_covering_summary(batch, session, message_id, message)
+    records.remove_derived_records(batch, session, message_id)
 
 
 def _refuse_vectors(
-    view: BatchState, life: SessionState | None, message: MessageState | None, event: MessageEmbedded
+    batch: BatchState, session: SessionState | None, message: MessageState | None, event: MessageEmbedded
 ) -> Verdict:
-    again = life is not None and life.repeated.get(event.message_id) == view.log_index
-    if again and message is not None and event.source_index == 0:
+    is_duplicate = session is not None and session.duplicate_messages.get(event.message_id) == batch.log_index
+    if is_duplicate and message is not None and event.source_index == 0:
         # A client sent the message again: the vectors belong to the stored text.
         return Verdict(Outcome.DUPLICATE, message.log_index)
-    view.erase(event, ErasureKind.STALE, event.message_id, life, event.source_index)
+    batch.request_erasure(event, ErasureKind.STALE, event.message_id, session, event.source_index)
     return Verdict(Outcome.UNKNOWN, 0)
 
 
-RULES: Mapping[type[Event], Rules[Any]] = {
-    MessageAppended: _Appended(),
-    MessageEmbedded: _Embedded(),
-    MessageDeleted: _Deleted(),
-    WorkAbandoned: _Abandoned(),
+RULES: Mapping[type[Event], EventRules[Any]] = {
+    MessageAppended: _MessageAppendedRules(),
+    MessageEmbedded: _MessageEmbeddedRules(),
+    MessageDeleted: _MessageDeletedRules(),
+    WorkAbandoned: _WorkAbandonedRules(),
 }

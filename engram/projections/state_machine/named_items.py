@@ -3,7 +3,7 @@
 from typing import Generic, Protocol, TypeVar
 
 
-class Slotted(Protocol):
+class HasSlot(Protocol):
     """An item whose row in the store is keyed by a slot."""
 
     @property
@@ -11,34 +11,34 @@ class Slotted(Protocol):
         """The key of its row."""
 
 
-Thing = TypeVar("Thing", bound=Slotted)
+ItemT = TypeVar("ItemT", bound=HasSlot)
 
 
-class ItemKind(Generic[Thing]):
+class ItemKind(Generic[ItemT]):
     """Identifies one kind of item: a key into a session's items, a batch's needs, and the store's tables."""
 
     __slots__ = ()
 
 
-class NamedItems(dict[str, Thing]):
+class NamedItems(dict[str, ItemT]):
     """The items of one kind in a session that the batch refers to, by name, and the batch's changes to them."""
 
-    __slots__ = ("gone", "new")
+    __slots__ = ("added", "removed_slots")
 
     def __init__(self) -> None:
         super().__init__()
-        self.new: dict[str, Thing] = {}
+        self.added: dict[str, ItemT] = {}
         """Items that the batch added and has not removed."""
-        self.gone: list[int] = []
+        self.removed_slots: list[int] = []
         """Slots of stored items that the batch removed."""
 
-    def add(self, name: str, thing: Thing) -> None:
+    def add(self, name: str, item: ItemT) -> None:
         """Add an item that is not in the store."""
-        self[name] = self.new[name] = thing
+        self[name] = self.added[name] = item
 
-    def take(self, name: str) -> Thing | None:
+    def remove(self, name: str) -> ItemT | None:
         """Remove an item and return it; None if there is none."""
-        thing = self.pop(name, None)
-        if thing is not None and self.new.pop(name, None) is None:
-            self.gone.append(thing.slot)
-        return thing
+        item = self.pop(name, None)
+        if item is not None and self.added.pop(name, None) is None:
+            self.removed_slots.append(item.slot)
+        return item

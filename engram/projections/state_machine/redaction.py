@@ -15,15 +15,21 @@ from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from engram.events import Event, SessionCreated, begins, decode, encode
-from engram.projections.state_machine.erasures import ERASED, PARTS, Erasure, ErasureKind, subject_of
+from engram.projections.state_machine.erasures import (
+    ERASED_PAYLOAD,
+    PARTIAL_KINDS,
+    Erasure,
+    ErasureKind,
+    erasure_trace_subject,
+)
 from engram.projections.state_machine.fold import RULES
-from engram.projections.state_machine.rules import Deletes, in_place_of
-from engram.projections.state_machine.users import without_user
+from engram.projections.state_machine.rules import DeletionRules, replacement_fields
+from engram.projections.state_machine.users import strip_user_id
 
-_DELETIONS = {rules.forgets: rules for rules in RULES.values() if isinstance(rules, Deletes)}
+_DELETION_RULES = {rules.erasure_kind: rules for rules in RULES.values() if isinstance(rules, DeletionRules)}
 
 
-def rewrite(payloads: Mapping[int, bytes], erasure: Erasure, effective: AbstractSet[int]) -> dict[int, bytes]:
+def redact_payloads(payloads: Mapping[int, bytes], erasure: Erasure, effective: AbstractSet[int]) -> dict[int, bytes]:
     """Return the payloads that must replace `payloads` in the log, by log index; unchanged ones are left out.
 
     `payloads` are those of all entries that contain what was deleted, and `effective` the indexes of those that had any
@@ -32,64 +38,64 @@ def rewrite(payloads: Mapping[int, bytes], erasure: Erasure, effective: Abstract
     Raises:
         CorruptionError: A payload cannot be decoded.
     """
-    whole = erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY, ErasureKind.DELETIONS}
-    left: dict[int, bytes] = {}
-    kept: dict[int, list[Event]] = {}
+    erases_whole_entry = erasure.kind in {ErasureKind.SESSION, ErasureKind.ENTRY, ErasureKind.DELETIONS}
+    redacted: dict[int, bytes] = {}
+    events_by_index: dict[int, list[Event]] = {}
     for log_index, payload in payloads.items():
-        if payload == ERASED:
+        if payload == ERASED_PAYLOAD:
             continue
-        if whole or (erasure.kind not in PARTS and log_index not in effective):
-            left[log_index] = ERASED
+        if erases_whole_entry or (erasure.kind not in PARTIAL_KINDS and log_index not in effective):
+            redacted[log_index] = ERASED_PAYLOAD
         else:
-            kept[log_index] = decode(payload)
-    for log_index, events in kept.items():
-        changed = _left(events, erasure, log_index)
-        if changed != events:
-            left[log_index] = encode(changed) if changed else ERASED
-    return left
+            events_by_index[log_index] = decode(payload)
+    for log_index, events in events_by_index.items():
+        remaining = _redact_events(events, erasure, log_index)
+        if remaining != events:
+            redacted[log_index] = encode(remaining) if remaining else ERASED_PAYLOAD
+    return redacted
 
 
-def _left(events: Sequence[Event], erasure: Erasure, log_index: int) -> list[Event]:
+def _redact_events(events: Sequence[Event], erasure: Erasure, log_index: int) -> list[Event]:
     if erasure.kind is ErasureKind.KEY:
-        return [without_user(event, erasure.subject) for event in events]
-    if erasure.kind in PARTS:
-        return [event for event in events if not _carries(event, erasure)]
-    reach = _reach(events, erasure) if log_index == erasure.log_index else len(events)
-    left: list[Event] = []
-    begun = log_index != erasure.session_key
-    stubbed = False
-    for place, event in enumerate(events):
-        if place >= reach or not _carries(event, erasure):
-            left.append(event)
-            begun = begun or begins(event)
+        return [strip_user_id(event, erasure.subject) for event in events]
+    if erasure.kind in PARTIAL_KINDS:
+        return [event for event in events if not _contains_erased_data(event, erasure)]
+    affected_count = _count_affected_events(events, erasure) if log_index == erasure.log_index else len(events)
+    remaining: list[Event] = []
+    has_session = log_index != erasure.session_key
+    has_stub = False
+    for position, event in enumerate(events):
+        if position >= affected_count or not _contains_erased_data(event, erasure):
+            remaining.append(event)
+            has_session = has_session or begins(event)
             continue
-        if not begun and begins(event):
-            left.append(SessionCreated(**in_place_of(event)))
-            begun = True
-        if not stubbed:
-            left.append(_DELETIONS[erasure.kind].stub(event, erasure.subject))
-            stubbed = True
-    return left
+        if not has_session and begins(event):
+            remaining.append(SessionCreated(**replacement_fields(event)))
+            has_session = True
+        if not has_stub:
+            remaining.append(_DELETION_RULES[erasure.kind].build_deletion_stub(event, erasure.subject))
+            has_stub = True
+    return remaining
 
 
-def _reach(events: Sequence[Event], erasure: Erasure) -> int:
+def _count_affected_events(events: Sequence[Event], erasure: Erasure) -> int:
     """Return how many leading events of the deletion's own entry can contain the deleted data.
 
     An item that is created again under the same id after the deletion is new, and stays.
     """
-    if not _DELETIONS[erasure.kind].comes_again:
+    if not _DELETION_RULES[erasure.kind].allows_id_reuse:
         return len(events)
-    reach, subject = 0, subject_of(erasure)
-    is_there = True  # by an earlier entry, or by this one
-    for place, event in enumerate(events):
+    affected_count, subject = 0, erasure_trace_subject(erasure)
+    exists = True  # by an earlier entry, or by this one
+    for position, event in enumerate(events):
         rules = RULES[type(event)]
-        if rules.makes(event) == subject and rules.carries(event, erasure):
-            is_there = True
-        elif rules.ends(event) == subject:
-            reach = place if is_there else reach
-            is_there = False
-    return reach
+        if rules.created_subject(event) == subject and rules.contains_erased_data(event, erasure):
+            exists = True
+        elif rules.deleted_subject(event) == subject:
+            affected_count = position if exists else affected_count
+            exists = False
+    return affected_count
 
 
-def _carries(event: Event, erasure: Erasure) -> bool:
-    return RULES[type(event)].carries(event, erasure)
+def _contains_erased_data(event: Event, erasure: Erasure) -> bool:
+    return RULES[type(event)].contains_erased_data(event, erasure)

@@ -6,131 +6,138 @@ from typing import Any
 from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_digest
 from engram.limits import check_session
 from engram.projections.state_machine.erasures import ErasureKind
-from engram.projections.state_machine.rules import CONFLICT, UNTOUCHED, EntrySoFar, Rules
-from engram.projections.state_machine.state import BatchState, Outcome, SessionDeletion, SessionState, Subject, Verdict
+from engram.projections.state_machine.rules import CONFLICT, NO_OBJECTION, EventRules, StagedEntry
+from engram.projections.state_machine.state import (
+    BatchState,
+    Outcome,
+    SessionDeletion,
+    SessionState,
+    TombstoneSubject,
+    Verdict,
+)
 
 
-def is_same_session(life: SessionState, event: SessionCreated) -> bool:
+def is_same_session(session: SessionState, event: SessionCreated) -> bool:
     """Return whether `event` has the agent, user and metadata that the session was created with."""
-    return (life.agent_id, life.user_id, life.metadata) == (event.agent_id, event.user_id, event.labels)
+    return (session.agent_id, session.user_id, session.metadata) == (event.agent_id, event.user_id, event.labels)
 
 
-class _Created(Rules[SessionCreated]):
+class _SessionCreatedRules(EventRules[SessionCreated]):
     """A session was created."""
 
-    called = "session"
+    display_name = "session"
 
     def check_limits(self, event: SessionCreated) -> None:
         check_session(event)
 
-    def check(self, life: SessionState, event: SessionCreated) -> Verdict:
-        return Verdict(Outcome.DUPLICATE, life.key) if is_same_session(life, event) else CONFLICT
+    def check(self, session: SessionState, event: SessionCreated) -> Verdict:
+        return Verdict(Outcome.DUPLICATE, session.key) if is_same_session(session, event) else CONFLICT
 
-    def check_next(self, staged: EntrySoFar, event: SessionCreated) -> Verdict:
-        made = staged.created
-        if made is None:
-            staged.begin(event, event)
-            return UNTOUCHED if staged.life is None else self.check(staged.life, event)
-        is_same = (made.agent_id, made.user_id, made.labels) == (event.agent_id, event.user_id, event.labels)
-        return UNTOUCHED if is_same else CONFLICT
+    def check_in_entry(self, staged: StagedEntry, event: SessionCreated) -> Verdict:
+        created = staged.created
+        if created is None:
+            staged.ensure_session(event, event)
+            return NO_OBJECTION if staged.session is None else self.check(staged.session, event)
+        is_same = (created.agent_id, created.user_id, created.labels) == (event.agent_id, event.user_id, event.labels)
+        return NO_OBJECTION if is_same else CONFLICT
 
-    def counts(self, life: SessionState, event: SessionCreated, log_index: int) -> bool | None:  # noqa: ARG002
-        return life.key == log_index
+    def had_effect(self, session: SessionState, event: SessionCreated, log_index: int) -> bool | None:  # noqa: ARG002
+        return session.key == log_index
 
-    def is_about(self, life: SessionState, event: SessionCreated) -> bool:  # noqa: ARG002
+    def targets_existing(self, session: SessionState, event: SessionCreated) -> bool:  # noqa: ARG002
         return True
 
-    def fold(self, view: BatchState, event: SessionCreated) -> Verdict:
+    def fold(self, batch: BatchState, event: SessionCreated) -> Verdict:
         """Create a session; an existing one was checked before to be the same."""
-        life = view.find(event)
-        if life is not None:
-            return Verdict(Outcome.DUPLICATE, life.key)
-        life = SessionState(
-            view.log_index, event.tenant, event.session_id, event.at_ms, event.agent_id, event.user_id, event.labels
+        session = batch.find_session(event)
+        if session is not None:
+            return Verdict(Outcome.DUPLICATE, session.key)
+        session = SessionState(
+            batch.log_index, event.tenant, event.session_id, event.at_ms, event.agent_id, event.user_id, event.labels
         )
-        view.lives[event.tenant, event.session_id] = life
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+        batch.sessions[event.tenant, event.session_id] = session
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-class _Changed(Rules[VisibilityChanged]):
+class _VisibilityChangedRules(EventRules[VisibilityChanged]):
     """A session was shared, or made private."""
 
-    def check_next(self, staged: EntrySoFar, event: VisibilityChanged) -> Verdict:
-        staged.begin(event)
-        return UNTOUCHED
+    def check_in_entry(self, staged: StagedEntry, event: VisibilityChanged) -> Verdict:
+        staged.ensure_session(event)
+        return NO_OBJECTION
 
-    def arrives(self, life: SessionState | None, event: VisibilityChanged, buried_ms: int) -> Outcome:  # noqa: ARG002
-        if life is None or event.at_ms > life.updated_at_ms:
+    def import_outcome(self, session: SessionState | None, event: VisibilityChanged, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
+        if session is None or event.at_ms > session.updated_at_ms:
             return Outcome.ACCEPTED
-        stands = life.visibility == event.visibility or life.updated_at_ms > event.at_ms
-        return Outcome.DUPLICATE if stands else Outcome.ACCEPTED
+        is_current = session.visibility == event.visibility or session.updated_at_ms > event.at_ms
+        return Outcome.DUPLICATE if is_current else Outcome.ACCEPTED
 
-    def fold(self, view: BatchState, event: VisibilityChanged) -> Verdict:
+    def fold(self, batch: BatchState, event: VisibilityChanged) -> Verdict:
         """Share a session, or make it private; it is created if it is unknown."""
-        life = view.open(event)
-        life.visibility = event.visibility
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+        session = batch.get_or_create_session(event)
+        session.visibility = event.visibility
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-class _Ended(Rules[SessionDeleted]):
+class _SessionDeletedRules(EventRules[SessionDeleted]):
     """A session was deleted."""
 
-    def check_next(self, staged: EntrySoFar, event: SessionDeleted) -> Verdict:  # noqa: ARG002
-        staged.life, staged.created = None, None
-        staged.things.clear()
-        return UNTOUCHED
+    def check_in_entry(self, staged: StagedEntry, event: SessionDeleted) -> Verdict:  # noqa: ARG002
+        staged.session, staged.created = None, None
+        staged.items_by_subject.clear()
+        return NO_OBJECTION
 
-    def arrives(self, life: SessionState | None, event: SessionDeleted, buried_ms: int) -> Outcome:
-        if life is None or life.created_at_ms >= event.at_ms:
+    def import_outcome(self, session: SessionState | None, event: SessionDeleted, deleted_at_ms: int) -> Outcome:
+        if session is None or session.created_at_ms >= event.at_ms:
             return Outcome.UNKNOWN
-        return Outcome.DUPLICATE if event.at_ms <= buried_ms else Outcome.ACCEPTED
+        return Outcome.DUPLICATE if event.at_ms <= deleted_at_ms else Outcome.ACCEPTED
 
-    def fold(self, view: BatchState, event: SessionDeleted) -> Verdict:
+    def fold(self, batch: BatchState, event: SessionDeleted) -> Verdict:
         """Delete a session.
 
         An unknown one is erased too: the long-term store may still have it if this store was rebuilt from a log that no longer does.
         """
-        return _end(view, event)
+        return _delete_session(batch, event)
 
 
-class _Expired(Rules[SessionExpired]):
+class _SessionExpiredRules(EventRules[SessionExpired]):
     """An idle session was deleted."""
 
-    def check_next(self, staged: EntrySoFar, event: SessionExpired) -> Verdict:  # noqa: ARG002
+    def check_in_entry(self, staged: StagedEntry, event: SessionExpired) -> Verdict:  # noqa: ARG002
         return CONFLICT  # it has an entry of its own
 
-    def arrives(self, life: SessionState | None, event: SessionExpired, buried_ms: int) -> Outcome:  # noqa: ARG002
+    def import_outcome(self, session: SessionState | None, event: SessionExpired, deleted_at_ms: int) -> Outcome:  # noqa: ARG002
         return Outcome.UNKNOWN  # the days that sessions are kept are a setting of each installation
 
-    def fold(self, view: BatchState, event: SessionExpired) -> Verdict:
+    def fold(self, batch: BatchState, event: SessionExpired) -> Verdict:
         """Delete a session, unless it has changed since it was found to be idle."""
-        life = view.find(event)
-        if life is not None and life.updated_index > event.last_index:
+        session = batch.find_session(event)
+        if session is not None and session.updated_index > event.last_index:
             return Verdict(Outcome.UNKNOWN, 0)
-        return _end(view, event)
+        return _delete_session(batch, event)
 
 
-def _end(view: BatchState, event: SessionDeleted | SessionExpired) -> Verdict:
-    life = view.lives.pop((event.tenant, event.session_id), None)
-    view.erase(event, ErasureKind.SESSION, "", life)
-    view.erase_reach(event)
-    view.bury(event)
+def _delete_session(batch: BatchState, event: SessionDeleted | SessionExpired) -> Verdict:
+    session = batch.sessions.pop((event.tenant, event.session_id), None)
+    batch.request_erasure(event, ErasureKind.SESSION, "", session)
+    batch.request_writer_user_erasure(event)
+    batch.add_tombstone(event)
     digest = event.user_digest
-    if digest is not None and (life is None or digest == optional_digest(life.tenant, life.user_id)):
-        session = Subject(event.tenant, event.session_id)
-        view.session_deletions.append(SessionDeletion(digest, view.log_index, event.at_ms, session))
-    if life is None:
+    if digest is not None and (session is None or digest == optional_digest(session.tenant, session.user_id)):
+        subject = TombstoneSubject(event.tenant, event.session_id)
+        batch.session_deletions.append(SessionDeletion(digest, batch.log_index, event.at_ms, subject))
+    if session is None:
         return Verdict(Outcome.UNKNOWN, 0)
-    if life.loaded is not None:
-        view.ended.append(life)
-    return Verdict(Outcome.ACCEPTED, view.log_index)
+    if session.loaded_counters is not None:
+        batch.deleted_sessions.append(session)
+    return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-RULES: Mapping[type[Event], Rules[Any]] = {
-    SessionCreated: _Created(),
-    VisibilityChanged: _Changed(),
-    SessionDeleted: _Ended(),
-    SessionExpired: _Expired(),
+RULES: Mapping[type[Event], EventRules[Any]] = {
+    SessionCreated: _SessionCreatedRules(),
+    VisibilityChanged: _VisibilityChangedRules(),
+    SessionDeleted: _SessionDeletedRules(),
+    SessionExpired: _SessionExpiredRules(),
 }

@@ -15,7 +15,7 @@ from typing import Any, Final, Literal, NamedTuple
 from engram.events import Event, Label, MessageAppended, Role, Visibility
 from engram.projections.state_machine.erasures import Erasure, ErasureKind
 from engram.projections.state_machine.key_state import KeyState
-from engram.projections.state_machine.named_items import ItemKind, NamedItems, Slotted, Thing
+from engram.projections.state_machine.named_items import HasSlot, ItemKind, ItemT, NamedItems
 from engram.projections.state_machine.summary_coverage import SummaryState
 
 ENTRY_BITS = 20
@@ -30,7 +30,7 @@ def first_slot(log_index: int) -> int:
     return log_index << ENTRY_BITS
 
 
-def log_index_of(slot: int) -> int:
+def slot_log_index(slot: int) -> int:
     """Return the log index of the entry that a slot is in."""
     return slot >> ENTRY_BITS
 
@@ -59,12 +59,12 @@ class Verdict(NamedTuple):
     """The entry that had the effect: this one if accepted, the original if duplicate; 0 if there is none."""
 
 
-Embedding = Literal[0, 1, 2]
+EmbeddingCode = Literal[0, 1, 2]
 """State of a message's embedding, as it is stored."""
 
-DONE: Final = 0
-PENDING: Final = 1
-ABANDONED: Final = 2
+EMBEDDING_DONE: Final = 0
+EMBEDDING_PENDING: Final = 1
+EMBEDDING_ABANDONED: Final = 2
 
 
 class MessageState:
@@ -93,7 +93,7 @@ class MessageState:
         text: str,
         tokens: int,
         at_ms: int,
-        embedding: Embedding,
+        embedding: EmbeddingCode,
         vectors_index: int = 0,
         model: str | None = None,
         data: str | None = None,
@@ -119,7 +119,7 @@ class MessageState:
     @property
     def log_index(self) -> int:
         """The entry that it was appended by."""
-        return log_index_of(self.slot)
+        return slot_log_index(self.slot)
 
 
 class VectorWrite(NamedTuple):
@@ -133,7 +133,7 @@ class VectorWrite(NamedTuple):
     vector: bytes
 
 
-class Counters(NamedTuple):
+class SessionCounters(NamedTuple):
     """What a session contributes to the totals of the store."""
 
     sessions: int = 0
@@ -148,15 +148,17 @@ class SessionState:
     """A session, and the batch's changes to it."""
 
     __slots__ = (
-        "abandoned",
+        "abandoned_embeddings",
         "agent_id",
         "changed_messages",
         "created_at_ms",
+        "deleted_message_slots",
+        "deleted_vectors",
         "deletions",
-        "gone_messages",
-        "gone_vectors",
+        "duplicate_messages",
+        "items_by_kind",
         "key",
-        "loaded",
+        "loaded_counters",
         "message_count",
         "messages",
         "metadata",
@@ -164,13 +166,11 @@ class SessionState:
         "new_tombstones",
         "new_vectors",
         "next_ordinal",
-        "pending",
-        "repeated",
+        "pending_embeddings",
         "session_id",
         "summaries",
         "tenant",
         "text_bytes",
-        "things",
         "token_count",
         "tombstones",
         "touched_index",
@@ -203,47 +203,49 @@ class SessionState:
         self.updated_index = key
         self.message_count = 0
         self.token_count = self.text_bytes = 0
-        self.pending = 0
-        self.abandoned = 0
+        self.pending_embeddings = 0
+        self.abandoned_embeddings = 0
         self.next_ordinal = 0
         self.vectors_index = 0
         self.deletions = 0
 
-        self.loaded: Counters | None = None
+        self.loaded_counters: SessionCounters | None = None
         """Its counters before the batch; None if the batch created it."""
         self.touched_index = 0
         """The last entry of this batch that had an effect on it."""
         self.messages: dict[str, MessageState] = {}
         self.tombstones: set[str] = set()
-        self.things: dict[ItemKind[Any], NamedItems[Any]] = {}
-        self.repeated: dict[str, int] = {}
+        self.items_by_kind: dict[ItemKind[Any], NamedItems[Any]] = {}
+        self.duplicate_messages: dict[str, int] = {}
         """Messages that came again in this batch with the same content: message id -> log index of the repetition."""
 
         self.new_messages: dict[str, MessageState] = {}
         self.changed_messages: dict[str, MessageState] = {}
-        self.gone_messages: list[int] = []
+        self.deleted_message_slots: list[int] = []
         self.new_vectors: dict[int, list[VectorWrite]] = {}
-        self.gone_vectors: list[tuple[int, int]] = []
+        self.deleted_vectors: list[tuple[int, int]] = []
         """(ordinal, log index that gave them) of stored vectors that are replaced or deleted."""
         self.new_tombstones: list[str] = []
         self.summaries: SummaryState | None = None
         """None while there are neither summaries nor summary failures."""
 
-    def of(self, kind: ItemKind[Thing]) -> NamedItems[Thing]:
+    def items(self, kind: ItemKind[ItemT]) -> NamedItems[ItemT]:
         """Return its items of one kind."""
-        if kind not in self.things:
-            self.things[kind] = NamedItems()
-        return self.things[kind]
+        if kind not in self.items_by_kind:
+            self.items_by_kind[kind] = NamedItems()
+        return self.items_by_kind[kind]
 
     @property
-    def has_lost(self) -> bool:
+    def has_removals(self) -> bool:
         """Whether the batch removed a stored message or item from it."""
-        return bool(self.gone_messages) or any(things.gone for things in self.things.values())
+        return bool(self.deleted_message_slots) or any(items.removed_slots for items in self.items_by_kind.values())
 
-    def counters(self) -> Counters:
+    def counters(self) -> SessionCounters:
         """Return what it adds to the totals now."""
         summaries = 0 if self.summaries is None else self.summaries.summary_count
-        return Counters(1, self.message_count, self.pending, self.abandoned, summaries, self.text_bytes)
+        return SessionCounters(
+            1, self.message_count, self.pending_embeddings, self.abandoned_embeddings, summaries, self.text_bytes
+        )
 
 
 class TimelineRow(NamedTuple):
@@ -260,18 +262,18 @@ class TimelineRow(NamedTuple):
     """While the session still has this number, no message was deleted since, and the counts above are still valid."""
 
 
-class Subject(NamedTuple):
+class TombstoneSubject(NamedTuple):
     """What a tombstone is for: a session, or an item in it. For a user, `session_id` is empty and `item` is the digest of the id."""
 
     tenant: str
     session_id: str
-    thing: str = ""
+    item: str = ""
 
 
 class Tombstone(NamedTuple):
     """What an event deleted, and when."""
 
-    subject: Subject | int
+    subject: TombstoneSubject | int
     """A hash if the name is no longer known."""
     at_ms: int
     clock_back: bool
@@ -284,16 +286,16 @@ class SessionDeletion(NamedTuple):
     user_digest: bytes
     log_index: int
     at_ms: int
-    session: Subject
+    session: TombstoneSubject
 
 
 class BatchState:
     """The sessions that a batch refers to, and those of its effects that are not part of a session."""
 
     def __init__(self, last_at_ms: int = 0, now_ms: int = 0) -> None:
-        self.lives: dict[tuple[str, str], SessionState] = {}
+        self.sessions: dict[tuple[str, str], SessionState] = {}
         """The existing sessions that the batch refers to, by tenant and session id."""
-        self.ended: list[SessionState] = []
+        self.deleted_sessions: list[SessionState] = []
         """Stored sessions that the batch deleted."""
         self.timeline: list[TimelineRow] = []
         """The state of each affected session after each entry that had an effect."""
@@ -302,10 +304,10 @@ class BatchState:
         self.traces: list[tuple[int, str, int]] = []
         """(session key, subject, log index) of entries with data of the subject that the eraser cannot find otherwise."""
         self.erasures: list[Erasure] = []
-        self.graves: list[Tombstone] = []
+        self.tombstones: list[Tombstone] = []
         """The deletion times of sessions and items, in order."""
         self.session_deletions: list[SessionDeletion] = []
-        self.brief: list[tuple[ItemKind[Any], Slotted]] = []
+        self.transient_items: list[tuple[ItemKind[Any], HasSlot]] = []
         """Items that the batch both added and deleted, and that the eraser still needs."""
         self.keys = KeyState()
         self.last_at_ms = last_at_ms
@@ -314,75 +316,83 @@ class BatchState:
         """The current time of the log: the same, unless a clock was ahead."""
         self.log_index = 0
         """The entry that is being folded."""
-        self._slot = 0
+        self._next_slot = 0
 
     def begin_entry(self, log_index: int) -> None:
         """Begin to fold the entry at `log_index`."""
         self.log_index = log_index
-        self._slot = first_slot(log_index)
+        self._next_slot = first_slot(log_index)
 
     def end_entry(self) -> None:
         """Add a timeline row for each session that the entry changed."""
-        for life in self._touched:
-            counts = (life.next_ordinal, life.message_count, life.token_count, life.deletions)
-            is_shared = life.visibility == "shared"
-            self.timeline.append(TimelineRow(life.key, self.log_index, life.updated_at_ms, is_shared, *counts))
+        for session in self._touched:
+            counts = (session.next_ordinal, session.message_count, session.token_count, session.deletions)
+            is_shared = session.visibility == "shared"
+            self.timeline.append(TimelineRow(session.key, self.log_index, session.updated_at_ms, is_shared, *counts))
         self._touched.clear()
 
-    def take_slot(self) -> int:
+    def allocate_slot(self) -> int:
         """Return the next free slot of the entry."""
-        slot = self._slot
-        self._slot = slot + 1
+        slot = self._next_slot
+        self._next_slot = slot + 1
         return slot
 
-    def find(self, event: Event) -> SessionState | None:
+    def find_session(self, event: Event) -> SessionState | None:
         """Return the session of `event`; None if it does not exist."""
-        return self.lives.get((event.tenant, event.session_id))
+        return self.sessions.get((event.tenant, event.session_id))
 
-    def open(self, event: Event) -> SessionState:
+    def get_or_create_session(self, event: Event) -> SessionState:
         """Return the session of `event`, creating it if it does not exist."""
-        life = self.lives.get((event.tenant, event.session_id))
-        if life is None:
-            life = SessionState(self.log_index, event.tenant, event.session_id, event.at_ms)
-            self.lives[event.tenant, event.session_id] = life
-        return life
+        session = self.sessions.get((event.tenant, event.session_id))
+        if session is None:
+            session = SessionState(self.log_index, event.tenant, event.session_id, event.at_ms)
+            self.sessions[event.tenant, event.session_id] = session
+        return session
 
-    def touch(self, life: SessionState, event: Event) -> None:
+    def mark_updated(self, session: SessionState, event: Event) -> None:
         """Record that `event` changed `session`.
 
         Imported events keep their times, so an event may be older than those before it. `updated_at_ms` is the latest of these times,
         whatever the order of the events. It goes back only after a clock was ahead.
         """
-        life.updated_at_ms = event.at_ms if event.clock_back else max(life.updated_at_ms, event.at_ms)
-        if life.touched_index != self.log_index:
-            life.touched_index = life.updated_index = self.log_index
-            self._touched.append(life)
+        session.updated_at_ms = event.at_ms if event.clock_back else max(session.updated_at_ms, event.at_ms)
+        if session.touched_index != self.log_index:
+            session.touched_index = session.updated_index = self.log_index
+            self._touched.append(session)
 
-    def trace(self, life: SessionState, subject: str) -> None:
+    def add_trace(self, session: SessionState, subject: str) -> None:
         """Note that the entry carries `subject`, so that the eraser finds it."""
-        self.traces.append((life.key, subject, self.log_index))
+        self.traces.append((session.key, subject, self.log_index))
 
-    def erase(
-        self, event: Event, kind: ErasureKind, subject: str, life: SessionState | None, source_index: int = 0
+    def request_erasure(
+        self, event: Event, kind: ErasureKind, subject: str, session: SessionState | None, source_index: int = 0
     ) -> None:
         """Request an erasure because of `event`."""
-        key = 0 if life is None else life.key
+        key = 0 if session is None else session.key
         self.erasures.append(Erasure(self.log_index, kind, subject, key, event.tenant, event.session_id, source_index))
 
-    def erase_reach(self, event: Event) -> None:
+    def request_writer_user_erasure(self, event: Event) -> None:
         """Request that the user to whom the writer was restricted is erased from `event`, a deletion that stays in the log."""
         if event.reach is not None and event.reach.user_id is not None:
-            self.erase(event, ErasureKind.KEY, "", None, self.log_index)
+            self.request_erasure(event, ErasureKind.KEY, "", None, self.log_index)
 
-    def bury(self, event: Event, thing: str = "") -> None:
+    def add_tombstone(self, event: Event, item: str = "") -> None:
         """Record when `event` deleted its session, or an item in it."""
-        self.graves.append(Tombstone(Subject(event.tenant, event.session_id, thing), event.at_ms, event.clock_back))
+        self.tombstones.append(
+            Tombstone(TombstoneSubject(event.tenant, event.session_id, item), event.at_ms, event.clock_back)
+        )
 
-    def sessions_of(self, tenant: str) -> int:
+    def count_tenant_sessions(self, tenant: str) -> int:
         """Return how many sessions a tenant has now. It must be one that the batch creates, changes or deletes."""
-        begun = sum(life.tenant == tenant and life.loaded is None for life in self.lives.values())
-        return self.keys.sessions.get(tenant, 0) + begun - sum(life.tenant == tenant for life in self.ended)
+        created_count = sum(
+            session.tenant == tenant and session.loaded_counters is None for session in self.sessions.values()
+        )
+        return (
+            self.keys.session_counts.get(tenant, 0)
+            + created_count
+            - sum(session.tenant == tenant for session in self.deleted_sessions)
+        )
 
-    def written(self) -> Iterator[SessionState]:
+    def changed_sessions(self) -> Iterator[SessionState]:
         """Yield the sessions that the batch changed and did not delete."""
-        return (life for life in self.lives.values() if life.touched_index)
+        return (session for session in self.sessions.values() if session.touched_index)

@@ -9,22 +9,22 @@ from typing import Any
 
 from engram.events import Event, MessagesSummarized
 from engram.limits import check_id, check_text
-from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_subject
-from engram.projections.state_machine.rules import CONFLICT, UNTOUCHED, EntrySoFar, Needs, Rules
+from engram.projections.state_machine.erasures import Erasure, ErasureKind, message_trace_subject
+from engram.projections.state_machine.rules import CONFLICT, NO_OBJECTION, EventRules, SessionNeeds, StagedEntry
 from engram.projections.state_machine.state import (
     BatchState,
     MessageState,
     Outcome,
     SessionState,
     Verdict,
-    log_index_of,
+    slot_log_index,
 )
-from engram.projections.state_machine.summary_coverage import Coverage, SummaryFailure, SummaryState
+from engram.projections.state_machine.summary_coverage import SummaryCoverage, SummaryFailure, SummaryState
 
-SUMMARY = "s"
+SUMMARY_SUBJECT = "s"
 
 
-class _Summarized(Rules[MessagesSummarized]):
+class _MessagesSummarizedRules(EventRules[MessagesSummarized]):
     """A summary was made."""
 
     has_tokens = True
@@ -35,121 +35,127 @@ class _Summarized(Rules[MessagesSummarized]):
             check_id("message_id", message_id)
         check_text("summary", event.text)
 
-    def need(self, event: MessagesSummarized, needs: Needs) -> None:
+    def declare_needs(self, event: MessagesSummarized, needs: SessionNeeds) -> None:
         needs.message_ids.update(event.message_ids)
         needs.summarized_ids = needs.summarized_ids or set()
         needs.summarized_ids.update(event.message_ids)
 
-    def check_next(self, staged: EntrySoFar, event: MessagesSummarized) -> Verdict:
+    def check_in_entry(self, staged: StagedEntry, event: MessagesSummarized) -> Verdict:
         # One of two could be refused alone, and it would be unknown later which: an entry has one at most.
-        return CONFLICT if staged.things.setdefault(SUMMARY, event) is not event else UNTOUCHED
+        return CONFLICT if staged.items_by_subject.setdefault(SUMMARY_SUBJECT, event) is not event else NO_OBJECTION
 
-    def counts(self, life: SessionState, event: MessagesSummarized, log_index: int) -> bool | None:  # noqa: ARG002
-        there = life.summaries.covers if life.summaries else ()
-        return True if any(log_index_of(covered.slot) == log_index for covered in there) else None
+    def had_effect(self, session: SessionState, event: MessagesSummarized, log_index: int) -> bool | None:  # noqa: ARG002
+        coverages = session.summaries.coverages if session.summaries else ()
+        return True if any(slot_log_index(covered.slot) == log_index for covered in coverages) else None
 
-    def carries(self, event: MessagesSummarized, erasure: Erasure) -> bool:
+    def contains_erased_data(self, event: MessagesSummarized, erasure: Erasure) -> bool:
         return erasure.kind is ErasureKind.SUMMARY or (
             erasure.kind is ErasureKind.MESSAGE and erasure.subject in event.message_ids
         )
 
-    def subjects(self, life: SessionState, event: MessagesSummarized) -> Iterable[str]:  # noqa: ARG002
-        return map(message_subject, event.message_ids)
+    def trace_subjects(self, session: SessionState, event: MessagesSummarized) -> Iterable[str]:  # noqa: ARG002
+        return map(message_trace_subject, event.message_ids)
 
-    def is_about(self, life: SessionState, event: MessagesSummarized) -> bool:
-        return not life.messages.keys().isdisjoint(event.message_ids)
+    def targets_existing(self, session: SessionState, event: MessagesSummarized) -> bool:
+        return not session.messages.keys().isdisjoint(event.message_ids)
 
-    def fold(self, view: BatchState, event: MessagesSummarized) -> Verdict:
+    def fold(self, batch: BatchState, event: MessagesSummarized) -> Verdict:
         """Add a summary. Its messages must all exist, without a gap, and be in no other summary, unless it replaces that."""
-        life = view.find(event)
-        covered = None if life is None else coverage(life, event, event.source_index or view.log_index)
-        if life is None or covered is None:
-            view.erase(event, ErasureKind.SUMMARY, "", life)
+        session = batch.find_session(event)
+        covered = None if session is None else compute_coverage(session, event, event.source_index or batch.log_index)
+        if session is None or covered is None:
+            batch.request_erasure(event, ErasureKind.SUMMARY, "", session)
             return Verdict(Outcome.UNKNOWN, 0)
         if event.replaces:
-            _replace(view, life, event, covered)
-        first = summarized_at(life, covered)
-        if first is not None:
-            view.erase(event, ErasureKind.SUMMARY, "", life)
-            return Verdict(Outcome.DUPLICATE, first)
-        summaries = life.summaries = life.summaries or SummaryState()
-        covered = covered._replace(slot=view.take_slot())
-        summaries.covers.append(covered)
-        summaries.new[covered] = event
+            _remove_replaced_summary(batch, session, event, covered)
+        existing_index = find_overlapping_summary_index(session, covered)
+        if existing_index is not None:
+            batch.request_erasure(event, ErasureKind.SUMMARY, "", session)
+            return Verdict(Outcome.DUPLICATE, existing_index)
+        summaries = session.summaries = session.summaries or SummaryState()
+        covered = covered._replace(slot=batch.allocate_slot())
+        summaries.coverages.append(covered)
+        summaries.added[covered] = event
         summaries.summary_count += 1
         summaries.summarized_count += covered.message_count
-        view.touch(life, event)
-        return Verdict(Outcome.ACCEPTED, view.log_index)
+        batch.mark_updated(session, event)
+        return Verdict(Outcome.ACCEPTED, batch.log_index)
 
 
-def coverage(life: SessionState, event: MessagesSummarized, source_index: int) -> Coverage | None:
+def compute_coverage(session: SessionState, event: MessagesSummarized, source_index: int) -> SummaryCoverage | None:
     """Return the range that a summary covers, without a slot; None if its messages are not exactly the existing ones of that range.
 
     `source_index` is the log index that the last of them must have.
     """
-    messages = [life.messages.get(message_id) for message_id in event.message_ids]
+    messages = [session.messages.get(message_id) for message_id in event.message_ids]
     ordinals = [message.ordinal for message in messages if message is not None]
-    if not ordinals or len(ordinals) < len(messages) or life.messages[event.message_ids[-1]].log_index != source_index:
+    if (
+        not ordinals
+        or len(ordinals) < len(messages)
+        or session.messages[event.message_ids[-1]].log_index != source_index
+    ):
         return None
     first, last = ordinals[0], ordinals[-1]
-    there = sorted(each.ordinal for each in life.messages.values() if first <= each.ordinal <= last)
-    unnamed_ordinals = life.summaries.unnamed_ordinals if life.summaries else ()
-    if there != ordinals or any(first < ordinal < last for ordinal in unnamed_ordinals):
+    existing_ordinals = sorted(each.ordinal for each in session.messages.values() if first <= each.ordinal <= last)
+    unnamed_ordinals = session.summaries.unloaded_ordinals if session.summaries else ()
+    if existing_ordinals != ordinals or any(first < ordinal < last for ordinal in unnamed_ordinals):
         return None
-    return Coverage(0, first, last, len(ordinals))
+    return SummaryCoverage(0, first, last, len(ordinals))
 
 
-def summarized_at(life: SessionState, covered: Coverage) -> int | None:
+def find_overlapping_summary_index(session: SessionState, covered: SummaryCoverage) -> int | None:
     """Return the log index of the first summary that covers any of the same messages; None when none does."""
     slots = [
         other.slot
-        for other in (life.summaries.covers if life.summaries else ())
+        for other in (session.summaries.coverages if session.summaries else ())
         if other.first_ordinal <= covered.last_ordinal and covered.first_ordinal <= other.last_ordinal
     ]
-    return log_index_of(min(slots)) if slots else None
+    return slot_log_index(min(slots)) if slots else None
 
 
-def give_up(view: BatchState, life: SessionState, message: MessageState) -> None:
+def record_summary_failure(batch: BatchState, session: SessionState, message: MessageState) -> None:
     """Note that messages up to this one could not be summarized."""
-    life.summaries = life.summaries or SummaryState()
-    life.summaries.new_setbacks.append(SummaryFailure(view.log_index, message.ordinal, life.next_ordinal))
+    session.summaries = session.summaries or SummaryState()
+    session.summaries.new_failures.append(SummaryFailure(batch.log_index, message.ordinal, session.next_ordinal))
 
 
-def forget_of(view: BatchState, life: SessionState, message_id: str, message: MessageState) -> None:
+def remove_covering_summary(batch: BatchState, session: SessionState, message_id: str, message: MessageState) -> None:
     """Remove the summary that covers a deleted message, since it may quote it, and the summary failures at that message."""
-    summaries = life.summaries
+    summaries = session.summaries
     if summaries is None:
         return
-    summaries.gone_setbacks.append(message.ordinal)
-    summaries.new_setbacks = [each for each in summaries.new_setbacks if each.ordinal != message.ordinal]
-    for covered in summaries.covers:
+    summaries.cleared_failure_ordinals.append(message.ordinal)
+    summaries.new_failures = [failure for failure in summaries.new_failures if failure.ordinal != message.ordinal]
+    for covered in summaries.coverages:
         if covered.first_ordinal <= message.ordinal <= covered.last_ordinal:
             break
     else:
         return
-    _drop(summaries, covered)
-    view.traces.append((life.key, message_subject(message_id), log_index_of(covered.slot)))
+    _remove_summary(summaries, covered)
+    batch.traces.append((session.key, message_trace_subject(message_id), slot_log_index(covered.slot)))
 
 
-def _replace(view: BatchState, life: SessionState, event: MessagesSummarized, covered: Coverage) -> None:
+def _remove_replaced_summary(
+    batch: BatchState, session: SessionState, event: MessagesSummarized, covered: SummaryCoverage
+) -> None:
     """Remove the summary of exactly these messages. Its entry stays in the log until the first of them is deleted.
 
     A summary of other messages is not replaced: one of the two could be erased alone, and folding the log again would differ.
     """
-    for old in life.summaries.covers if life.summaries else ():
-        if life.summaries is not None and old[1:] == covered[1:]:
-            _drop(life.summaries, old)
+    for old in session.summaries.coverages if session.summaries else ():
+        if session.summaries is not None and old[1:] == covered[1:]:
+            _remove_summary(session.summaries, old)
             for message_id in event.message_ids:
-                view.traces.append((life.key, message_subject(message_id), log_index_of(old.slot)))
+                batch.traces.append((session.key, message_trace_subject(message_id), slot_log_index(old.slot)))
             return
 
 
-def _drop(summaries: SummaryState, covered: Coverage) -> None:
-    summaries.covers.remove(covered)
-    if summaries.new.pop(covered, None) is None:
-        summaries.gone.append(covered)
+def _remove_summary(summaries: SummaryState, covered: SummaryCoverage) -> None:
+    summaries.coverages.remove(covered)
+    if summaries.added.pop(covered, None) is None:
+        summaries.removed.append(covered)
     summaries.summary_count -= 1
     summaries.summarized_count -= covered.message_count
 
 
-RULES: Mapping[type[Event], Rules[Any]] = {MessagesSummarized: _Summarized()}
+RULES: Mapping[type[Event], EventRules[Any]] = {MessagesSummarized: _MessagesSummarizedRules()}

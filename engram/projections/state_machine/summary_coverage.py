@@ -5,7 +5,7 @@ from typing import NamedTuple
 from engram.events import MessagesSummarized
 
 
-class Coverage(NamedTuple):
+class SummaryCoverage(NamedTuple):
     """Which messages a summary covers: all from one ordinal to another."""
 
     slot: int
@@ -27,26 +27,26 @@ class SummaryState:
     """The summaries of a session that a batch may affect, and its changes to them."""
 
     __slots__ = (
-        "covers",
-        "gone",
-        "gone_setbacks",
-        "new",
-        "new_setbacks",
+        "added",
+        "cleared_failure_ordinals",
+        "coverages",
+        "new_failures",
+        "removed",
         "summarized_count",
         "summary_count",
-        "unnamed_ordinals",
+        "unloaded_ordinals",
     )
 
     def __init__(self, summary_count: int = 0, summarized_count: int = 0) -> None:
         self.summary_count = summary_count
-        """Of the whole session; `covers` has only those that the batch may affect."""
+        """Of the whole session; `coverages` has only those that the batch may affect."""
         self.summarized_count = summarized_count
         """Messages that one of them covers."""
-        self.covers: list[Coverage] = []
-        self.unnamed_ordinals: list[int] = []
+        self.coverages: list[SummaryCoverage] = []
+        self.unloaded_ordinals: list[int] = []
         """Ordinals of messages that are not loaded: at least one from each non-empty gap between the loaded ones."""
-        self.new: dict[Coverage, MessagesSummarized] = {}
-        self.gone: list[Coverage] = []
-        self.new_setbacks: list[SummaryFailure] = []
-        self.gone_setbacks: list[int] = []
+        self.added: dict[SummaryCoverage, MessagesSummarized] = {}
+        self.removed: list[SummaryCoverage] = []
+        self.new_failures: list[SummaryFailure] = []
+        self.cleared_failure_ordinals: list[int] = []
         """Ordinals of deleted messages."""

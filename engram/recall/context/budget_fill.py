@@ -8,17 +8,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.budget import Choice, TokenAllowance
-from engram.recall.context.inputs import ContextCandidates, identity, near_enough
-from engram.recall.context.render import GAP
+from engram.recall.context.budget import BudgetAllocation, TokenAllowance
+from engram.recall.context.inputs import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.render import GAP_MARKER
 from engram.recall.context.sections import SectionName
-from engram.recall.context.token_costs import Costs
-from engram.recall.search_types import Hit
+from engram.recall.context.token_costs import TokenCosts
+from engram.recall.search_types import SearchHit
 
 MEMORIES_SHARE: Final = 1 / 3
 """Share for memories of the budget left after facts and the last exchange: a handful of memories in a small budget."""
 
-ASKED_MEMORIES_SHARE: Final = 9 / 10
+QUERY_MEMORIES_SHARE: Final = 9 / 10
 """Share for memories of the budget left after facts, when the client gives a query. At 2 000 tokens, a share of 3/4 loses 1 % more of the
 gold turns that were found (`benchmarks/recall/context_quality.py`)."""
 
@@ -28,222 +28,253 @@ SUMMARIES_SHARE: Final = 1 / 4
 FACTS_SHARE: Final = 1 / 2
 """Share for core facts of the budget left after the user's last message, before the conversation and memories get theirs."""
 
-WISHES_SHARE: Final = 1 / 8
+INSTRUCTIONS_SHARE: Final = 1 / 8
 """Share of the budget for standing instructions."""
 
 TODAY_SHARE: Final = 1 / 4
 """Share of the budget for the date, which takes 14 tokens."""
 
-KNOWN_SHARE: Final = 1 / 10
+KNOWLEDGE_SHARE: Final = 1 / 10
 """Share of the budget for the knowledge section, ..."""
 
-KNOWN_TOKENS: Final = 60
+KNOWLEDGE_TOKENS_MIN: Final = 60
 """... the minimum, where half of the budget allows it: two or three lines, ..."""
 
-KNOWN_TOKENS_MAX: Final = 400
+KNOWLEDGE_TOKENS_MAX: Final = 400
 """... and the maximum, about twenty lines: each costs time in every context, and the first ones match the question best."""
 
 TASK_SHARE: Final = 1 / 4
 """Share of the budget that is reserved for the user's last message before facts are added, ..."""
 
-TASK_TOKENS: Final = 64
+TASK_TOKENS_MIN: Final = 64
 """... and the minimum: a question of forty words."""
 
 SHORTENED_SHARE: Final = 1 / 2
 """Share of the remaining budget that a long message gets at first. At the end it gets what is left over."""
 
-LONG_TOKENS: Final = 200
+LONG_MESSAGE_TOKENS: Final = 200
 """A longer message, such as a pasted log or a long answer, is shortened so that older messages still fit."""
 
 TURN_TOKENS_MIN: Final = 10
 """Minimum for a shortened message: fewer tokens show nothing of it."""
 
-OTHERS_TOKENS_MIN: Final = 32
+OPTIONAL_TURN_TOKENS_MIN: Final = 32
 """Minimum for a shortened message that the agent does not need to continue; with fewer tokens it is left out."""
 
-STEPS: Final = 64
+LENGTH_STEPS: Final = 64
 """Number of lengths that a shortened message can have in one budget."""
 
-FIRST_HITS: Final = 10
+PRIORITY_HITS: Final = 10
 
-SHORT_TOKENS: Final = 50
+SHORT_MESSAGE_TOKENS: Final = 50
 """A message of up to this many tokens is added right after its anchor hit."""
 
-NOTHING_SPOKEN: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
+NO_CONVERSATION_PARTS: Final[Mapping[tuple[int, int], Sequence[MessageRow]]] = {}
 
-LINE_TOKENS: Final = 20
+LINE_OVERHEAD_TOKENS: Final = 20
 """Estimated cost of a memory in addition to its text, for weighing rank against cost."""
 
 
-def choose(material: ContextCandidates, max_tokens: int, budget: int, costs: Costs) -> Choice:
+def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int, costs: TokenCosts) -> BudgetAllocation:
     """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
-    choice = Choice(budget=budget, costs=costs, material=material)
-    is_asked = material.asked is None and bool(material.hits)
-    _choose_listed(choice, "wishes", int(max_tokens * WISHES_SHARE))
-    task = _cost_of_task(choice, material.task)
-    held = min(task, max(int(max_tokens * TASK_SHARE), TASK_TOKENS))
-    others = bool(material.hits or material.conversation)
-    _choose_listed(choice, "today", int(max_tokens * TODAY_SHARE), held)
-    _choose_listed(choice, "core", int((choice.room - held) * (FACTS_SHARE if others else 1)), held)
-    _choose_listed(choice, "knowledge", room_for_known(max_tokens), held)
-    parts = material.parts[::-1]
-    if not is_asked:
-        _choose_last(choice, material.task, parts, SHORTENED_SHARE)
-    threshold, offered = material.similarity_threshold, (*material.hits, *material.reserve)
-    hits = [hit for hit in offered if threshold is None or near_enough(hit, threshold)]
-    best, further = _by_value(hits[: material.memories_max]), _by_value(hits[material.memories_max :])
-    asked = set() if material.asked is None else {material.asked.text.strip()}
-    window = asked | {message.text.strip() for message in (*material.recent, *material.task)}
-    spoken = {identity(message): part for part in parts for message in part}
-    outside = [hit for hit in best if identity(hit.message) in spoken or hit.message.text.strip() not in window]
-    if not is_asked:
-        _choose_listed(choice, "summaries", int(choice.room * SUMMARIES_SHARE))
-        _choose_memories(choice, outside, material.memories_max, int(choice.room * MEMORIES_SHARE), spoken)
-    else:
-        newest = _least_of_newest(choice, material)
-        # An unanswered message of the user gets tokens reserved for its whole text, if it is not too long.
-        held = (
-            min(
-                _cost_of_task(choice, material.task[-1:]), TASK_TOKENS if newest else max(choice.room // 2, TASK_TOKENS)
-            )
-            + newest
+    allocation = BudgetAllocation(budget=budget, costs=costs, candidates=candidates)
+    has_query = candidates.question_message is None and bool(candidates.hits)
+    _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
+    task_cost = _task_cost(allocation, candidates.task)
+    reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
+    has_other_content = bool(candidates.hits or candidates.conversation)
+    _fill_section(allocation, "today", int(max_tokens * TODAY_SHARE), reserved_tokens)
+    _fill_section(
+        allocation,
+        "core",
+        int((allocation.remaining_tokens - reserved_tokens) * (FACTS_SHARE if has_other_content else 1)),
+        reserved_tokens,
+    )
+    _fill_section(allocation, "knowledge", knowledge_token_budget(max_tokens), reserved_tokens)
+    parts = candidates.conversation_parts[::-1]
+    if not has_query:
+        _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
+    threshold, all_hits = candidates.similarity_threshold, (*candidates.hits, *candidates.reserve)
+    hits = [hit for hit in all_hits if threshold is None or passes_similarity_threshold(hit, threshold)]
+    best, further = (
+        _sort_by_rank_and_cost(hits[: candidates.memories_max]),
+        _sort_by_rank_and_cost(hits[candidates.memories_max :]),
+    )
+    question_texts = set() if candidates.question_message is None else {candidates.question_message.text.strip()}
+    conversation_texts = question_texts | {message.text.strip() for message in (*candidates.recent, *candidates.task)}
+    parts_by_key = {message_key(message): part for part in parts for message in part}
+    outside = [
+        hit
+        for hit in best
+        if message_key(hit.message) in parts_by_key or hit.message.text.strip() not in conversation_texts
+    ]
+    if not has_query:
+        _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
+        _add_memories(
+            allocation,
+            outside,
+            candidates.memories_max,
+            int(allocation.remaining_tokens * MEMORIES_SHARE),
+            parts_by_key,
         )
-        room = min(int(choice.room * ASKED_MEMORIES_SHARE), choice.room - held)
-        _choose_memories(choice, outside, material.memories_max, room, spoken)
-        _choose_listed(choice, "summaries", int(choice.room * SUMMARIES_SHARE))
-        _choose_last(choice, material.task, parts, SHORTENED_SHARE)
-    _choose_turns(choice, material.task, parts)
-    choice.shortened |= choice.beside
-    _drop_said(choice)
-    choice.texts |= asked
-    _choose_listed(choice, "core", choice.room)
-    _choose_memories(choice, [*best, *further], material.memories_max, choice.room)
-    _choose_listed(choice, "summaries", choice.room)
-    _choose_listed(choice, "today", choice.room)
-    _lengthen(choice, max_tokens)
-    _keep_groups(choice)
-    return choice
+    else:
+        newest_cost = _newest_message_min_cost(allocation, candidates)
+        # An unanswered message of the user gets tokens reserved for its whole text, if it is not too long.
+        reserved_tokens = (
+            min(
+                _task_cost(allocation, candidates.task[-1:]),
+                TASK_TOKENS_MIN if newest_cost else max(allocation.remaining_tokens // 2, TASK_TOKENS_MIN),
+            )
+            + newest_cost
+        )
+        memory_tokens = min(
+            int(allocation.remaining_tokens * QUERY_MEMORIES_SHARE), allocation.remaining_tokens - reserved_tokens
+        )
+        _add_memories(allocation, outside, candidates.memories_max, memory_tokens, parts_by_key)
+        _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
+        _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
+    _add_older_turns(allocation, candidates.task, parts)
+    allocation.shortened |= allocation.shortened_neighbours
+    _drop_instructions_in_conversation(allocation)
+    allocation.included_texts |= question_texts
+    _fill_section(allocation, "core", allocation.remaining_tokens)
+    _add_memories(allocation, [*best, *further], candidates.memories_max, allocation.remaining_tokens)
+    _fill_section(allocation, "summaries", allocation.remaining_tokens)
+    _fill_section(allocation, "today", allocation.remaining_tokens)
+    _extend_shortened_messages(allocation, max_tokens)
+    _drop_incomplete_tool_groups(allocation)
+    return allocation
 
 
-def room_for_known(max_tokens: int) -> int:
+def knowledge_token_budget(max_tokens: int) -> int:
     """Return how many tokens of a budget go to the knowledge section."""
-    return min(max(int(max_tokens * KNOWN_SHARE), min(KNOWN_TOKENS, max_tokens // 2)), KNOWN_TOKENS_MAX)
+    return min(max(int(max_tokens * KNOWLEDGE_SHARE), min(KNOWLEDGE_TOKENS_MIN, max_tokens // 2)), KNOWLEDGE_TOKENS_MAX)
 
 
-def share_out(room: int, wanted: Sequence[int]) -> list[int]:
+def split_fairly(total_tokens: int, full_costs: Sequence[int]) -> list[int]:
     """Split `total_tokens` fairly: small costs are granted in full, the rest in equal shares."""
-    given = [0] * len(wanted)
-    for done, place in enumerate(sorted(range(len(wanted)), key=wanted.__getitem__)):
-        given[place] = min(wanted[place], room // (len(wanted) - done))
-        room -= given[place]
-    return given
+    granted = [0] * len(full_costs)
+    for done, position in enumerate(sorted(range(len(full_costs)), key=full_costs.__getitem__)):
+        granted[position] = min(full_costs[position], total_tokens // (len(full_costs) - done))
+        total_tokens -= granted[position]
+    return granted
 
 
-def _shares(room: int, wanted: Sequence[int], leasts: Sequence[int]) -> list[int]:
+def _split_favouring_first(total_tokens: int, full_costs: Sequence[int], minimums: Sequence[int]) -> list[int]:
     """Split `total_tokens` fairly, but give the first up to half (at least `TASK_TOKENS_MIN`), if the others still get their `minimums`."""
-    given = share_out(room, wanted)
-    if not wanted[1:]:
-        return given
-    others = sum(min(whole, least) for whole, least in zip(wanted[1:], leasts[1:], strict=False))
-    first = min(wanted[0], max(TASK_TOKENS, room // 2), room - others)
-    return given if given[0] >= first else [first, *share_out(room - first, wanted[1:])]
+    granted = split_fairly(total_tokens, full_costs)
+    if not full_costs[1:]:
+        return granted
+    others_minimum = sum(
+        min(full_cost, minimum) for full_cost, minimum in zip(full_costs[1:], minimums[1:], strict=False)
+    )
+    first = min(full_costs[0], max(TASK_TOKENS_MIN, total_tokens // 2), total_tokens - others_minimum)
+    return granted if granted[0] >= first else [first, *split_fairly(total_tokens - first, full_costs[1:])]
 
 
-def _by_value(hits: Sequence[Hit]) -> list[Hit]:
+def _sort_by_rank_and_cost(hits: Sequence[SearchHit]) -> list[SearchHit]:
     """Return `hits`, given best first, in order of their rank times the square root of their cost.
 
     The product is squared, so that integers are compared. The first `PRIORITY_HITS` come before all others: otherwise many short, barely
     relevant ones would crowd out a long one that has the answer. A short hit with an anchor comes right after that anchor, since it may be a
     correction; a long one after the priority hits.
     """
-    keys = {identity(hit.message) for hit in hits if hit.anchor is None}
+    keys = {message_key(hit.message) for hit in hits if hit.anchor is None}
     order: dict[tuple[int, int], tuple[bool, bool, int, int, bool]] = {}
     for rank, hit in enumerate((hit for hit in hits if hit.anchor not in keys), start=1):
-        value = rank * rank * (hit.message.tokens + LINE_TOKENS)
-        order[identity(hit.message)] = rank > FIRST_HITS, False, value, rank, False
+        value = rank * rank * (hit.message.tokens + LINE_OVERHEAD_TOKENS)
+        order[message_key(hit.message)] = rank > PRIORITY_HITS, False, value, rank, False
     for hit in hits:
         if hit.anchor is not None and hit.anchor in keys:
             is_further, _, value, rank, _ = order[hit.anchor]
-            order[identity(hit.message)] = is_further, hit.message.tokens > SHORT_TOKENS, value, rank, True
-    return sorted(hits, key=lambda hit: order[identity(hit.message)])
+            order[message_key(hit.message)] = is_further, hit.message.tokens > SHORT_MESSAGE_TOKENS, value, rank, True
+    return sorted(hits, key=lambda hit: order[message_key(hit.message)])
 
 
-def _least_of_newest(choice: Choice, material: ContextCandidates) -> int:
+def _newest_message_min_cost(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:
     """Return the minimum cost of the newest message; 0 if that is the user's last one."""
-    if not material.recent or (material.task and material.recent[-1].ordinal <= material.task[-1].ordinal):
+    if not candidates.recent or (candidates.task and candidates.recent[-1].ordinal <= candidates.task[-1].ordinal):
         return 0
-    newest = material.recent[-1]
-    least = TURN_TOKENS_MIN + material.structure_tokens.get(newest.ordinal, 0)
-    return min(choice.cost_of_turn(newest), least)
+    newest = candidates.recent[-1]
+    minimum = TURN_TOKENS_MIN + candidates.structure_tokens.get(newest.ordinal, 0)
+    return min(allocation.turn_cost(newest), minimum)
 
 
-def _cost_of_task(choice: Choice, task: Sequence[MessageRow]) -> int:
-    return choice.cost_of_heading + sum(map(choice.cost_of_turn, task)) if task else 0
+def _task_cost(allocation: BudgetAllocation, task: Sequence[MessageRow]) -> int:
+    return allocation.heading_cost + sum(map(allocation.turn_cost, task)) if task else 0
 
 
-def _choose_listed(choice: Choice, name: SectionName, most: int, held: int = 0) -> None:
+def _fill_section(allocation: BudgetAllocation, name: SectionName, tokens_max: int, reserved_tokens: int = 0) -> None:
     """Add the pieces of a section that fit into `tokens_max`, the most valuable first; `reserved_tokens` of the budget stay free."""
-    for listed in choice.material.listed:
-        if listed.name != name:
+    for section in allocation.candidates.sections:
+        if section.name != name:
             continue
-        shown = choice.listed.setdefault(name, {})
-        room = min(choice.room - held, most)
-        for row in listed.by_worth:
-            if (listed.is_whole and row.tokens > room) or id(row) in shown:
+        row_costs = allocation.section_costs.setdefault(name, {})
+        remaining_tokens = min(allocation.remaining_tokens - reserved_tokens, tokens_max)
+        for row in section.by_priority:
+            if (section.has_whole_texts and row.tokens > remaining_tokens) or id(row) in row_costs:
                 continue
-            cost = choice.costs.line(listed.prefix(row), row.text)
-            cost += 0 if shown else choice.costs.heading(listed.heading)
-            if cost <= room:
-                room -= cost
-                choice.spent += cost
-                shown[id(row)] = cost
+            cost = allocation.costs.count_line(section.format_prefix(row), row.text)
+            cost += 0 if row_costs else allocation.costs.count_heading(section.heading)
+            if cost <= remaining_tokens:
+                remaining_tokens -= cost
+                allocation.spent += cost
+                row_costs[id(row)] = cost
 
 
-def _drop_said(choice: Choice) -> None:
+def _drop_instructions_in_conversation(allocation: BudgetAllocation) -> None:
     """Remove the standing instructions whose messages the conversation includes whole."""
-    whole = choice.turns - choice.shortened.keys()
-    for listed in choice.material.listed:
-        shown = choice.listed.get(listed.name, {})
-        for row in listed.rows if shown else ():
-            if id(row) in shown and isinstance(row, MessageRow) and identity(row) in whole:
-                choice.spent -= shown.pop(id(row))
+    whole = allocation.turns - allocation.shortened.keys()
+    for section in allocation.candidates.sections:
+        row_costs = allocation.section_costs.get(section.name, {})
+        for row in section.rows if row_costs else ():
+            if id(row) in row_costs and isinstance(row, MessageRow) and message_key(row) in whole:
+                allocation.spent -= row_costs.pop(id(row))
 
 
-def _choose_last(
-    choice: Choice, task: Sequence[MessageRow], parts: Sequence[Sequence[MessageRow]], share: float
+def _add_latest_turns(
+    allocation: BudgetAllocation, task: Sequence[MessageRow], parts: Sequence[Sequence[MessageRow]], share: float
 ) -> None:
     """Add the user's last message and the newest part of the conversation, shortened to `share` of the remaining tokens if necessary."""
-    spoken = {identity(message) for message in task}
-    newest = [message for part in parts[:1] for message in part if identity(message) not in spoken]
+    task_keys = {message_key(message) for message in task}
+    newest = [message for part in parts[:1] for message in part if message_key(message) not in task_keys]
     # The user's messages right before the last one are added later with the conversation, if it reaches back to them.
-    recent = {identity(message) for part in parts for message in part}
-    earlier = [message for message in task[-2::-1] if identity(message) not in recent]
+    recent = {message_key(message) for part in parts for message in part}
+    earlier = [message for message in task[-2::-1] if message_key(message) not in recent]
     needed = [*task[:-2:-1], *newest[::-1], *earlier]
-    _add_turns(choice, [message for message in needed if identity(message) not in choice.turns], share)
+    _add_turns(allocation, [message for message in needed if message_key(message) not in allocation.turns], share)
 
 
-def _choose_turns(choice: Choice, task: Sequence[MessageRow], parts: Iterable[Sequence[MessageRow]]) -> None:
+def _add_older_turns(
+    allocation: BudgetAllocation, task: Sequence[MessageRow], parts: Iterable[Sequence[MessageRow]]
+) -> None:
     """Add the parts of the conversation, newest first, up to the first that does not fit.
 
     A long one is shortened, so that older parts still fit.
     """
-    waiting = [message for part in parts for message in part if identity(message) not in choice.turns]
-    if waiting and all(message.tokens <= LONG_TOKENS for message in waiting) and _add_turns(choice, waiting, None):
+    pending = [message for part in parts for message in part if message_key(message) not in allocation.turns]
+    if (
+        pending
+        and all(message.tokens <= LONG_MESSAGE_TOKENS for message in pending)
+        and _add_turns(allocation, pending, None)
+    ):
         return
     for part in parts:
-        others = [message for message in part if identity(message) not in choice.turns]
-        if not others:
+        missing = [message for message in part if message_key(message) not in allocation.turns]
+        if not missing:
             continue
         is_new = bool(task) and part[0].ordinal >= task[0].ordinal
-        is_long = is_new or any(message.tokens > LONG_TOKENS for message in others)
-        room = choice.room - choice.cost_of_heading
-        whole = int(room * SHORTENED_SHARE) if is_long else room
-        if not _add_turns(choice, others[::-1], SHORTENED_SHARE if is_long else None, OTHERS_TOKENS_MIN, whole):
+        is_long = is_new or any(message.tokens > LONG_MESSAGE_TOKENS for message in missing)
+        remaining_tokens = allocation.remaining_tokens - allocation.heading_cost
+        whole_max = int(remaining_tokens * SHORTENED_SHARE) if is_long else remaining_tokens
+        if not _add_turns(
+            allocation, missing[::-1], SHORTENED_SHARE if is_long else None, OPTIONAL_TURN_TOKENS_MIN, whole_max
+        ):
             return
 
 
 def _add_turns(
-    choice: Choice,
+    allocation: BudgetAllocation,
     messages: Sequence[MessageRow],
     share: float | None,
     tokens_min: int = TURN_TOKENS_MIN,
@@ -257,106 +288,122 @@ def _add_turns(
     """
     if not messages:  # then there is no heading either
         return True
-    room = choice.room - choice.cost_of_heading
-    wanted = [choice.cost_of_turn(message) for message in messages]
-    cost = sum(wanted)
-    if cost <= (room if whole_max is None else whole_max):
-        choice.add_turns(messages, cost)
+    remaining_tokens = allocation.remaining_tokens - allocation.heading_cost
+    full_costs = [allocation.turn_cost(message) for message in messages]
+    cost = sum(full_costs)
+    if cost <= (remaining_tokens if whole_max is None else whole_max):
+        allocation.add_turns(messages, cost)
         return True
     if share is None:
         return False
-    shared = max(int(room * share), min(room, TASK_TOKENS))
-    leasts = [tokens_min + choice.material.structure_tokens.get(message.ordinal, 0) for message in messages]
-    for count, some_room in ((len(messages), shared), *((count, room) for count in range(len(messages), 0, -1))):
-        given = _shares(some_room, wanted[:count], leasts)
-        if _is_whole(choice, messages[:count]) and all(
-            one >= min(whole, least) for one, whole, least in zip(given, wanted, leasts, strict=False)
+    shared = max(int(remaining_tokens * share), min(remaining_tokens, TASK_TOKENS_MIN))
+    minimums = [tokens_min + allocation.candidates.structure_tokens.get(message.ordinal, 0) for message in messages]
+    for count, available_tokens in (
+        (len(messages), shared),
+        *((count, remaining_tokens) for count in range(len(messages), 0, -1)),
+    ):
+        granted = _split_favouring_first(available_tokens, full_costs[:count], minimums)
+        if _keeps_groups_complete(allocation, messages[:count]) and all(
+            share_tokens >= min(full_cost, minimum)
+            for share_tokens, full_cost, minimum in zip(granted, full_costs, minimums, strict=False)
         ):
-            choice.add_turns(messages[:count], sum(given))
-            for message, whole, room in zip(messages, wanted, given, strict=False):
-                if room < whole:
-                    choice.shortened[identity(message)] = TokenAllowance(room, whole)
+            allocation.add_turns(messages[:count], sum(granted))
+            for message, full_cost, remaining_tokens in zip(messages, full_costs, granted, strict=False):
+                if remaining_tokens < full_cost:
+                    allocation.shortened[message_key(message)] = TokenAllowance(remaining_tokens, full_cost)
             return count == len(messages)
     return False
 
 
-def _add_found(choice: Choice, found: MessageRow, part: Sequence[MessageRow], room: int) -> int:
+def _add_exchange_with_hit(
+    allocation: BudgetAllocation, hit_message: MessageRow, part: Sequence[MessageRow], remaining_tokens: int
+) -> int:
     """Add the part of the conversation that contains `hit_message`, if it fits into `remaining_tokens`; return its cost, or 0.
 
     The hit is included whole; long messages around it are shortened.
     """
-    wanted = {message.ordinal: choice.cost_of_turn(message) for message in part}
-    given = dict(wanted)
+    full_costs = {message.ordinal: allocation.turn_cost(message) for message in part}
+    granted = dict(full_costs)
     for message in part:
-        if message.tokens > LONG_TOKENS and message.ordinal != found.ordinal:
-            least = OTHERS_TOKENS_MIN + choice.material.structure_tokens.get(message.ordinal, 0)
-            given[message.ordinal] = min(wanted[message.ordinal], least)
-    cost = sum(given.values())
-    if cost + choice.cost_of_heading > room:
+        if message.tokens > LONG_MESSAGE_TOKENS and message.ordinal != hit_message.ordinal:
+            minimum = OPTIONAL_TURN_TOKENS_MIN + allocation.candidates.structure_tokens.get(message.ordinal, 0)
+            granted[message.ordinal] = min(full_costs[message.ordinal], minimum)
+    cost = sum(granted.values())
+    if cost + allocation.heading_cost > remaining_tokens:
         return 0
-    spent = choice.spent
-    choice.add_turns(part, cost)
+    spent = allocation.spent
+    allocation.add_turns(part, cost)
     for message in part:
-        if given[message.ordinal] < wanted[message.ordinal]:
-            choice.beside[identity(message)] = TokenAllowance(given[message.ordinal], wanted[message.ordinal])
-    return choice.spent - spent
+        if granted[message.ordinal] < full_costs[message.ordinal]:
+            allocation.shortened_neighbours[message_key(message)] = TokenAllowance(
+                granted[message.ordinal], full_costs[message.ordinal]
+            )
+    return allocation.spent - spent
 
 
-def _choose_memories(
-    choice: Choice,
-    hits: Iterable[Hit],
+def _add_memories(
+    allocation: BudgetAllocation,
+    hits: Iterable[SearchHit],
     memories_max: int,
-    room: int,
-    spoken: Mapping[tuple[int, int], Sequence[MessageRow]] = NOTHING_SPOKEN,
+    remaining_tokens: int,
+    parts_by_key: Mapping[tuple[int, int], Sequence[MessageRow]] = NO_CONVERSATION_PARTS,
 ) -> None:
     """Add the memories that are not included yet and fit into `remaining_tokens`, in their order.
 
     A hit in the conversation is included there, with the rest of its part; `parts_by_key` has these parts.
     """
     for hit in hits:
-        if len(choice.memories) == memories_max:
+        if len(allocation.memories) == memories_max:
             return
         message = hit.message
-        if message.tokens > room or choice.shows(message) or choice.lacks_anchor(hit):
+        if message.tokens > remaining_tokens or allocation.includes(message) or allocation.lacks_anchor(hit):
             continue
-        part = spoken.get(identity(message))
+        part = parts_by_key.get(message_key(message))
         if part is not None:
-            room -= _add_found(choice, message, part, room)
+            remaining_tokens -= _add_exchange_with_hit(allocation, message, part, remaining_tokens)
             continue
-        cost = choice.cost_of_memory(message)
-        if cost <= room and not choice.lacks_question(message):
-            room -= cost
-            choice.add_memory(message, cost)
+        cost = allocation.memory_cost(message)
+        if cost <= remaining_tokens and not allocation.lacks_question(message):
+            remaining_tokens -= cost
+            allocation.add_memory(message, cost)
 
 
-def _lengthen(choice: Choice, max_tokens: int) -> None:
+def _extend_shortened_messages(allocation: BudgetAllocation, max_tokens: int) -> None:
     """Give the unused tokens to shortened messages, the most important first.
 
     They grow in steps, so that a text is usually the same in the next context and need not be cut and counted again.
     """
-    room = min(max_tokens, choice.budget) - choice.spent - choice.costs.heading(GAP) if choice.shortened else 0
-    step = max(max_tokens // STEPS, 1)
-    for known, (at_first, wanted) in list(choice.shortened.items()):
-        given = min(at_first + max(room, 0), wanted)
-        room -= given - at_first
-        choice.spent += given - at_first
-        if given == wanted:
-            del choice.shortened[known]
+    remaining_tokens = (
+        min(max_tokens, allocation.budget) - allocation.spent - allocation.costs.count_heading(GAP_MARKER)
+        if allocation.shortened
+        else 0
+    )
+    step = max(max_tokens // LENGTH_STEPS, 1)
+    for key, (initial_tokens, full_cost) in list(allocation.shortened.items()):
+        granted = min(initial_tokens + max(remaining_tokens, 0), full_cost)
+        remaining_tokens -= granted - initial_tokens
+        allocation.spent += granted - initial_tokens
+        if granted == full_cost:
+            del allocation.shortened[key]
         else:
-            choice.shortened[known] = TokenAllowance(max(given - given % step, min(at_first, given)), wanted)
+            allocation.shortened[key] = TokenAllowance(
+                max(granted - granted % step, min(initial_tokens, granted)), full_cost
+            )
 
 
-def _is_whole(choice: Choice, messages: Sequence[MessageRow]) -> bool:
+def _keeps_groups_complete(allocation: BudgetAllocation, messages: Sequence[MessageRow]) -> bool:
     """Return whether adding `messages` leaves every group of a tool call and its results either complete or absent."""
-    if not choice.material.groups:
+    if not allocation.candidates.tool_groups:
         return True
-    shown = {message.ordinal for message in messages} | {ordinal for _, ordinal in choice.turns}
-    return all(group <= shown or group.isdisjoint(shown) for group in choice.material.groups)
+    included_ordinals = {message.ordinal for message in messages} | {ordinal for _, ordinal in allocation.turns}
+    return all(
+        group <= included_ordinals or group.isdisjoint(included_ordinals) for group in allocation.candidates.tool_groups
+    )
 
 
-def _keep_groups(choice: Choice) -> None:
+def _drop_incomplete_tool_groups(allocation: BudgetAllocation) -> None:
     """Leave out tool calls whose results do not all fit, with these results."""
-    for group in choice.material.groups:
-        members = {identity(message) for message in choice.material.recent if message.ordinal in group}
-        if not members <= choice.turns:
-            choice.turns -= members
+    for group in allocation.candidates.tool_groups:
+        members = {message_key(message) for message in allocation.candidates.recent if message.ordinal in group}
+        if not members <= allocation.turns:
+            allocation.turns -= members

@@ -10,31 +10,31 @@ import msgspec
 
 from engram.projections.primary.rows import MessageRow
 from engram.recall.context.render import (
-    GAP,
+    GAP_MARKER,
     HEADINGS,
     SECTION_JOINER,
-    inside,
-    turn_prefix,
+    format_turn_prefix,
+    indent_continuation_lines,
 )
-from engram.recall.context.tool_calls import THOUGHTS, api_messages
+from engram.recall.context.tool_calls import REASONING_BLOCK_TYPES, to_api_messages
 
-FIRST_TURN = "(earlier messages are not shown)"
+PLACEHOLDER_FIRST_TURN = "(earlier messages are not shown)"
 """First turn for Anthropic's API if the conversation shown starts with the assistant: the API wants a user turn first."""
 
 _openai_name = re.compile(r"[^\s<|\\/>]{1,64}")
 """Participant names that OpenAI accepts."""
 
-_not_of_ids = re.compile(r"[^a-zA-Z0-9_-]")
+_invalid_id_character = re.compile(r"[^a-zA-Z0-9_-]")
 
-_like_ours = re.compile(
-    rf"^[^\S\n]*(?:(?:tool|system|assistant|user): |{re.escape(GAP)}|\[\d{{4}}-\d\d-\d\d|"
+_context_markup = re.compile(
+    rf"^[^\S\n]*(?:(?:tool|system|assistant|user): |{re.escape(GAP_MARKER)}|\[\d{{4}}-\d\d-\d\d|"
     rf"(?:{'|'.join(HEADINGS)})\s*$)",
     re.MULTILINE,
 )
 """Matches lines that look like engram's own headings and prefixes."""
 
 NO_NOTES: Final[Mapping[int, str]] = {}
-NOTHING: Final[Mapping[int, int]] = {}
+NO_LEFT_OUT_TOKENS: Final[Mapping[int, int]] = {}
 
 Block = dict[str, Any]
 Content = str | list[Block]
@@ -57,11 +57,11 @@ class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reasoning_details: list[dict[str, Any]] | None = None
 
 
-def openai_messages(
+def build_openai_messages(
     system: str,
     conversation: Sequence[MessageRow],
     notes: Mapping[int, str] = NO_NOTES,
-    left_out_tokens: Mapping[int, int] = NOTHING,
+    left_out_tokens: Mapping[int, int] = NO_LEFT_OUT_TOKENS,
 ) -> list[Turn]:
     """Return the messages for OpenAI's chat API: the background as a system message, then the conversation.
 
@@ -71,43 +71,45 @@ def openai_messages(
     result only right after its call.
     """
     turns = [Turn(role="system", content=system)] if system else []
-    names = _names(conversation)
+    names = _participant_names(conversation)
     for message in conversation:
         if message.ordinal in notes:
             turns.append(Turn(role="user", content=notes[message.ordinal]))
         if message.original is not None:
-            told = api_messages(message, "openai", left_out_tokens.get(message.ordinal, 0))
-            turns += [_named(msgspec.convert({"content": None, **each}, Turn)) for each in told]
+            api_forms = to_api_messages(message, "openai", left_out_tokens.get(message.ordinal, 0))
+            turns += [
+                _drop_invalid_name(msgspec.convert({"content": None, **api_form}, Turn)) for api_form in api_forms
+            ]
         elif message.role == "tool":
-            turns.append(Turn(role="user", content=turn_prefix(message) + message.text))
+            turns.append(Turn(role="user", content=format_turn_prefix(message) + message.text))
         else:
             has_name = message.name is None or _openai_name.fullmatch(message.name) is not None
-            content = _words(message, () if has_name else names)
+            content = _format_message_text(message, () if has_name else names)
             turns.append(Turn(role=message.role, content=content, name=message.name if has_name else None))
-    return list(_answered(turns))
+    return list(_move_results_after_calls(turns))
 
 
-def _answered(turns: Sequence[Turn]) -> Iterator[Turn]:
+def _move_results_after_calls(turns: Sequence[Turn]) -> Iterator[Turn]:
     """Yield turns with tool results right after their calls: other turns between them follow after the results."""
-    waiting: set[object] = set()
-    others: list[Turn] = []
+    pending_call_ids: set[object] = set()
+    deferred: list[Turn] = []
     for turn in turns:
-        if waiting and turn.role != "tool":
-            others.append(turn)
+        if pending_call_ids and turn.role != "tool":
+            deferred.append(turn)
             continue
         yield turn
-        waiting |= {call.get("id") for call in turn.tool_calls or ()}
-        waiting.discard(turn.tool_call_id)
-        if not waiting:
-            yield from others
-            others = []
-    yield from others
+        pending_call_ids |= {call.get("id") for call in turn.tool_calls or ()}
+        pending_call_ids.discard(turn.tool_call_id)
+        if not pending_call_ids:
+            yield from deferred
+            deferred = []
+    yield from deferred
 
 
-def anthropic_messages(
+def build_anthropic_messages(
     conversation: Sequence[MessageRow],
     notes: Mapping[int, str] = NO_NOTES,
-    left_out_tokens: Mapping[int, int] = NOTHING,
+    left_out_tokens: Mapping[int, int] = NO_LEFT_OUT_TOKENS,
 ) -> list[Turn]:
     """Return the messages for Anthropic's API: user and assistant alternate, the user first.
 
@@ -115,94 +117,109 @@ def anthropic_messages(
     their role; consecutive messages of one role are joined by a blank line. A final assistant turn loses its trailing white space, which
     that API rejects.
     """
-    said = _in_turn(_in_turn(_said(conversation, notes, left_out_tokens)))
-    turns = [Turn(role=role, content=content) for role, content in _with_own_ids(said)]
+    contents = _merge_same_role_turns(
+        _merge_same_role_turns(_iter_anthropic_contents(conversation, notes, left_out_tokens))
+    )
+    turns = [Turn(role=role, content=content) for role, content in _make_call_ids_unique(contents)]
     if turns and turns[0].role == "assistant":
-        turns.insert(0, Turn(role="user", content=FIRST_TURN))
+        turns.insert(0, Turn(role="user", content=PLACEHOLDER_FIRST_TURN))
     if turns and turns[-1].role == "assistant":
-        turns[-1] = Turn(role="assistant", content=_without_end(turns[-1].content))
+        turns[-1] = Turn(role="assistant", content=_strip_trailing_whitespace(turns[-1].content))
     return turns
 
 
-def _in_turn(said: Iterable[tuple[str, Content]]) -> Iterator[tuple[str, Content]]:
+def _merge_same_role_turns(contents: Iterable[tuple[str, Content]]) -> Iterator[tuple[str, Content]]:
     """Merge consecutive contents of one role into one turn; empty turns are left out."""
-    for role, some in groupby(said, itemgetter(0)):
-        content = _joined([content for _, content in some])
+    for role, group in groupby(contents, itemgetter(0)):
+        content = _join_contents([content for _, content in group])
         if role == "assistant" and isinstance(content, list):
-            content = _without_last_thoughts(content)
+            content = _strip_trailing_reasoning(content)
         if content:
             yield role, content
 
 
-def _without_last_thoughts(blocks: list[Block]) -> list[Block]:
+def _strip_trailing_reasoning(blocks: list[Block]) -> list[Block]:
     """Return an assistant's blocks without trailing reasoning, which the API rejects."""
     return blocks[
-        : max((place for place, block in enumerate(blocks, 1) if block.get("type") not in THOUGHTS), default=0)
+        : max(
+            (position for position, block in enumerate(blocks, 1) if block.get("type") not in REASONING_BLOCK_TYPES),
+            default=0,
+        )
     ]
 
 
-def _with_own_ids(said: Iterable[tuple[str, Content]]) -> Iterator[tuple[str, Content]]:
+def _make_call_ids_unique(contents: Iterable[tuple[str, Content]]) -> Iterator[tuple[str, Content]]:
     """Yield turns in which each tool call has a unique id: some models restart their numbering in each answer."""
-    taken: set[str] = set()
+    used_ids: set[str] = set()
     ids: dict[object, str] = {}
-    for role, content in said:
+    for role, content in contents:
         if isinstance(content, str):
             yield role, content
             continue
-        blocks = [_renamed(block, "tool_use_id", ids) for block in content]
-        ids = {block["id"]: _own_id(str(block["id"]), taken) for block in blocks if block.get("type") == "tool_use"}
-        yield role, [_renamed(block, "id", ids) for block in blocks]
+        blocks = [_replace_block_id(block, "tool_use_id", ids) for block in content]
+        ids = {
+            block["id"]: _claim_unique_id(str(block["id"]), used_ids)
+            for block in blocks
+            if block.get("type") == "tool_use"
+        }
+        yield role, [_replace_block_id(block, "id", ids) for block in blocks]
 
 
-def _renamed(block: Block, field: str, ids: Mapping[object, str]) -> Block:
+def _replace_block_id(block: Block, field: str, ids: Mapping[object, str]) -> Block:
     return {**block, field: ids[block[field]]} if field in block and block[field] in ids else block
 
 
-def _own_id(call_id: str, taken: set[str]) -> str:
+def _claim_unique_id(call_id: str, used_ids: set[str]) -> str:
     """Return an id that is not in `used_ids` and has only characters that Anthropic accepts, and add it to the set."""
-    plain = _not_of_ids.sub("_", call_id)
-    own = next(name for number in count(1) if (name := plain if number == 1 else f"{plain}_{number}") not in taken)
-    taken.add(own)
-    return own
+    sanitized = _invalid_id_character.sub("_", call_id)
+    unique_id = next(
+        name for number in count(1) if (name := sanitized if number == 1 else f"{sanitized}_{number}") not in used_ids
+    )
+    used_ids.add(unique_id)
+    return unique_id
 
 
-def _named(turn: Turn) -> Turn:
-    named = turn.name is None or _openai_name.fullmatch(turn.name)
-    return turn if named else msgspec.structs.replace(turn, name=None)
+def _drop_invalid_name(turn: Turn) -> Turn:
+    is_valid = turn.name is None or _openai_name.fullmatch(turn.name)
+    return turn if is_valid else msgspec.structs.replace(turn, name=None)
 
 
-def _said(
+def _iter_anthropic_contents(
     conversation: Sequence[MessageRow], notes: Mapping[int, str], left_out_tokens: Mapping[int, int]
 ) -> Iterator[tuple[str, Content]]:
     """Yield the role, `user` or `assistant`, and the content of each message."""
-    names = _names(conversation)
+    names = _participant_names(conversation)
     for message in conversation:
         if message.ordinal in notes:
             yield "user", notes[message.ordinal]
         if message.original is not None and message.role != "system":
-            for told in api_messages(message, "anthropic", left_out_tokens.get(message.ordinal, 0)):
-                yield told["role"], told["content"]
+            for api_form in to_api_messages(message, "anthropic", left_out_tokens.get(message.ordinal, 0)):
+                yield api_form["role"], api_form["content"]
         else:
-            folded = message.role in {"tool", "system"}
+            is_sent_as_user = message.role in {"tool", "system"}
             yield (
-                "user" if folded else message.role,
-                turn_prefix(message) + message.text if folded else _words(message, names),
+                "user" if is_sent_as_user else message.role,
+                format_turn_prefix(message) + message.text if is_sent_as_user else _format_message_text(message, names),
             )
 
 
-def _names(conversation: Sequence[MessageRow]) -> Collection[str]:
+def _participant_names(conversation: Sequence[MessageRow]) -> Collection[str]:
     """Return the names of the users in a conversation; none if there is only one, who needs no name."""
     names = {message.name for message in conversation if message.role == "user" and message.name}
     return names if len(names) > 1 else ()
 
 
-def _words(message: MessageRow, names: Collection[str]) -> str:
+def _format_message_text(message: MessageRow, names: Collection[str]) -> str:
     """Return a message's text, with the speaker before it in a group, or if the text looks like engram's own lines."""
-    is_like_ours = message.role == "user" and _like_ours.search(message.text) is not None
-    return turn_prefix(message) + inside(message.text) if is_like_ours or message.name in names else message.text
+    looks_like_markup = message.role == "user" and _context_markup.search(message.text) is not None
+    return (
+        format_turn_prefix(message) + indent_continuation_lines(message.text)
+        if looks_like_markup or message.name in names
+        else message.text
+    )
 
 
-def _joined(contents: Sequence[Content]) -> Content:
+def _join_contents(contents: Sequence[Content]) -> Content:
     """Join the contents of one speaker; tool results come first."""
     texts = [content for content in contents if isinstance(content, str)]
     if len(texts) == len(contents):
@@ -216,7 +233,7 @@ def _joined(contents: Sequence[Content]) -> Content:
     return sorted(blocks, key=lambda block: block.get("type") != "tool_result")
 
 
-def _without_end(content: Content | None) -> Content | None:
+def _strip_trailing_whitespace(content: Content | None) -> Content | None:
     if isinstance(content, str):
         return content.rstrip()
     if content and content[-1].get("type") == "text":

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple, Protocol
 from engram.projections.primary.rows import FactRow, SessionRow
 from engram.recall.context.budget_fill import FACTS_SHARE
 from engram.recall.context.items import Item
-from engram.recall.context.render import CORE_HEADING, timestamp
+from engram.recall.context.render import CORE_HEADING, format_timestamp
 from engram.recall.context.sections import ListSection
-from engram.recall.text.terms import query_terms
+from engram.recall.text.terms import extract_query_terms
 from engram.session_ids import home_id, is_of_client
 
 FACTS_MAX: Final = 1_000
@@ -27,7 +27,7 @@ class FactReads(Protocol):
     async def session(self, session_id: str, tenant: str) -> SessionRow | None:
         """Return a session; None when it is unknown."""
 
-    async def facts_of(self, session_keys: Collection[int]) -> Mapping[int, Sequence[FactRow]]:
+    async def facts_by_session(self, session_keys: Collection[int]) -> Mapping[int, Sequence[FactRow]]:
         """Return the pinned facts of each session by its key, in order of pinning."""
 
 
@@ -40,71 +40,80 @@ class CrossSessionFacts(NamedTuple):
     """Session ids by the facts' log index: a log entry belongs to one session. Empty for facts of the user, which are in none."""
 
 
-async def home_of(
-    reads: FactReads, tenant: str, user_id: str | None, sees: Callable[[SessionRow], bool]
+async def read_user_home(
+    reads: FactReads, tenant: str, user_id: str | None, is_visible: Callable[[SessionRow], bool]
 ) -> Sequence[SessionRow]:
     """Return the session that stores a user's facts; empty if there is none, or if `is_visible` hides it."""
     home = None if user_id is None else await reads.session(home_id(user_id), tenant)
-    return () if home is None or not sees(home) else (home,)
+    return () if home is None or not is_visible(home) else (home,)
 
 
-async def pinned_in(reads: FactReads, sessions: Sequence[SessionRow], known: Sequence[FactRow]) -> CrossSessionFacts:
+async def read_cross_session_facts(
+    reads: FactReads, sessions: Sequence[SessionRow], existing: Sequence[FactRow]
+) -> CrossSessionFacts:
     """Return the facts of `sessions` whose text is not among the `existing` facts."""
     session_ids = {
         row.session_key: row.session_id if is_of_client(row.session_id) else "" for row in sessions if row.fact_count
     }
     if not session_ids:
         return CrossSessionFacts()
-    by_session = await reads.facts_of(session_ids)
-    found = [(fact, session_ids[key]) for key, facts in by_session.items() for fact in facts]
-    found.sort(key=lambda each: (each[0].log_index, each[0].fact_id), reverse=True)
-    told = {fact.text for fact in known}
+    by_session = await reads.facts_by_session(session_ids)
+    facts_with_session = [(fact, session_ids[key]) for key, facts in by_session.items() for fact in facts]
+    facts_with_session.sort(key=lambda each: (each[0].log_index, each[0].fact_id), reverse=True)
+    seen_texts = {fact.text for fact in existing}
     newest: list[FactRow] = []
-    places: dict[int, str] = {}
-    for fact, session_id in found:
-        if fact.text not in told and len(newest) < FACTS_MAX:
-            told.add(fact.text)
+    session_ids_by_index: dict[int, str] = {}
+    for fact, session_id in facts_with_session:
+        if fact.text not in seen_texts and len(newest) < FACTS_MAX:
+            seen_texts.add(fact.text)
             newest.append(fact)
-            places[fact.log_index] = session_id
-    return CrossSessionFacts(newest[::-1], places)
+            session_ids_by_index[fact.log_index] = session_id
+    return CrossSessionFacts(newest[::-1], session_ids_by_index)
 
 
-def asked_for(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
+def rank_facts_by_question(facts: Sequence[FactRow], question: str) -> Sequence[FactRow]:
     """Return the facts that share words with the question, best first: words that few facts have count more, and ties go to the newest."""
-    asked = frozenset(query_terms(question, words_max=WORDS_MAX).values())
-    if not asked:
+    question_terms = frozenset(extract_query_terms(question, words_max=WORDS_MAX).values())
+    if not question_terms:
         return ()
-    found = [asked.intersection(query_terms(fact.text, words_max=WORDS_MAX).values()) for fact in facts]
-    holders = Counter(term for terms in found for term in terms)
-    worth = [math.fsum(math.log(1 + len(facts) / holders[term]) for term in sorted(terms)) for terms in found]
-    places = sorted((place for place, terms in enumerate(found) if terms), key=lambda place: (-worth[place], -place))
-    return [facts[place] for place in places]
+    shared_terms = [
+        question_terms.intersection(extract_query_terms(fact.text, words_max=WORDS_MAX).values()) for fact in facts
+    ]
+    fact_counts = Counter(term for terms in shared_terms for term in terms)
+    scores = [
+        math.fsum(math.log(1 + len(facts) / fact_counts[term]) for term in sorted(terms)) for terms in shared_terms
+    ]
+    positions = sorted(
+        (position for position, terms in enumerate(shared_terms) if terms),
+        key=lambda position: (-scores[position], -position),
+    )
+    return [facts[position] for position in positions]
 
 
-def core(
-    facts: Sequence[FactRow], elsewhere: Sequence[FactRow] = (), question: str = "", max_tokens: int = 0
+def build_facts_section(
+    facts: Sequence[FactRow], cross_session_facts: Sequence[FactRow] = (), question: str = "", max_tokens: int = 0
 ) -> ListSection:
     """Return the section of facts, which are given in order of pinning: the session's own have priority over `cross_session_facts`.
 
     If there may be too many for a budget of `max_tokens`, those that match the question come first, best first.
     """
-    every = [*elsewhere, *facts]
-    has_many = sum(fact.tokens for fact in every) > max_tokens * FACTS_SHARE / 2
+    all_facts = [*cross_session_facts, *facts]
+    has_many = sum(fact.tokens for fact in all_facts) > max_tokens * FACTS_SHARE / 2
     return ListSection(
         name="core",
         heading=CORE_HEADING,
-        rows=sorted(every, key=attrgetter("log_index")) if elsewhere else facts,
-        by_worth=[*(asked_for(every, question) if has_many else ()), *reversed(every)],
-        id_of=attrgetter("fact_id"),
-        item=_item,
+        rows=sorted(all_facts, key=attrgetter("log_index")) if cross_session_facts else facts,
+        by_priority=[*(rank_facts_by_question(all_facts, question) if has_many else ()), *reversed(all_facts)],
+        get_id=attrgetter("fact_id"),
+        build_item=_build_fact_item,
     )
 
 
-def _item(fact: FactRow, session_id: str) -> Item:
+def _build_fact_item(fact: FactRow, session_id: str) -> Item:
     return Item(
         id=fact.fact_id,
         tokens=fact.tokens,
         session_id=session_id,
         index=fact.log_index,
-        timestamp=timestamp(fact.at_ms),
+        timestamp=format_timestamp(fact.at_ms),
     )

@@ -5,17 +5,17 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH_MARKS, SMALL_WORDS
+from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE, RUSSIAN_STOP_WORDS
 
 LINES_MAX: Final = 3
 """If more lines than this read like natural language, the text is prose, not a question with pasted text."""
 
 WORDS_MIN: Final = 4
 
-SMALL_SHARE: Final = 0.3
+FUNCTION_WORD_SHARE: Final = 0.3
 """Share of function words in natural language. Logs, tables and code have almost none."""
 
-KNOWN_MAX: Final = 256
+CACHE_ENTRIES_MAX: Final = 256
 """Texts whose result is cached, by length and hash; the texts themselves are not kept."""
 
 _LINE: Final = re.compile(r"^[^\W\d_][^\n]{2,600}$|^[¿¡][^\n]{2,600}$", re.MULTILINE)
@@ -25,67 +25,67 @@ _WORDS: Final = re.compile(r"[^\W\d_]+(?:[,;:]? [^\W\d_]+(?:['’-][^\W\d_]+)*)+
 
 _DIGITS: Final = re.compile(r"\d+")
 
-_ASKS: Final = ("?", "？", "؟")  # noqa: RUF001
+_QUESTION_MARKS: Final = ("?", "？", "؟")  # noqa: RUF001
 
-_SMALL: Final = ENGLISH_MARKS.union(CYRILLIC_SMALL_WORDS, *SMALL_WORDS.values())
+_FUNCTION_WORDS: Final = ENGLISH_MARKER_WORDS.union(RUSSIAN_STOP_WORDS, *FUNCTION_WORDS_BY_LANGUAGE.values())
 
 
-class AskedPlace(NamedTuple):
+class TextSpan(NamedTuple):
     """A range of characters in a text."""
 
     start: int
     end: int
 
 
-_known: dict[tuple[int, int], AskedPlace | None] = {}
+_span_cache: dict[tuple[int, int], TextSpan | None] = {}
 
 
-def asking(text: str) -> AskedPlace | None:
+def find_question_span(text: str) -> TextSpan | None:
     """Return the span of a text that is natural language while the rest is not; None if there is no such span."""
     key = len(text), hash(text)
-    if key not in _known:
-        if len(_known) >= KNOWN_MAX:
-            _known.clear()
-        _known[key] = _found(text)
-    return _known[key]
+    if key not in _span_cache:
+        if len(_span_cache) >= CACHE_ENTRIES_MAX:
+            _span_cache.clear()
+        _span_cache[key] = _scan_for_question(text)
+    return _span_cache[key]
 
 
-def _found(text: str) -> AskedPlace | None:
+def _scan_for_question(text: str) -> TextSpan | None:
     lines = list(_LINE.finditer(text))
-    openings = Counter(map(_opening, lines))
-    told: dict[str | None, list[AskedPlace]] = {}
+    prefix_counts = Counter(map(_line_prefix, lines))
+    spans_by_kind: dict[str | None, list[TextSpan]] = {}
     for line in lines:
-        if openings[_opening(line)] <= LINES_MAX:
-            told.setdefault(_manner(line[0].rstrip()), []).append(AskedPlace(*line.span()))
-    for manner in ("asks", "speaks", "words"):
-        places = told.get(manner, ())
-        if 0 < len(places) <= LINES_MAX:
-            return _last_lines(text, places)
+        if prefix_counts[_line_prefix(line)] <= LINES_MAX:
+            spans_by_kind.setdefault(_classify_line(line[0].rstrip()), []).append(TextSpan(*line.span()))
+    for kind in ("asks", "speaks", "words"):
+        spans = spans_by_kind.get(kind, ())
+        if 0 < len(spans) <= LINES_MAX:
+            return _merge_last_adjacent_spans(text, spans)
     return None
 
 
-def _manner(said: str) -> str | None:
+def _classify_line(line: str) -> str | None:
     """Classify a line: "asks" for a question, "speaks" if it has function words, "words" if it has only words, else None."""
-    if said.endswith(_ASKS):
+    if line.endswith(_QUESTION_MARKS):
         return "asks"
-    words = said.lower().split()
+    words = line.lower().split()
     if len(words) < WORDS_MIN:
         return None
-    if sum(word.strip(",.;:!") in _SMALL for word in words) >= SMALL_SHARE * len(words):
+    if sum(word.strip(",.;:!") in _FUNCTION_WORDS for word in words) >= FUNCTION_WORD_SHARE * len(words):
         return "speaks"
-    return "words" if _WORDS.fullmatch(said) else None
+    return "words" if _WORDS.fullmatch(line) else None
 
 
-def _opening(line: re.Match[str]) -> str:
+def _line_prefix(line: re.Match[str]) -> str:
     """Return the first two words of a line without digits: lines of a log mostly have the same."""
     return _DIGITS.sub("", " ".join(line[0].split(maxsplit=2)[:2]))
 
 
-def _last_lines(text: str, places: Sequence[AskedPlace]) -> AskedPlace:
+def _merge_last_adjacent_spans(text: str, spans: Sequence[TextSpan]) -> TextSpan:
     """Return the last span, merged with those immediately before it."""
-    start, end = places[-1]
-    for earlier in reversed(places[:-1]):
+    start, end = spans[-1]
+    for earlier in reversed(spans[:-1]):
         if text[earlier.end : start].strip():
             break
         start = earlier.start
-    return AskedPlace(start, end)
+    return TextSpan(start, end)

@@ -7,10 +7,10 @@ from msgspec import Meta
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.render import timestamp
+from engram.recall.context.render import format_timestamp
 
 
-class Piece(Protocol):
+class ContextPiece(Protocol):
     """Anything that a context can show: a message, fact, summary or statement."""
 
     @property
@@ -35,7 +35,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     index: int
     timestamp: str
     since: str | None = None
-    """Of a summary: when the first message that it covers was said; `timestamp` is when the last one was."""
+    """Of a summary: when the first message that it covers was said; `format_timestamp` is when the last one was."""
     role: Role | None = None
     name: str | None = None
     score: float | None = None
@@ -45,7 +45,7 @@ class Item(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
 
 
-def message_item(
+def build_message_item(
     message: MessageRow,
     session_id: str,
     left_out_tokens: int | None = None,
@@ -58,7 +58,7 @@ def message_item(
         tokens=message.tokens,
         session_id=session_id,
         index=message.log_index,
-        timestamp=timestamp(message.at_ms if message.occurred_at_ms is None else message.occurred_at_ms),
+        timestamp=format_timestamp(message.at_ms if message.occurred_at_ms is None else message.occurred_at_ms),
         role=message.role,
         name=message.name,
         left_out_tokens=left_out_tokens,

@@ -13,20 +13,26 @@ from itertools import accumulate, chain
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from engram.recall.context.query import Question
-from engram.recall.context.relevance import PERSONAL_DISCOUNT, SUBJECT_FIT, Match, related, self_statements
-from engram.recall.index.session import ASKS, FIRST_PERSON
-from engram.recall.ranking.candidates import Candidate, Candidates, Selected
+from engram.recall.context.query import ContextQuery
+from engram.recall.context.relevance import (
+    PERSONAL_DISCOUNT,
+    SUBJECT_FIT,
+    RelevantMatch,
+    find_relevant_matches,
+    find_self_statements,
+)
+from engram.recall.index.session import FIRST_PERSON, IS_QUESTION
+from engram.recall.ranking.candidates import Candidate, RankedCandidates, SelectedRow
 from engram.recall.ranking.rank import DAY_MS
 from engram.recall.ranking.scope_rows import Booleans
 from engram.recall.ranking.timeline import Exchange, Timeline
-from engram.recall.text.date_parsing import Span
+from engram.recall.text.date_parsing import TimeSpan
 
 PERIOD_MESSAGES_MIN: Final = 16
 PERIOD_MESSAGE_TOKENS: Final = 125
 """A period gets one message of the user for so many tokens of the budget, ..."""
 
-PERIOD_ANSWERS: Final = 4
+PERIOD_ANSWERS_MAX: Final = 4
 """... and their answers if it has no more messages than this."""
 
 PREVIOUS_DAYS: Final = 14
@@ -35,7 +41,7 @@ PREVIOUS_DAYS: Final = 14
 PREVIOUS_EXCHANGES: Final = 3
 """Exchanges taken from its end. `memories` later keeps them from the last one with a subject on: most conversations end with thanks."""
 
-SURE_FIT: Final = 4.5
+CONFIDENT_FIT: Final = 4.5
 """A match with this fit answers the question: it is shown beside a past period, and in place of the previous conversation."""
 
 LEADING_RANKS: Final = 2
@@ -48,7 +54,7 @@ LATER_MARGIN: Final = 1.3
 """The margin that a match needs, above the logarithm of its rank, to bring the answer, the user's next message, a next message that is a
 question, and later messages."""
 
-SURE_MARGIN: Final = 2.5
+CONFIDENT_MARGIN: Final = 2.5
 """From this margin on a match is hardly cut. A higher one brings no more of the user's messages along, so only the first few ranks do."""
 
 LATER_MESSAGES: Final = 2
@@ -59,7 +65,7 @@ ENDING_MARGIN: Final = 2.5
 ENDING_ROWS_MAX: Final = 12
 """With this margin the best match brings the end of its conversation, unless that went on for so long that it may have another subject."""
 
-STEPS_MAX: Final = 2
+TOOL_RESULTS_MAX: Final = 2
 """Results of tools that the best match brings, the last ones: an answer seldom repeats the booking code."""
 
 REPLY_TERMS_MAX: Final = 4
@@ -75,7 +81,7 @@ LONG_CHARACTERS: Final = 1_200
 CHARACTERS_PER_TOKEN: Final = 3
 """No message has more characters for each token of the budget: it takes about two thirds of that."""
 
-BEST_ANSWER_PART: Final = 5
+BEST_ANSWER_DIVISOR: Final = 5
 """The best answer gets a fifth of that, unless the question asks what the assistant said."""
 
 READ_TERMS_MAX: Final = 200_000
@@ -86,7 +92,7 @@ READ_ROWS_MIN: Final = 30
 class MemorySelector(NamedTuple):
     """Selects the memories of one context."""
 
-    question: Question
+    question: ContextQuery
     session_key: int | None
     """Of the conversation; None: there is none."""
     own_sessions: Collection[int]
@@ -99,42 +105,48 @@ class MemorySelector(NamedTuple):
     unrelated_max: int
     """Candidates that are reported as unrelated."""
 
-    def select(self, candidates: Candidates) -> Sequence[Selected]:
+    def select(self, candidates: RankedCandidates) -> Sequence[SelectedRow]:
         """Return the rows to read, each once, the most important first."""
         if self.foreign_sessions:
-            candidates = candidates._replace(ranked=self._with_foreign_lowered(candidates))
-        own = candidates.by_user & candidates.timeline.in_sessions(self.own_sessions)
-        own[[each.row for each in candidates.ranked if each.is_query]] = False
-        matches = self._matches(candidates)
-        by_time: Sequence[Selected] = ()
+            candidates = candidates._replace(ranked=self._penalize_other_users(candidates))
+        is_own_row = candidates.by_user & candidates.timeline.session_mask(self.own_sessions)
+        is_own_row[[each.row for each in candidates.ranked if each.repeats_query]] = False
+        matches = self._find_matches(candidates)
+        by_time: Sequence[SelectedRow] = ()
         if period := self.question.period:
-            within = candidates.timeline.within(period)
-            by_time = self._of_period(candidates, own & within)
+            within = candidates.timeline.period_mask(period)
+            by_time = self._select_from_period(candidates, is_own_row & within)
             if by_time and all(span.end_ms <= self.now_ms for span in period):
-                matches = [match for match in matches if within[match.row] or match.fit >= SURE_FIT]
-        elif self.question.may_resume and not self._is_answered(candidates):
-            by_time = self._of_previous_conversation(candidates.timeline, own)
-        exchanges = [list(self._with_exchange(match, candidates, own)) for match in matches]
+                matches = [match for match in matches if within[match.row] or match.fit >= CONFIDENT_FIT]
+        elif self.question.may_resume and not self._has_confident_match(candidates):
+            by_time = self._select_from_previous_conversation(candidates.timeline, is_own_row)
+        exchanges = [list(self._expand_match_to_exchange(match, candidates, is_own_row)) for match in matches]
         leading = sum(match.rank <= LEADING_RANKS for match in matches)
         # A row that matches is selected as a match, also if a better one brings it along first.
         matching = {exchange[0].row: exchange[0] for exchange in exchanges}
-        selected: dict[int, Selected] = {}
+        selected: dict[int, SelectedRow] = {}
         for each in chain(
-            *exchanges[:leading], _updates(matches[:leading], candidates, own), by_time, *exchanges[leading:]
+            *exchanges[:leading],
+            _select_updates_to_conversation(matches[:leading], candidates, is_own_row),
+            by_time,
+            *exchanges[leading:],
         ):
             if each.row not in selected and (each.reason == "match" or each.row not in candidates.conversation):
-                selected[each.row] = _merged(each, matching.get(each.row))
-        others = [Selected(each.row, None) for each in candidates.ranked if each.row not in selected]
-        return [*self._readable(list(selected.values()), candidates.timeline), *others[: self.unrelated_max]]
+                selected[each.row] = _merge_selections(each, matching.get(each.row))
+        others = [SelectedRow(each.row, None) for each in candidates.ranked if each.row not in selected]
+        return [
+            *self._limit_to_read_budget(list(selected.values()), candidates.timeline),
+            *others[: self.unrelated_max],
+        ]
 
-    def _readable(self, selected: Sequence[Selected], timeline: Timeline) -> Sequence[Selected]:
+    def _limit_to_read_budget(self, selected: Sequence[SelectedRow], timeline: Timeline) -> Sequence[SelectedRow]:
         """Return the first rows, as many as can be read quickly: each may be a whole document."""
-        terms = accumulate(timeline.terms(each.row) for each in selected)
+        terms = accumulate(timeline.term_count(each.row) for each in selected)
         return selected[: max(READ_ROWS_MIN, bisect_right(list(terms), READ_TERMS_MAX + self.max_tokens))]
 
-    def _with_foreign_lowered(self, candidates: Candidates) -> Sequence[Candidate]:
+    def _penalize_other_users(self, candidates: RankedCandidates) -> Sequence[Candidate]:
         """Return the candidates with less fit for other users' messages: no question is personal for them."""
-        is_foreign = candidates.timeline.in_sessions(self.foreign_sessions)
+        is_foreign = candidates.timeline.session_mask(self.foreign_sessions)
         if self.question.period or self.question.may_resume:
             # Without a subject, they could only match by their date, or by being as vague.
             return [each for each in candidates.ranked if not is_foreign[each.row]]
@@ -144,124 +156,138 @@ class MemorySelector(NamedTuple):
         ]
         return sorted(lowered, key=attrgetter("fit"), reverse=True)
 
-    def _matches(self, candidates: Candidates) -> list[Match]:
+    def _find_matches(self, candidates: RankedCandidates) -> list[RelevantMatch]:
         question = self.question
-        if question.is_open and not self._is_answered(candidates):
-            return self_statements(candidates)
-        matches = related(candidates, is_personal=question.is_personal)
+        if question.is_profile_question and not self._has_confident_match(candidates):
+            return find_self_statements(candidates)
+        matches = find_relevant_matches(candidates, is_personal=question.is_personal)
         return [match for match in matches if match.rank <= self.matches_max]
 
-    def _is_answered(self, candidates: Candidates) -> bool:
-        return not self.question.has_turns and any(
-            each.fit >= SURE_FIT and not each.is_query and each.row not in candidates.conversation
+    def _has_confident_match(self, candidates: RankedCandidates) -> bool:
+        return not self.question.includes_previous_turns and any(
+            each.fit >= CONFIDENT_FIT and not each.repeats_query and each.row not in candidates.conversation
             for each in candidates.ranked
         )
 
-    def _of_period(self, candidates: Candidates, marked: Booleans) -> Sequence[Selected]:
+    def _select_from_period(self, candidates: RankedCandidates, marked: Booleans) -> Sequence[SelectedRow]:
         timeline = candidates.timeline
-        rows = timeline.in_turns(marked)
+        rows = timeline.interleave_episodes(marked)
         rows = rows[: max(PERIOD_MESSAGES_MIN, self.max_tokens // PERIOD_MESSAGE_TOKENS)]
-        selected = [Selected(row, "time", None, LONG_CHARACTERS) for row in rows]
-        if len(rows) > PERIOD_ANSWERS and not candidates.asks_assistant:
+        selected = [SelectedRow(row, "time", None, LONG_CHARACTERS) for row in rows]
+        if len(rows) > PERIOD_ANSWERS_MAX and not candidates.is_about_assistant:
             return selected
-        answers = [(timeline.exchange(row).answer, row) for row in rows]
-        return selected + [Selected(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
+        answers = [(timeline.find_exchange(row).answer, row) for row in rows]
+        return selected + [SelectedRow(answer, "answer", row, SHORT_CHARACTERS) for answer, row in answers if answer]
 
-    def _of_previous_conversation(self, timeline: Timeline, own: Booleans) -> Sequence[Selected]:
+    def _select_from_previous_conversation(self, timeline: Timeline, is_own_row: Booleans) -> Sequence[SelectedRow]:
         if self.session_key is not None:
-            own = own & ~timeline.in_sessions([self.session_key])
+            is_own_row = is_own_row & ~timeline.session_mask([self.session_key])
         # A client's clock may be ahead of the node's.
-        period = Span(self.now_ms - PREVIOUS_DAYS * DAY_MS, self.now_ms + DAY_MS)
-        selected: list[Selected] = []
-        for row in timeline.last_episode(own & timeline.within([period]))[: -PREVIOUS_EXCHANGES - 1 : -1].tolist():
-            selected.append(Selected(row, "previous_conversation", None, SHORT_CHARACTERS))
-            if (answer := timeline.exchange(row).answer) is not None:
-                selected.append(Selected(answer, "previous_conversation", row, SHORT_CHARACTERS))
+        period = TimeSpan(self.now_ms - PREVIOUS_DAYS * DAY_MS, self.now_ms + DAY_MS)
+        selected: list[SelectedRow] = []
+        for row in timeline.last_episode_rows(is_own_row & timeline.period_mask([period]))[
+            : -PREVIOUS_EXCHANGES - 1 : -1
+        ].tolist():
+            selected.append(SelectedRow(row, "previous_conversation", None, SHORT_CHARACTERS))
+            if (answer := timeline.find_exchange(row).answer) is not None:
+                selected.append(SelectedRow(answer, "previous_conversation", row, SHORT_CHARACTERS))
         return selected
 
-    def _with_exchange(self, match: Match, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+    def _expand_match_to_exchange(
+        self, match: RelevantMatch, candidates: RankedCandidates, is_own_row: Booleans
+    ) -> Iterator[SelectedRow]:
         """Yield a match, and then the rows that it brings along. `is_own_row` marks the other messages of the user who asks."""
         timeline, row = candidates.timeline, match.row
         if row in candidates.conversation:
-            yield Selected(row, "match")
+            yield SelectedRow(row, "match")
             return
-        exchange = timeline.exchange(row)
+        exchange = timeline.find_exchange(row)
         is_request = exchange.request == row
-        request_characters, answer_characters = self._lengths(match, candidates)
-        yield Selected(row, "match", None, request_characters if is_request else answer_characters)
-        is_reply = is_request and timeline.terms(row) <= REPLY_TERMS_MAX
-        request = timeline.question_before(row) if is_reply else exchange.request
+        request_characters, answer_characters = self._passage_length_limits(match, candidates)
+        yield SelectedRow(row, "match", None, request_characters if is_request else answer_characters)
+        is_reply = is_request and timeline.term_count(row) <= REPLY_TERMS_MAX
+        request = timeline.find_preceding_question(row) if is_reply else exchange.request
         if request is not None and request != row:
-            yield Selected(request, "request", row, SHORT_CHARACTERS)
-        surplus = min(match.margin, SURE_MARGIN) - math.log(match.rank)
+            yield SelectedRow(request, "request", row, SHORT_CHARACTERS)
+        surplus = min(match.margin, CONFIDENT_MARGIN) - math.log(match.rank)
         if exchange.follow_up is not None and _needs_follow_up(match, surplus, exchange.follow_up, timeline):
-            yield Selected(exchange.follow_up, "follow_up", row, LONG_CHARACTERS)
-        if own[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
-            yield from _later(row, candidates, own)
+            yield SelectedRow(exchange.follow_up, "follow_up", row, LONG_CHARACTERS)
+        if is_own_row[row] and match.rank <= LEADING_RANKS and surplus >= LATER_MARGIN:
+            yield from _select_similar_later_statements(row, candidates, is_own_row)
         if match.margin - math.log(match.rank) >= ANSWER_MARGIN:
-            yield from _results(match, exchange, answer_characters)
-        if own[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
-            yield from _ending(row, timeline, own)
+            yield from _select_answer_and_tool_results(match, exchange, answer_characters)
+        if is_own_row[row] and match.rank == 1 and match.margin >= ENDING_MARGIN:
+            yield from _select_episode_ending(row, timeline, is_own_row)
 
-    def _lengths(self, match: Match, candidates: Candidates) -> tuple[int, int]:
+    def _passage_length_limits(self, match: RelevantMatch, candidates: RankedCandidates) -> tuple[int, int]:
         """Return how many characters the request of a match may have, and its answer."""
         longest = CHARACTERS_PER_TOKEN * self.max_tokens
-        request, answer = LONG_CHARACTERS, LONG_CHARACTERS if candidates.asks_assistant else SHORT_CHARACTERS
-        if match.margin >= SURE_MARGIN:
+        request, answer = LONG_CHARACTERS, LONG_CHARACTERS if candidates.is_about_assistant else SHORT_CHARACTERS
+        if match.margin >= CONFIDENT_MARGIN:
             request = longest
             if match.rank == 1:
-                answer = longest if candidates.asks_assistant else max(LONG_CHARACTERS, longest // BEST_ANSWER_PART)
+                answer = (
+                    longest if candidates.is_about_assistant else max(LONG_CHARACTERS, longest // BEST_ANSWER_DIVISOR)
+                )
         return min(request, longest), min(answer, longest)
 
 
-def _results(match: Match, exchange: Exchange, answer_characters: int) -> Iterator[Selected]:
+def _select_answer_and_tool_results(
+    match: RelevantMatch, exchange: Exchange, answer_characters: int
+) -> Iterator[SelectedRow]:
     if exchange.answer is not None:
-        yield Selected(exchange.answer, "answer", match.row, answer_characters)
-    for step in exchange.steps[-STEPS_MAX:] if match.rank == 1 else ():
-        yield Selected(step, "answer", match.row, SHORT_CHARACTERS)
+        yield SelectedRow(exchange.answer, "answer", match.row, answer_characters)
+    for step in exchange.tool_results[-TOOL_RESULTS_MAX:] if match.rank == 1 else ():
+        yield SelectedRow(step, "answer", match.row, SHORT_CHARACTERS)
 
 
-def _ending(row: int, timeline: Timeline, own: Booleans) -> Iterator[Selected]:
+def _select_episode_ending(row: int, timeline: Timeline, is_own_row: Booleans) -> Iterator[SelectedRow]:
     """Yield the last exchange of a row's episode, if that is near: it has the outcome, or says what is still to do."""
     episodes = timeline.frame.episodes
-    later = [each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(own))) if episodes[each] == episodes[row]]
-    last = max((each for each in later if own[each]), default=None)
+    later = [
+        each for each in range(row + 1, min(row + ENDING_ROWS_MAX, len(is_own_row))) if episodes[each] == episodes[row]
+    ]
+    last = max((each for each in later if is_own_row[each]), default=None)
     if last is not None and len(later) < ENDING_ROWS_MAX - 1:
-        yield Selected(last, "ending", row, SHORT_CHARACTERS)
-        if (answer := timeline.exchange(last).answer) is not None:
-            yield Selected(answer, "ending", row, SHORT_CHARACTERS)
+        yield SelectedRow(last, "ending", row, SHORT_CHARACTERS)
+        if (answer := timeline.find_exchange(last).answer) is not None:
+            yield SelectedRow(answer, "ending", row, SHORT_CHARACTERS)
 
 
-def _needs_follow_up(match: Match, surplus: float, follow_up: int, timeline: Timeline) -> bool:
+def _needs_follow_up(match: RelevantMatch, surplus: float, follow_up: int, timeline: Timeline) -> bool:
     """Return whether a match brings the user's next message."""
-    if timeline.frame.turns.answers[follow_up]:  # another person's turn, which is ranked with this one already
+    if timeline.frame.turns.is_reply[follow_up]:  # another person's turn, which is ranked with this one already
         return match.rank == 1 and surplus >= FOLLOW_UP_MARGIN
-    if timeline.asks(follow_up):
+    if timeline.is_question(follow_up):
         return surplus >= QUESTION_MARGIN
     if surplus >= FOLLOW_UP_MARGIN or (match.rank <= LEADING_RANKS and match.fit >= SUBJECT_FIT):
         return True
-    may_correct = timeline.frame.is_self_statement[match.row] and timeline.terms(follow_up) <= CORRECTION_TERMS_MAX
+    may_correct = timeline.frame.is_self_statement[match.row] and timeline.term_count(follow_up) <= CORRECTION_TERMS_MAX
     return bool(may_correct) and match.margin > 0.0
 
 
-def _merged(selected: Selected, as_match: Selected | None) -> Selected:
+def _merge_selections(selected: SelectedRow, as_match: SelectedRow | None) -> SelectedRow:
     if as_match is None or as_match is selected:
         return selected
     return as_match._replace(characters_max=max(selected.characters_max or 0, as_match.characters_max or 0))
 
 
-def _updates(matches: Sequence[Match], candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+def _select_updates_to_conversation(
+    matches: Sequence[RelevantMatch], candidates: RankedCandidates, is_own_row: Booleans
+) -> Iterator[SelectedRow]:
     """Yield rows that may supersede the best match in the conversation: an old conversation is resumed, and another came in between."""
     timeline = candidates.timeline
     whens_ms = timeline.frame.whens_ms
-    latest_ms = whens_ms.max(where=own, initial=0)
+    latest_ms = whens_ms.max(where=is_own_row, initial=0)
     for match in matches:
         if match.row in candidates.conversation and timeline.by_user[match.row] and whens_ms[match.row] < latest_ms:
-            yield from _later(match.row, candidates, own)
+            yield from _select_similar_later_statements(match.row, candidates, is_own_row)
             return
 
 
-def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected]:
+def _select_similar_later_statements(
+    row: int, candidates: RankedCandidates, is_own_row: Booleans
+) -> Iterator[SelectedRow]:
     """Yield the user's own later statements that resemble a row."""
     timeline = candidates.timeline
     if candidates.baseline is None or (candidates.names_speaker and timeline.frame.has_talk):
@@ -269,8 +295,8 @@ def _later(row: int, candidates: Candidates, own: Booleans) -> Iterator[Selected
     whens_ms = timeline.frame.whens_ms
     is_later = whens_ms > whens_ms[row]
     is_later[row + 1 :] |= whens_ms[row + 1 :] == whens_ms[row]
-    is_statement = timeline.frame.flags & (ASKS | FIRST_PERSON) != ASKS
-    among = is_later & is_statement & own
-    for later, similarity in candidates.baseline.most_similar(row, among, LATER_MESSAGES):
+    is_statement = timeline.frame.flags & (IS_QUESTION | FIRST_PERSON) != IS_QUESTION
+    among = is_later & is_statement & is_own_row
+    for later, similarity in candidates.baseline.find_most_similar(row, among, LATER_MESSAGES):
         if similarity >= LATER_SIMILARITY:
-            yield Selected(later, "later", row, LONG_CHARACTERS)
+            yield SelectedRow(later, "later", row, LONG_CHARACTERS)

@@ -25,42 +25,42 @@ from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.budget import Choice
-from engram.recall.context.budget_fill import choose
-from engram.recall.context.find_question import asking
-from engram.recall.context.inputs import ContextCandidates, identity, near_enough
-from engram.recall.context.items import Piece
+from engram.recall.context.budget import BudgetAllocation
+from engram.recall.context.budget_fill import allocate_budget
+from engram.recall.context.find_question import find_question_span
+from engram.recall.context.inputs import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.items import ContextPiece
 from engram.recall.context.render import (
-    GAP,
-    UNDATED,
-    continues,
-    conversation_section,
-    day_of,
-    days_told,
-    joined,
-    memories_section,
-    turn_prefix,
+    GAP_MARKER,
+    NO_DATE_LABELS,
+    build_conversation_section,
+    build_memories_section,
+    format_message_date,
+    format_turn_prefix,
+    is_continuation,
+    join_sections,
+    label_day_changes,
 )
 from engram.recall.context.sections import ListSection, SectionName
-from engram.recall.context.token_costs import Costs
-from engram.recall.context.truncation import shorten
-from engram.recall.search_types import Hit
+from engram.recall.context.token_costs import TokenCosts
+from engram.recall.context.truncation import shorten_text
+from engram.recall.search_types import SearchHit
 
-Reason = Literal["budget", "threshold", "duplicate", "unpaired"]
+OmissionReason = Literal["budget", "threshold", "duplicate", "unpaired"]
 
 ESTIMATE_ERROR_TOKENS = 3
 """An allocation is tried if its estimated cost exceeds the budget by at most this: the joiners of sections can save that much."""
 
 
-class Omitted(NamedTuple):
+class OmittedPiece(NamedTuple):
     """A piece that is not shown, and why."""
 
     section: SectionName
-    piece: Piece
-    reason: Reason
+    piece: ContextPiece
+    reason: OmissionReason
 
 
-class Packed(msgspec.Struct, frozen=True, kw_only=True):
+class PackedContext(msgspec.Struct, frozen=True, kw_only=True):
     """A context that fits its budget."""
 
     text: str
@@ -68,9 +68,9 @@ class Packed(msgspec.Struct, frozen=True, kw_only=True):
     """Exact count of `text`, and of the structure of its messages."""
     background: str
     """The sections before the conversation."""
-    listed: Sequence[ListSection]
+    sections: Sequence[ListSection]
     """The list sections, with only the included pieces."""
-    memories: list[Hit]
+    memories: list[SearchHit]
     """Oldest first, each followed by its continuations."""
     conversation: list[MessageRow]
     """Oldest first; one that is shortened has the text and the tokens that are shown."""
@@ -84,30 +84,30 @@ class Packed(msgspec.Struct, frozen=True, kw_only=True):
     """
     section_tokens: Sequence[int]
     """Of each list section, the memories and the conversation, each with the blank line after it; they add up to `tokens`."""
-    omitted: list[Omitted]
+    omitted: list[OmittedPiece]
     """Every candidate that is not included, once; except for hits of the reserve."""
 
     @property
     def notes(self) -> Mapping[int, str]:
         """The markers before messages of the conversation, by their ordinals: a gap, a date, or both."""
         days = {ordinal: f"[{day}]" for ordinal, day in self.days.items()}
-        return days | {ordinal: f"{GAP} {days.get(ordinal, '')}".rstrip() for ordinal in self.gaps}
+        return days | {ordinal: f"{GAP_MARKER} {days.get(ordinal, '')}".rstrip() for ordinal in self.gaps}
 
 
-def pack(material: ContextCandidates, max_tokens: int, tokens: TokenCounter) -> Packed:
+def pack_context(candidates: ContextCandidates, max_tokens: int, tokens: TokenCounter) -> PackedContext:
     """Return the context of at most `max_tokens` tokens as `tokens` counts them."""
-    costs = Costs(tokens)
+    costs = TokenCosts(tokens)
     budget = max_tokens + ESTIMATE_ERROR_TOKENS if max_tokens > 0 else 0
     while True:
-        choice = choose(material, max_tokens, budget, costs)
-        packed = _written(material, choice, costs)
+        allocation = allocate_budget(candidates, max_tokens, budget, costs)
+        packed = _render_allocation(candidates, allocation, costs)
         if packed.tokens <= max_tokens:
             return packed
-        assert choice.spent > 0, "no choice, no text"
-        budget = min(budget, choice.spent) - (packed.tokens - max_tokens)
+        assert allocation.spent > 0, "no choice, no text"
+        budget = min(budget, allocation.spent) - (packed.tokens - max_tokens)
 
 
-class _Spoken(NamedTuple):
+class _IncludedConversation(NamedTuple):
     """The conversation as it is shown."""
 
     messages: list[MessageRow]
@@ -115,136 +115,160 @@ class _Spoken(NamedTuple):
     gaps: Collection[int]
 
 
-def _written(material: ContextCandidates, choice: Choice, costs: Costs) -> Packed:
-    listed = [
-        replace(each, rows=[row for row in each.rows if id(row) in shown]) if each.rows else each
-        for each in material.listed
-        for shown in [choice.listed.get(each.name, {})]
+def _render_allocation(candidates: ContextCandidates, allocation: BudgetAllocation, costs: TokenCosts) -> PackedContext:
+    list_sections = [
+        replace(each, rows=[row for row in each.rows if id(row) in row_costs]) if each.rows else each
+        for each in candidates.sections
+        for row_costs in [allocation.section_costs.get(each.name, {})]
     ]
-    wishes = [row for each in listed for row in each.rows if isinstance(row, MessageRow)]
-    spoken = _spoken(material, choice, costs)
-    heard = {message.ordinal for message in spoken.messages}
-    memories, omitted_hits = _memories(material, choice)
-    days = _days([*wishes, *(hit.message for hit in memories)], spoken.messages, material.ahead_min)
-    sections = (
-        *(each.section for each in listed),
-        memories_section([hit.message for hit in memories], material.ahead_min, material.times),
-        conversation_section(spoken.messages, spoken.gaps, days),
+    instructions = [row for each in list_sections for row in each.rows if isinstance(row, MessageRow)]
+    included = _build_conversation(candidates, allocation, costs)
+    included_ordinals = {message.ordinal for message in included.messages}
+    memories, omitted_hits = _partition_hits(candidates, allocation)
+    days = _choose_date_labels(
+        [*instructions, *(hit.message for hit in memories)], included.messages, candidates.utc_offset_min
     )
-    section_tokens = costs.sections(sections)
-    *behind, conversation = [section.written for section in sections]
-    background = joined(behind)
-    if material.structure_tokens:
-        section_tokens[-1] += sum(material.structure_tokens.get(ordinal, 0) for ordinal in heard)
-    return Packed(
-        text=joined((background, conversation)),
+    sections = (
+        *(each.text_section for each in list_sections),
+        build_memories_section([hit.message for hit in memories], candidates.utc_offset_min, candidates.repeat_counts),
+        build_conversation_section(included.messages, included.gaps, days),
+    )
+    section_tokens = costs.count_sections(sections)
+    *background_texts, conversation = [section.text for section in sections]
+    background = join_sections(background_texts)
+    if candidates.structure_tokens:
+        section_tokens[-1] += sum(candidates.structure_tokens.get(ordinal, 0) for ordinal in included_ordinals)
+    return PackedContext(
+        text=join_sections((background, conversation)),
         background=background,
         tokens=sum(section_tokens),
-        listed=listed,
+        sections=list_sections,
         memories=memories,
-        conversation=spoken.messages,
-        left_out_tokens=spoken.left_out_tokens,
-        gaps=spoken.gaps,
+        conversation=included.messages,
+        left_out_tokens=included.left_out_tokens,
+        gaps=included.gaps,
         days=days,
         section_tokens=section_tokens,
-        omitted=_omitted(material, choice, omitted_hits, heard),
+        omitted=_list_omitted_pieces(candidates, allocation, omitted_hits, included_ordinals),
     )
 
 
-def _omitted(
-    material: ContextCandidates, choice: Choice, hits: Sequence[Omitted], heard: Collection[int]
-) -> list[Omitted]:
+def _list_omitted_pieces(
+    candidates: ContextCandidates,
+    allocation: BudgetAllocation,
+    hits: Sequence[OmittedPiece],
+    included_ordinals: Collection[int],
+) -> list[OmittedPiece]:
     """Return the omitted pieces, section by section; `included_ordinals` are those of the messages in the conversation."""
-    messages = [message for message in material.conversation if message.ordinal not in heard]
+    messages = [message for message in candidates.conversation if message.ordinal not in included_ordinals]
     return [
         *(
-            Omitted(listed.name, row, "budget")
-            for listed in material.listed
-            if listed.is_whole and len(shown := choice.listed.get(listed.name, {})) < len(listed.rows)
-            for row in listed.rows
-            if id(row) not in shown
+            OmittedPiece(section.name, row, "budget")
+            for section in candidates.sections
+            if section.has_whole_texts
+            and len(row_costs := allocation.section_costs.get(section.name, {})) < len(section.rows)
+            for row in section.rows
+            if id(row) not in row_costs
         ),
         *hits,
-        *(Omitted("memories", hit.message, "threshold") for hit in material.unrelated),
-        *(Omitted("conversation", message, "budget") for message in messages),
-        *(Omitted("conversation", message, "unpaired") for message in material.alone),
+        *(OmittedPiece("memories", hit.message, "threshold") for hit in candidates.unrelated),
+        *(OmittedPiece("conversation", message, "budget") for message in messages),
+        *(OmittedPiece("conversation", message, "unpaired") for message in candidates.unpaired),
     ]
 
 
-def _days(others: Sequence[MessageRow], spoken: Sequence[MessageRow], ahead_min: int) -> Mapping[int, str]:
+def _choose_date_labels(
+    others: Sequence[MessageRow], conversation: Sequence[MessageRow], utc_offset_min: int
+) -> Mapping[int, str]:
     """Return the dates that messages of the conversation need, so that a reader can tell whether they or the `others` are newer."""
-    if not spoken:
-        return UNDATED
-    began = day_of(spoken[0], ahead_min)
-    return days_told(spoken, ahead_min) if any(day_of(message, ahead_min) > began for message in others) else UNDATED
+    if not conversation:
+        return NO_DATE_LABELS
+    first_day = format_message_date(conversation[0], utc_offset_min)
+    return (
+        label_day_changes(conversation, utc_offset_min)
+        if any(format_message_date(message, utc_offset_min) > first_day for message in others)
+        else NO_DATE_LABELS
+    )
 
 
-def _spoken(material: ContextCandidates, choice: Choice, costs: Costs) -> _Spoken:
+def _build_conversation(
+    candidates: ContextCandidates, allocation: BudgetAllocation, costs: TokenCosts
+) -> _IncludedConversation:
     """Return the messages that were chosen, shortened where they have to be."""
     messages: list[MessageRow] = []
     left_out: dict[int, int] = {}
     gaps: set[int] = set()
-    behind_gap = material.behind_gap
+    first_after_gap = candidates.first_after_gap
     follows = True
-    for message in material.conversation:
-        known = identity(message)
-        if known not in choice.turns:
+    for message in candidates.conversation:
+        key = message_key(message)
+        if key not in allocation.turns:
             follows = False
             continue
-        if messages and (message is behind_gap or not follows):
+        if messages and (message is first_after_gap or not follows):
             gaps.add(message.ordinal)
         follows = True
-        allotted = choice.shortened.get(known)
-        if allotted is None:
+        allowance = allocation.shortened.get(key)
+        if allowance is None:
             messages.append(message)
             continue
-        shown = _fitting(message, allotted.given - material.structure_tokens.get(message.ordinal, 0), costs)
-        left_out[message.ordinal] = message.tokens - shown.tokens
-        messages.append(shown)
-    return _Spoken(messages, left_out, gaps)
+        shortened = _shorten_to_fit(
+            message, allowance.granted - candidates.structure_tokens.get(message.ordinal, 0), costs
+        )
+        left_out[message.ordinal] = message.tokens - shortened.tokens
+        messages.append(shortened)
+    return _IncludedConversation(messages, left_out, gaps)
 
 
-def _fitting(message: MessageRow, room: int, costs: Costs) -> MessageRow:
+def _shorten_to_fit(message: MessageRow, tokens_max: int, costs: TokenCosts) -> MessageRow:
     """Return a message shortened so that its line costs at most `tokens_max`."""
-    core = asking(message.text) if message.role == "user" else None
-    short = shorten(message.text, message.tokens, room - costs.prefix(turn_prefix(message)), costs.text, core)
+    question_span = find_question_span(message.text) if message.role == "user" else None
+    short = shorten_text(
+        message.text,
+        message.tokens,
+        tokens_max - costs.count_prefix(format_turn_prefix(message)),
+        costs.count_text,
+        question_span,
+    )
     return message._replace(text=short.text, tokens=message.tokens - short.left_out_tokens)
 
 
-def _memories(material: ContextCandidates, choice: Choice) -> tuple[list[Hit], list[Omitted]]:
+def _partition_hits(
+    candidates: ContextCandidates, allocation: BudgetAllocation
+) -> tuple[list[SearchHit], list[OmittedPiece]]:
     """Return the hits that are shown, in the order of the context, and the others with the reason, best first."""
-    shown: dict[tuple[int, int], Hit] = {}
-    omitted: list[Omitted] = []
-    for hit in material.hits:
-        known = identity(hit.message)
-        if known in choice.memories and known not in shown:
-            shown[known] = hit
-        elif choice.shows(hit.message):
-            omitted.append(Omitted("memories", hit.message, "duplicate"))
-        elif not near_enough(hit, material.similarity_threshold):
-            omitted.append(Omitted("memories", hit.message, "threshold"))
+    included: dict[tuple[int, int], SearchHit] = {}
+    omitted: list[OmittedPiece] = []
+    for hit in candidates.hits:
+        key = message_key(hit.message)
+        if key in allocation.memories and key not in included:
+            included[key] = hit
+        elif allocation.includes(hit.message):
+            omitted.append(OmittedPiece("memories", hit.message, "duplicate"))
+        elif not passes_similarity_threshold(hit, candidates.similarity_threshold):
+            omitted.append(OmittedPiece("memories", hit.message, "threshold"))
         else:
-            omitted.append(Omitted("memories", hit.message, "budget"))
-    for hit in material.reserve:
-        known = identity(hit.message)
-        if known in choice.memories:
-            shown.setdefault(known, hit)
-    return list(_in_order(shown, material.ahead_min)), omitted
+            omitted.append(OmittedPiece("memories", hit.message, "budget"))
+    for hit in candidates.reserve:
+        key = message_key(hit.message)
+        if key in allocation.memories:
+            included.setdefault(key, hit)
+    return list(_order_chronologically(included, candidates.utc_offset_min)), omitted
 
 
-def _in_order(hits: Mapping[tuple[int, int], Hit], ahead_min: int) -> Iterator[Hit]:
+def _order_chronologically(hits: Mapping[tuple[int, int], SearchHit], utc_offset_min: int) -> Iterator[SearchHit]:
     """Yield hits, which are given by message key, oldest first, each followed by its continuations."""
-    waiting = sorted(
-        hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *identity(hit.message))
+    oldest_first = sorted(
+        hits.values(), key=lambda hit: (hit.message.when_ms, hit.message.log_index, *message_key(hit.message))
     )
-    for first in waiting:
-        key, ordinal = identity(first.message)
+    for first in oldest_first:
+        key, ordinal = message_key(first.message)
         earlier = hits.get((key, ordinal - 1))
-        if earlier is not None and continues(first.message, earlier.message, ahead_min):
+        if earlier is not None and is_continuation(first.message, earlier.message, utc_offset_min):
             continue
-        hit: Hit | None = first
+        hit: SearchHit | None = first
         while hit is not None:
             yield hit
             ordinal += 1
             later = hits.get((key, ordinal))
-            hit = later if later is not None and continues(later.message, hit.message, ahead_min) else None
+            hit = later if later is not None and is_continuation(later.message, hit.message, utc_offset_min) else None

@@ -7,9 +7,9 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Final
 
-from engram.recall.context.truncation import SMALL_MARK
-from engram.recall.text.identifiers import query_identifiers
-from engram.recall.text.terms import query_terms
+from engram.recall.context.truncation import SHORT_OMISSION_MARK
+from engram.recall.text.identifiers import extract_query_identifiers
+from engram.recall.text.terms import extract_query_terms
 from engram.recall.text.word_rarity import informativeness
 
 WORDS_MAX: Final = 32
@@ -44,46 +44,48 @@ class PassageFinder:
         self._question = question
         self._characters_left = SEARCHED_CHARACTERS_MAX
 
-    def passage(self, text: str, characters_max: int) -> str:
+    def extract_passage(self, text: str, characters_max: int) -> str:
         """Return the sentences that match best and those around them, with marks for the rest; the beginning if nothing matches."""
         searched = text[: max(self._characters_left, BEGINNING_CHARACTERS, characters_max)]
         self._characters_left -= len(searched)
         sentences = _SENTENCE.findall(searched)[:-1]  # the last match is the empty one at the end
-        gains = self._gains(sentences)
+        gains = self._score_sentences(sentences)
         chosen: dict[int, str] = {}
         for number in sorted(range(len(gains)), key=gains.__getitem__, reverse=True):
             if chosen and len(sentences[number]) > characters_max:
                 break
             chosen[number] = sentences[number][:characters_max]
             characters_max -= len(chosen[number])
-        pieces = [(f"{SMALL_MARK} " if n and n - 1 not in chosen else "") + chosen[n] for n in sorted(chosen)]
+        pieces = [(f"{SHORT_OMISSION_MARK} " if n and n - 1 not in chosen else "") + chosen[n] for n in sorted(chosen)]
         reaches_end = len(searched) == len(text) and chosen.get(len(sentences) - 1) == sentences[-1]
-        return "".join(pieces).rstrip() + ("" if reaches_end else f" {SMALL_MARK}")
+        return "".join(pieces).rstrip() + ("" if reaches_end else f" {SHORT_OMISSION_MARK}")
 
     @cached_property
-    def _weights(self) -> Mapping[str, float]:
+    def _word_weights(self) -> Mapping[str, float]:
         """Lower-case word prefixes and identifiers to search for, with their weights. Lazy, as most contexts cut nothing."""
-        words = sorted(query_terms(self._question, words_max=8 * WORDS_MAX), key=informativeness)[-WORDS_MAX:]
+        words = sorted(extract_query_terms(self._question, words_max=8 * WORDS_MAX), key=informativeness)[-WORDS_MAX:]
         weights = {word[:STEM_CHARACTERS]: COMMON_WEIGHT + informativeness(word) for word in words}
-        return weights | dict.fromkeys(query_identifiers(self._question, identifiers_max=WORDS_MAX), IDENTIFIER_WEIGHT)
+        return weights | dict.fromkeys(
+            extract_query_identifiers(self._question, identifiers_max=WORDS_MAX), IDENTIFIER_WEIGHT
+        )
 
-    def _gains(self, sentences: Sequence[str]) -> list[float]:
+    def _score_sentences(self, sentences: Sequence[str]) -> list[float]:
         lowered = list(map(str.lower, sentences))
         text, ends = "".join(lowered), list(accumulate(map(len, lowered)))
-        own: dict[int, float] = {}
-        for word, weight in self._weights.items():
+        direct_gains: dict[int, float] = {}
+        for word, weight in self._word_weights.items():
             if 0 < text.count(word) <= OCCURRENCES_MAX:
-                having = {bisect_right(ends, position) for position in _positions(word, text)}
-                for number in having:
-                    own[number] = own.get(number, 0.0) + weight / len(having)
+                matching_sentences = {bisect_right(ends, position) for position in _find_word_positions(word, text)}
+                for number in matching_sentences:
+                    direct_gains[number] = direct_gains.get(number, 0.0) + weight / len(matching_sentences)
         gains = [0.0] * len(sentences)
-        for start, gain in own.items():
-            _spread(gains, gain, range(start, len(gains)), NEXT_SHARE)
-            _spread(gains, gain * PREVIOUS_SHARE, range(start - 1, -1, -1), PREVIOUS_SHARE)
+        for start, gain in direct_gains.items():
+            _spread_gain_to_neighbours(gains, gain, range(start, len(gains)), NEXT_SHARE)
+            _spread_gain_to_neighbours(gains, gain * PREVIOUS_SHARE, range(start - 1, -1, -1), PREVIOUS_SHARE)
         return gains
 
 
-def _spread(gains: list[float], gain: float, numbers: range, share: float) -> None:
+def _spread_gain_to_neighbours(gains: list[float], gain: float, numbers: range, share: float) -> None:
     """Give sentences a gain that falls from one to the next, up to the first that has more."""
     for number in numbers:
         if gains[number] >= gain:
@@ -92,7 +94,7 @@ def _spread(gains: list[float], gain: float, numbers: range, share: float) -> No
         gain *= share
 
 
-def _positions(word: str, text: str) -> Iterator[int]:
+def _find_word_positions(word: str, text: str) -> Iterator[int]:
     """Yield where a text has a word, but not as a part of a longer number."""
     position = text.find(word)
     while position >= 0:

@@ -6,21 +6,21 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import user_speaks
-from engram.recall.context.find_question import asking
+from engram.projections.primary.speaker import has_user_text
+from engram.recall.context.find_question import find_question_span
 from engram.recall.ranking.rank import DAY_MS
 from engram.recall.text import date_parsing, query_cues
-from engram.recall.text.date_parsing import Span
-from engram.recall.text.first_person import has_first_person, is_of_reader, is_of_writer
+from engram.recall.text.date_parsing import TimeSpan
+from engram.recall.text.first_person import has_first_person, is_about_addressee, is_about_author
 from engram.recall.text.small_talk import (
     CHARACTERS_MAX,
+    compute_specificity,
+    has_back_reference,
     is_pleasantry,
     is_small_talk,
     needs_previous_turns,
-    points_back,
-    specificity,
 )
-from engram.recall.text.terms import words
+from engram.recall.text.terms import split_words
 
 EDGE_CHARACTERS: Final = 4_096
 """A message can be a whole document. Then the query is the question found in it, and this much of its beginning and of its end."""
@@ -34,16 +34,16 @@ TURNS_MAX: Final = 4
 TURN_CHARACTERS: Final = 600
 """Characters read from the end of each of them: an assistant asks there."""
 
-VAGUE_MAX: Final = 6.0
+VAGUE_SPECIFICITY_MAX: Final = 6.0
 """A text that is less specific than this (`small_talk.compute_specificity`) has hardly a subject: "can you make it more polite?", ..."""
 
-SUBJECTLESS_MAX: Final = 3.0
+SUBJECTLESS_SPECIFICITY_MAX: Final = 3.0
 """... and one below this has none: "where did we leave off?"."""
 
-WORDLESS_MAX: Final = 0.5
+WORDLESS_SPECIFICITY_MAX: Final = 0.5
 """Below this it has only the commonest words."""
 
-KEYWORD_MIN: Final = 1.5
+KEYWORD_SPECIFICITY_MIN: Final = 1.5
 """A client's short query that is as specific as this names a subject: "tea", but not "go on"."""
 
 EARLY_MESSAGES: Final = 12
@@ -59,93 +59,120 @@ _SENTENCE_END: Final = re.compile(r"(?<=[^\W\d]{4}[.!?]) |(?<=\?) ")
 """Not after a number or a short form, which may be a part of a date: "7. Mai", "Sep. 3"."""
 
 
-class Question(NamedTuple):
+class ContextQuery(NamedTuple):
     """The search query of a context, and what kind of question it is."""
 
     text: str
-    asked: MessageRow | None
+    message: MessageRow | None
     """The message with the question; None if the client gave a query."""
     is_personal: bool
     """Whether it is about the one who asks, so that memories are needed."""
-    has_turns: bool = False
+    includes_previous_turns: bool = False
     """Whether it is a short answer with the turns before it."""
-    period: Sequence[Span] = ()
+    period: Sequence[TimeSpan] = ()
     """The times that it names, if it is about little else."""
     may_resume: bool = False
     """Whether it may resume the user's previous conversation."""
-    is_open: bool = False
+    is_profile_question: bool = False
     """Whether it opens a conversation by asking about the user, with no word to search for: "What do you know about me?"."""
 
 
-def question_of(
-    query: str | None, messages: Sequence[MessageRow], before: Sequence[MessageRow], now_ms: int, ahead_min: int
-) -> Question | None:
+def build_context_query(
+    query: str | None, messages: Sequence[MessageRow], before: Sequence[MessageRow], now_ms: int, utc_offset_min: int
+) -> ContextQuery | None:
     """Return the search query: `query`, else the last of `messages`, which follow those `before`; None if there is nothing to search for.
 
     Times are relative to `now_ms`, in the time zone of `utc_offset_min`.
     """
     if query is not None and query.strip():
-        text, asked = query, None
+        text, question_message = query, None
     elif messages:
-        text, asked = messages[-1].text, messages[-1]
+        text, question_message = messages[-1].text, messages[-1]
     else:
         return None
     if is_small_talk(text):
         return None
-    is_keywords = asked is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
-    is_about_writer = is_of_writer(text)
+    is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
+    is_about_writer = is_about_author(text)
     sentences = _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ()
-    period = next(filter(None, (_period(each, now_ms, ahead_min, is_query=asked is None) for each in sentences)), ())
-    turns = () if asked is None or period else _turns_before(asked, (*messages, *before))
+    period = next(
+        filter(
+            None,
+            (
+                _find_queried_period(each, now_ms, utc_offset_min, is_query=question_message is None)
+                for each in sentences
+            ),
+        ),
+        (),
+    )
+    turns = (
+        () if question_message is None or period else _collect_previous_turns(question_message, (*messages, *before))
+    )
     conversation = (*messages, *before)
     is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
-    specific = specificity(text) if is_early else math.inf
+    specificity_score = compute_specificity(text) if is_early else math.inf
     if is_opening:
-        may_resume = specific < KEYWORD_MIN if is_keywords and not points_back(text) else _is_vague(text)
+        may_resume = (
+            specificity_score < KEYWORD_SPECIFICITY_MIN
+            if is_keywords and not has_back_reference(text)
+            else _is_vague(text)
+        )
     else:
-        may_resume = is_about_writer and specific < SUBJECTLESS_MAX
-    is_open = is_opening and not turns and is_about_writer and specific < WORDLESS_MAX and query_cues.asks(text)
+        may_resume = is_about_writer and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
+    is_profile_question = (
+        is_opening
+        and not turns
+        and is_about_writer
+        and specificity_score < WORDLESS_SPECIFICITY_MAX
+        and query_cues.is_question(text)
+    )
     is_personal = (
         is_keywords
         or is_about_writer
-        or any(is_of_writer(turn.text) if user_speaks(turn) else is_of_reader(turn.text) for turn in turns)
+        or any(is_about_author(turn.text) if has_user_text(turn) else is_about_addressee(turn.text) for turn in turns)
     )
-    searched = "\n".join([*(turn.text[-TURN_CHARACTERS:] for turn in turns), _ends(text)])
-    return Question(searched, asked, is_personal, bool(turns), period, may_resume, is_open)
+    search_text = "\n".join([*(turn.text[-TURN_CHARACTERS:] for turn in turns), _abridge_long_text(text)])
+    return ContextQuery(
+        search_text, question_message, is_personal, bool(turns), period, may_resume, is_profile_question
+    )
 
 
 def _has_subject(message: MessageRow, question: str) -> bool:
     """Return whether a message gives the conversation a subject before the `question`."""
-    return user_speaks(message) and message.text != question and not _is_vague(message.text)
+    return has_user_text(message) and message.text != question and not _is_vague(message.text)
 
 
 def _is_vague(text: str) -> bool:
-    specific = specificity(text)
-    return specific < SUBJECTLESS_MAX or (specific < VAGUE_MAX and points_back(text))
+    specificity_score = compute_specificity(text)
+    return specificity_score < SUBJECTLESS_SPECIFICITY_MAX or (
+        specificity_score < VAGUE_SPECIFICITY_MAX and has_back_reference(text)
+    )
 
 
-def _period(text: str, now_ms: int, ahead_min: int, *, is_query: bool) -> Sequence[Span]:
+def _find_queried_period(text: str, now_ms: int, utc_offset_min: int, *, is_query: bool) -> Sequence[TimeSpan]:
     """Return the times that a sentence names, if it asks about little else."""
-    named = date_parsing.read_loosely(text, now_ms, ahead_min)
-    if not named.spans:
+    parsed = date_parsing.parse_times_loosely(text, now_ms, utc_offset_min)
+    if not parsed.spans:
         return ()
-    specific, asks = specificity(named.rest), query_cues.asks(text)
-    is_long = any(span.end_ms - span.start_ms > LONG_PERIOD_MS for span in named.spans)
-    found = words(text)
-    is_answer = not is_query and len(found) < PERIOD_WORDS_MIN
-    is_statement = not asks and (is_answer or has_first_person(found[:1]))
-    if is_statement or specific >= (SUBJECTLESS_MAX if is_long else VAGUE_MAX):
+    specificity_score, is_question = compute_specificity(parsed.rest), query_cues.is_question(text)
+    is_long = any(span.end_ms - span.start_ms > LONG_PERIOD_MS for span in parsed.spans)
+    text_words = split_words(text)
+    is_answer = not is_query and len(text_words) < PERIOD_WORDS_MIN
+    is_statement = not is_question and (is_answer or has_first_person(text_words[:1]))
+    if is_statement or specificity_score >= (SUBJECTLESS_SPECIFICITY_MAX if is_long else VAGUE_SPECIFICITY_MAX):
         return ()
-    if not specific or is_of_writer(text):
-        return named.spans
+    if not specificity_score or is_about_author(text):
+        return parsed.spans
     # "On Friday" and "today" are mostly said of plans and of the world: "book a table for Friday", "what is the weather today?".
-    if date_parsing.has_ambiguous_weekday(text) and not (asks and specific < SUBJECTLESS_MAX):
+    if date_parsing.has_ambiguous_weekday(text) and not (
+        is_question and specificity_score < SUBJECTLESS_SPECIFICITY_MAX
+    ):
         return ()
-    return named.spans if all(span.end_ms <= now_ms for span in named.spans) else ()
+    return parsed.spans if all(span.end_ms <= now_ms for span in parsed.spans) else ()
 
 
-def _turns_before(last: MessageRow, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
+def _collect_previous_turns(last: MessageRow, messages: Sequence[MessageRow]) -> Sequence[MessageRow]:
     """Return the messages that `last` needs to be understood, back to what the user asked; greetings do not help."""
     earlier = {message.ordinal: message for message in messages if message.ordinal < last.ordinal and message.text}
     if not earlier or not needs_previous_turns(last.text):
@@ -153,17 +180,17 @@ def _turns_before(last: MessageRow, messages: Sequence[MessageRow]) -> Sequence[
     turns: list[MessageRow] = []
     for ordinal in sorted(earlier, reverse=True)[:TURNS_MAX]:
         turn = earlier[ordinal]
-        if user_speaks(turn) and is_small_talk(turn.text):
-            return turns if any(specificity(each.text) >= VAGUE_MAX for each in turns) else ()
+        if has_user_text(turn) and is_small_talk(turn.text):
+            return turns if any(compute_specificity(each.text) >= VAGUE_SPECIFICITY_MAX for each in turns) else ()
         turns.insert(0, turn)
-        if user_speaks(turn) and not needs_previous_turns(turn.text):
+        if has_user_text(turn) and not needs_previous_turns(turn.text):
             break
     return turns
 
 
-def _ends(text: str) -> str:
+def _abridge_long_text(text: str) -> str:
     if len(text) <= 2 * EDGE_CHARACTERS:
         return text
-    place = asking(text)
-    asked = "" if place is None else text[place.start : place.end]
-    return f"{asked}\n{text[:EDGE_CHARACTERS]}\n{text[-EDGE_CHARACTERS:]}".lstrip()
+    span = find_question_span(text)
+    question = "" if span is None else text[span.start : span.end]
+    return f"{question}\n{text[:EDGE_CHARACTERS]}\n{text[-EDGE_CHARACTERS:]}".lstrip()

@@ -8,7 +8,7 @@ import math
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.recall.ranking.candidates import Candidate, Candidates
+from engram.recall.ranking.candidates import Candidate, RankedCandidates
 
 FIT_BASE: Final = -0.9
 PER_LOG_MESSAGES: Final = 0.5
@@ -44,11 +44,11 @@ PEER_RARITY_MIN: Final = 2.0
 PEER_DISTANCE_MAX: Final = 2.0
 """A list is held together by words that are at least so rare, and its items differ by no more than this in their fit."""
 
-SELF_STATEMENTS: Final = 10
+SELF_STATEMENTS_MAX: Final = 10
 """For a question about the whole person."""
 
 
-class Match(NamedTuple):
+class RelevantMatch(NamedTuple):
     """A candidate that is related to the question."""
 
     row: int
@@ -59,14 +59,14 @@ class Match(NamedTuple):
     """From 1. The conversation and repeats of the question do not count: they have the rank of the next match."""
 
 
-def related(candidates: Candidates, *, is_personal: bool) -> list[Match]:
+def find_relevant_matches(candidates: RankedCandidates, *, is_personal: bool) -> list[RelevantMatch]:
     """Return the candidates that are related to the question, the best first."""
     frame = candidates.timeline.frame
     base = FIT_BASE + PER_LOG_MESSAGES * math.log(min(len(frame.flags), MESSAGES_MAX))
-    best = next((each.fit for each in candidates.ranked if _counts(each, candidates)), 0.0)
+    best = next((each.fit for each in candidates.ranked if _counts_toward_rank(each, candidates)), 0.0)
     floor = min(max(BEST_SHARE * best, BEST_BOUND_MIN if best >= SUBJECT_FIT else 0.0), BEST_BOUND_MAX)
     if candidates.names_speaker and frame.has_talk:
-        return _matches(candidates, base - TALK_DISCOUNT, -math.inf)
+        return _take_above_threshold(candidates, base - TALK_DISCOUNT, -math.inf)
     if is_personal or candidates.names_speaker:
         base -= PERSONAL_DISCOUNT
         is_guess = best < min(SUBJECT_FIT, base + SUBJECT_MARGIN)
@@ -76,45 +76,56 @@ def related(candidates: Candidates, *, is_personal: bool) -> list[Match]:
         is_guess = best < GENERAL_SUBJECT_FIT
         best = max(best, SUBJECT_FIT)
     if not is_guess:
-        matches = _matches(candidates, base, floor)
-        return matches + _peers(candidates, matches, base)
-    matches = [match._replace(margin=0.0) if match.fit <= best else match for match in _matches(candidates, base, best)]
-    return matches + _peers(candidates, matches, base) if is_personal else matches
+        matches = _take_above_threshold(candidates, base, floor)
+        return matches + _find_list_peers(candidates, matches, base)
+    matches = [
+        match._replace(margin=0.0) if match.fit <= best else match
+        for match in _take_above_threshold(candidates, base, best)
+    ]
+    return matches + _find_list_peers(candidates, matches, base) if is_personal else matches
 
 
-def _peers(candidates: Candidates, matches: Sequence[Match], base: float) -> list[Match]:
+def _find_list_peers(
+    candidates: RankedCandidates, matches: Sequence[RelevantMatch], base: float
+) -> list[RelevantMatch]:
     """Return the further items of a list: users' messages that share as much of the question's rare words as the best match."""
-    best = next((each for each in candidates.ranked[: len(matches)] if _counts(each, candidates)), None)
-    if best is None or best.shared < PEER_RARITY_MIN:
+    best = next((each for each in candidates.ranked[: len(matches)] if _counts_toward_rank(each, candidates)), None)
+    if best is None or best.shared_rarity < PEER_RARITY_MIN:
         return []
     bound = max(base, best.fit - PEER_DISTANCE_MAX)
     peers = [
         each
         for each in candidates.ranked[len(matches) :]
-        if each.fit >= bound and each.shared >= best.shared and candidates.by_user[each.row]
+        if each.fit >= bound and each.shared_rarity >= best.shared_rarity and candidates.by_user[each.row]
     ]
-    return [Match(each.row, each.fit, 0.0, rank) for rank, each in enumerate(peers, start=matches[-1].rank + 1)]
+    return [RelevantMatch(each.row, each.fit, 0.0, rank) for rank, each in enumerate(peers, start=matches[-1].rank + 1)]
 
 
-def self_statements(candidates: Candidates) -> list[Match]:
+def find_self_statements(candidates: RankedCandidates) -> list[RelevantMatch]:
     """Return the first candidates in which users speak of themselves, whatever their fit: the question has no word to match."""
     frame = candidates.timeline.frame
-    rows = [each for each in candidates.ranked if _counts(each, candidates) and frame.is_self_statement[each.row]]
-    return [Match(each.row, each.fit, 0.0, rank) for rank, each in enumerate(rows[:SELF_STATEMENTS], start=1)]
+    rows = [
+        each
+        for each in candidates.ranked
+        if _counts_toward_rank(each, candidates) and frame.is_self_statement[each.row]
+    ]
+    return [
+        RelevantMatch(each.row, each.fit, 0.0, rank) for rank, each in enumerate(rows[:SELF_STATEMENTS_MAX], start=1)
+    ]
 
 
-def _matches(candidates: Candidates, base: float, floor: float) -> list[Match]:
+def _take_above_threshold(candidates: RankedCandidates, base: float, floor: float) -> list[RelevantMatch]:
     """Return the leading candidates whose fit reaches both `floor` and `base` plus a term that grows with their rank."""
-    matches: list[Match] = []
+    matches: list[RelevantMatch] = []
     rank = 1
     for candidate in candidates.ranked:
         margin = candidate.fit - base - PER_LOG_RANK * math.log(min(rank, RANK_MAX))
         if margin < 0.0 or candidate.fit < floor:
             break
-        matches.append(Match(candidate.row, candidate.fit, margin, rank))
-        rank += _counts(candidate, candidates)
+        matches.append(RelevantMatch(candidate.row, candidate.fit, margin, rank))
+        rank += _counts_toward_rank(candidate, candidates)
     return matches
 
 
-def _counts(candidate: Candidate, candidates: Candidates) -> bool:
-    return not candidate.is_query and candidate.row not in candidates.conversation
+def _counts_toward_rank(candidate: Candidate, candidates: RankedCandidates) -> bool:
+    return not candidate.repeats_query and candidate.row not in candidates.conversation

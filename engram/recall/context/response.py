@@ -9,20 +9,20 @@ from msgspec import Meta, Struct
 
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
-from engram.recall.context.chat_messages import Turn, anthropic_messages, openai_messages
-from engram.recall.context.inputs import ContextCandidates, near_enough
-from engram.recall.context.items import Item, Piece, message_item
-from engram.recall.context.packing import Packed, Reason
-from engram.recall.context.render import memories_section, memory_prefix, timestamp
+from engram.recall.context.chat_messages import Turn, build_anthropic_messages, build_openai_messages
+from engram.recall.context.inputs import ContextCandidates, passes_similarity_threshold
+from engram.recall.context.items import ContextPiece, Item, build_message_item
+from engram.recall.context.packing import OmissionReason, PackedContext
+from engram.recall.context.render import build_memories_section, format_memory_prefix, format_timestamp
 from engram.recall.context.sections import SectionName
-from engram.recall.context.token_costs import Costs
+from engram.recall.context.token_costs import TokenCosts
 from engram.recall.ranking.candidates import RecallReason
 from engram.recall.ranking.explanation import HitExplained, ScopeExplained
-from engram.recall.search_types import Hit
+from engram.recall.search_types import SearchHit
 
 ContextFormat = Literal["text", "openai", "anthropic"]
 
-Outcome = Literal["memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget"]
+CandidateOutcome = Literal["memory", "conversation", "asked", "repeats", "threshold", "unrelated", "top_k", "budget"]
 
 
 EXCERPT_CHARACTERS: Final = 300
@@ -46,7 +46,7 @@ class CandidateExplained(Struct, frozen=True, kw_only=True):
     index: int | None = None
     excerpt: Annotated[str, Meta(description="its first 300 characters")] = ""
     outcome: Annotated[
-        Outcome,
+        CandidateOutcome,
         Meta(
             description="`memory`: shown as one; `conversation`: the conversation shows it; `asked`: it is the question; "
             "`repeats`: a shown message says the same; `threshold`: too dissimilar; `unrelated`: it has nothing to do with the question (`fit`); `top_k`: there are as many memories "
@@ -91,30 +91,33 @@ class ContextExplained(Struct, frozen=True, kw_only=True):
 
 
 def explain_candidates(
-    material: ContextCandidates, packed: Packed, tokens_left: int, tokens: TokenCounter
+    candidates: ContextCandidates, packed: PackedContext, tokens_left: int, tokens: TokenCounter
 ) -> list[CandidateExplained]:
     """Return the outcome of each hit of `candidates`; packing left `tokens_left` of the budget unused."""
-    costs = Costs(tokens)
+    costs = TokenCosts(tokens)
     messages = [hit.message for hit in packed.memories]
     prefixes = {
         (message.session_key, message.ordinal): prefix
-        for message, (prefix, _) in zip(messages, memories_section(messages, material.ahead_min).lines, strict=True)
+        for message, (prefix, _) in zip(
+            messages, build_memories_section(messages, candidates.utc_offset_min).lines, strict=True
+        )
     }
     return [
         CandidateExplained(
             id=hit.message.message_id,
             session_id=hit.session.session_id,
             role=hit.message.role,
-            timestamp=timestamp(hit.message.when_ms),
+            timestamp=format_timestamp(hit.message.when_ms),
             index=hit.message.log_index,
             excerpt=hit.message.text[:EXCERPT_CHARACTERS],
             outcome=outcome,
             reason=hit.reason,
-            anchor=_reference(material, hit.anchor),
+            anchor=_build_anchor_reference(candidates, hit.anchor),
             tokens=hit.message.tokens
-            + costs.prefix(
+            + costs.count_prefix(
                 prefixes.get(
-                    (hit.message.session_key, hit.message.ordinal), memory_prefix(hit.message, material.ahead_min)
+                    (hit.message.session_key, hit.message.ordinal),
+                    format_memory_prefix(hit.message, candidates.utc_offset_min),
                 )
             ),
             tokens_left=tokens_left,
@@ -122,36 +125,38 @@ def explain_candidates(
             fit=None if hit.fit is None else round(hit.fit, 3),
             search=hit.explained,
         )
-        for hit, outcome in _outcomes(material, packed)
+        for hit, outcome in _classify_hit_outcomes(candidates, packed)
     ]
 
 
-def _reference(material: ContextCandidates, key: tuple[int, int] | None) -> MessageReference | None:
-    hit = None if key is None else material.offered(key)
+def _build_anchor_reference(candidates: ContextCandidates, key: tuple[int, int] | None) -> MessageReference | None:
+    hit = None if key is None else candidates.find_hit(key)
     return None if hit is None else MessageReference(id=hit.message.message_id, session_id=hit.session.session_id)
 
 
-def _outcomes(material: ContextCandidates, packed: Packed) -> Iterator[tuple[Hit, Outcome]]:
+def _classify_hit_outcomes(
+    candidates: ContextCandidates, packed: PackedContext
+) -> Iterator[tuple[SearchHit, CandidateOutcome]]:
     memories = {(hit.message.session_key, hit.message.ordinal) for hit in packed.memories}
-    spoken = {(message.session_key, message.ordinal) for message in packed.conversation}
-    said = {hit.message.text.strip() for hit in packed.memories}
-    said.update(message.text.strip() for message in packed.conversation)
-    asked = None if material.asked is None else material.asked.text.strip()
-    in_reserve = [hit for hit in material.reserve if (hit.message.session_key, hit.message.ordinal) in memories]
+    conversation_keys = {(message.session_key, message.ordinal) for message in packed.conversation}
+    included_texts = {hit.message.text.strip() for hit in packed.memories}
+    included_texts.update(message.text.strip() for message in packed.conversation)
+    question_text = None if candidates.question_message is None else candidates.question_message.text.strip()
+    in_reserve = [hit for hit in candidates.reserve if (hit.message.session_key, hit.message.ordinal) in memories]
     # A hit of the reserve is shown only where another one did not fit: then the budget was the limit, not `top_k`.
-    is_full = len(packed.memories) >= material.memories_max and not in_reserve
-    for hit in (*material.hits, *in_reserve):
-        identity, text = (hit.message.session_key, hit.message.ordinal), hit.message.text.strip()
-        reasons: tuple[tuple[bool, Outcome], ...] = (
-            (identity in memories, "memory"),
-            (identity in spoken, "conversation"),
-            (text == asked, "asked"),
-            (text in said, "repeats"),
-            (not near_enough(hit, material.similarity_threshold), "threshold"),
+    is_full = len(packed.memories) >= candidates.memories_max and not in_reserve
+    for hit in (*candidates.hits, *in_reserve):
+        key, text = (hit.message.session_key, hit.message.ordinal), hit.message.text.strip()
+        reasons: tuple[tuple[bool, CandidateOutcome], ...] = (
+            (key in memories, "memory"),
+            (key in conversation_keys, "conversation"),
+            (text == question_text, "asked"),
+            (text in included_texts, "repeats"),
+            (not passes_similarity_threshold(hit, candidates.similarity_threshold), "threshold"),
             (is_full, "top_k"),
         )
-        yield hit, next((outcome for holds, outcome in reasons if holds), "budget")
-    for hit in material.unrelated:
+        yield hit, next((outcome for applies, outcome in reasons if applies), "budget")
+    for hit in candidates.unrelated:
         yield hit, "unrelated"
 
 
@@ -169,7 +174,7 @@ class LeftOut(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     id: str
     section: SectionName
     tokens: int
-    reason: Reason
+    reason: OmissionReason
     index: Annotated[int, Meta(description="with `explain`: log index that it is known from")] | None = None
     excerpt: Annotated[str, Meta(description="with `explain`: its first 300 characters")] | None = None
 
@@ -191,24 +196,24 @@ class Context(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     explain: ContextExplained | None = None
 
 
-def answer(
-    packed: Packed,
+def build_context_response(
+    packed: PackedContext,
     session_id: str,
     max_tokens: int,
     index: int,
     *,
     degraded: bool,
-    form: ContextFormat,
-    said_in: Mapping[int, str] = {},
+    context_format: ContextFormat,
+    session_ids_by_index: Mapping[int, str] = {},
 ) -> Context:
     """Build the response. `session_ids_by_index` has the session ids of facts and instructions of other sessions, by their log index."""
-    system, messages = _messages(packed, form)
+    system, messages = _build_chat_messages(packed, context_format)
     return Context(
         context=packed.text,
         tokens=packed.tokens,
         max_tokens=max_tokens,
-        sections=_parts(packed, session_id, said_in),
-        omitted=_left_out(packed),
+        sections=_build_response_sections(packed, session_id, session_ids_by_index),
+        omitted=_list_left_out(packed),
         index=index,
         system=system,
         messages=messages,
@@ -216,31 +221,37 @@ def answer(
     )
 
 
-def _parts(packed: Packed, session_id: str, said_in: Mapping[int, str]) -> list[Part]:
+def _build_response_sections(
+    packed: PackedContext, session_id: str, session_ids_by_index: Mapping[int, str]
+) -> list[Part]:
     """Return the sections with their pieces. A listed section with nothing shown or left out is omitted, except core memory."""
     left_out = packed.left_out_tokens
-    spoken = [message_item(message, session_id, left_out.get(message.ordinal)) for message in packed.conversation]
-    *behind, memories, conversation = packed.section_tokens
-    wanted = {"core", *(omitted.section for omitted in packed.omitted)}
+    conversation_items = [
+        build_message_item(message, session_id, left_out.get(message.ordinal)) for message in packed.conversation
+    ]
+    *section_tokens, memories, conversation = packed.section_tokens
+    required_sections = {"core", *(omitted.section for omitted in packed.omitted)}
     return [
         *(
             Part(
-                name=listed.name,
+                name=section.name,
                 tokens=tokens,
-                items=[listed.item(row, said_in.get(row.log_index, session_id)) for row in listed.rows],
+                items=[
+                    section.build_item(row, session_ids_by_index.get(row.log_index, session_id)) for row in section.rows
+                ],
             )
-            for listed, tokens in zip(packed.listed, behind, strict=True)
-            if listed.rows or listed.name in wanted
+            for section, tokens in zip(packed.sections, section_tokens, strict=True)
+            if section.rows or section.name in required_sections
         ),
-        Part(name="memories", tokens=memories, items=list(map(_memory_item, packed.memories))),
-        Part(name="conversation", tokens=conversation, items=spoken),
+        Part(name="memories", tokens=memories, items=list(map(_build_memory_item, packed.memories))),
+        Part(name="conversation", tokens=conversation, items=conversation_items),
     ]
 
 
-def with_excerpts(context: Context, packed: Packed) -> Context:
+def add_excerpts(context: Context, packed: PackedContext) -> Context:
     """Return the response with an excerpt of each piece, for `explain`."""
-    pieces: Mapping[SectionName, Sequence[Piece]] = {
-        **{listed.name: listed.rows for listed in packed.listed},
+    pieces: Mapping[SectionName, Sequence[ContextPiece]] = {
+        **{section.name: section.rows for section in packed.sections},
         "memories": [hit.message for hit in packed.memories],
         "conversation": packed.conversation,
     }
@@ -261,27 +272,27 @@ def with_excerpts(context: Context, packed: Packed) -> Context:
     return msgspec.structs.replace(context, sections=sections, omitted=omitted)
 
 
-def _messages(packed: Packed, form: ContextFormat) -> tuple[str | None, list[Turn] | None]:
-    if form == "text":
+def _build_chat_messages(packed: PackedContext, context_format: ContextFormat) -> tuple[str | None, list[Turn] | None]:
+    if context_format == "text":
         return None, None
     system = packed.background
-    match form:
+    match context_format:
         case "openai":
-            return None, openai_messages(system, packed.conversation, packed.notes, packed.left_out_tokens)
+            return None, build_openai_messages(system, packed.conversation, packed.notes, packed.left_out_tokens)
         case "anthropic":
-            return system, anthropic_messages(packed.conversation, packed.notes, packed.left_out_tokens)
+            return system, build_anthropic_messages(packed.conversation, packed.notes, packed.left_out_tokens)
         case _:
-            assert_never(form)
+            assert_never(context_format)
 
 
-def _memory_item(hit: Hit) -> Item:
-    return message_item(hit.message, hit.session.session_id, hit.left_out_tokens, hit.score, hit.similarity)
+def _build_memory_item(hit: SearchHit) -> Item:
+    return build_message_item(hit.message, hit.session.session_id, hit.left_out_tokens, hit.score, hit.similarity)
 
 
-def _left_out(packed: Packed) -> list[LeftOut]:
-    id_of = {listed.name: listed.id_of for listed in packed.listed}
+def _list_left_out(packed: PackedContext) -> list[LeftOut]:
+    id_getters = {list_section.name: list_section.get_id for list_section in packed.sections}
     return [
-        LeftOut(id=id_of.get(section, _message_id)(piece), section=section, tokens=piece.tokens, reason=reason)
+        LeftOut(id=id_getters.get(section, _message_id)(piece), section=section, tokens=piece.tokens, reason=reason)
         for section, piece, reason in packed.omitted
     ]
 

@@ -10,22 +10,22 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from engram.chat_formats.anthropic_blocks import Block, blocks_of, is_anthropic
-from engram.chat_formats.attachments import attachments_of
-from engram.chat_formats.parse import TEXT, has_text, without_text
-from engram.chat_formats.render import REASONING, Dialect, Message, as_sent, original_messages
+from engram.chat_formats.anthropic_blocks import Block, has_anthropic_content, to_anthropic_blocks
+from engram.chat_formats.attachments import extract_attachments
+from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text, replace_text_with_placeholder
+from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import user_speaks
+from engram.projections.primary.speaker import has_user_text
 from engram.recall.context.inputs import ContextCandidates
-from engram.recall.context.truncation import SMALL_MARK
+from engram.recall.context.truncation import SHORT_OMISSION_MARK
 
 PICTURE_TOKENS: Final = 1_000
 """Estimated tokens of an image, a file or encrypted reasoning, about as APIs count them; the Base64 is not counted as text."""
 
-_ENCODED: Final = re.compile(r'"(?:data:[^",]{0,200};base64,)?[A-Za-z0-9+/=_-]{500,}"')
+_BASE64_STRING: Final = re.compile(r'"(?:data:[^",]{0,200};base64,)?[A-Za-z0-9+/=_-]{500,}"')
 _anthropic_parts = re.compile('"(tool_use|tool_result|thinking|redacted_thinking)"')
 
-THOUGHTS: Final = frozenset({"thinking", "redacted_thinking"})
+REASONING_BLOCK_TYPES: Final = frozenset({"thinking", "redacted_thinking"})
 """Content types of a model's reasoning."""
 
 STRUCTURE_SHARE: Final = 1 / 4
@@ -41,197 +41,206 @@ SHORT_CHARACTERS: Final = 200
 """Texts up to this length are not cut in a shortened message."""
 
 
-def sendable(
-    material: ContextCandidates, max_tokens: int, count: Callable[[str], int], dialect: Dialect | None = None
+def prepare_for_chat_api(
+    candidates: ContextCandidates, max_tokens: int, count_tokens: Callable[[str], int], dialect: Dialect | None = None
 ) -> ContextCandidates:
     """Prepare the candidates for a chat API: pair tool calls with their results, and count the cost of what is not text.
 
     `dialect` defaults to the one in which the conversation was sent.
     """
-    if all(message.original is None and message.text for message in material.conversation):
-        return material
-    asked = dialect or _dialect_of(material.conversation)
-    paired = pair(material.recent, count)
+    if all(message.original is None and message.text for message in candidates.conversation):
+        return candidates
+    target_dialect = dialect or _detect_dialect(candidates.conversation)
+    paired = pair_calls_with_results(candidates.recent, count_tokens)
     recent = {message.ordinal: message for message in paired.messages}
     grouped = frozenset[int]().union(*paired.groups)
     structures: dict[int, int] = {}
 
-    def light(message: MessageRow) -> MessageRow:
-        tokens = structure_tokens(message, asked, count)
-        ways = (_without_arguments,) if message.ordinal in grouped else (_without_thoughts, _without_parts)
-        for lighter in ways:
+    def fit_structure(message: MessageRow) -> MessageRow:
+        tokens = count_structure_tokens(message, target_dialect, count_tokens)
+        reducers = (_strip_long_arguments,) if message.ordinal in grouped else (_strip_reasoning, _strip_attachments)
+        for reduce_structure in reducers:
             if tokens > max_tokens * STRUCTURE_SHARE:
-                message = lighter(message)
-                tokens = structure_tokens(message, asked, count)
+                message = reduce_structure(message)
+                tokens = count_structure_tokens(message, target_dialect, count_tokens)
         if tokens:
             structures[message.ordinal] = tokens
         return message
 
     return replace(
-        material,
-        recent=list(map(light, paired.messages)),
-        task=[light(recent.get(message.ordinal) or _words(message, count)) for message in material.task],
-        groups=paired.groups,
-        alone=paired.alone,
+        candidates,
+        recent=list(map(fit_structure, paired.messages)),
+        task=[
+            fit_structure(recent.get(message.ordinal) or _strip_tool_results(message, count_tokens))
+            for message in candidates.task
+        ],
+        tool_groups=paired.groups,
+        unpaired=paired.unpaired,
         structure_tokens=structures,
     )
 
 
-def _words(message: MessageRow, count: Callable[[str], int]) -> MessageRow:
+def _strip_tool_results(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
     """Return a user message without the tool results in it, whose calls are not shown."""
-    blocks = _blocks(message)
-    if not _ids(blocks)[1]:
+    blocks = _content_blocks(message)
+    if not _call_and_result_ids(blocks)[1]:
         return message
     text = "\n".join(block["text"] for block in blocks if block["type"] == "text")
-    return message._replace(text=text, original=None, tokens=count(text))
+    return message._replace(text=text, original=None, tokens=count_tokens(text))
 
 
-def _dialect_of(messages: Sequence[MessageRow]) -> Dialect:
+def _detect_dialect(messages: Sequence[MessageRow]) -> Dialect:
     likely = (message for message in messages if _anthropic_parts.search(message.original or ""))
-    return "anthropic" if any(is_anthropic(as_sent(message)) for message in likely) else "openai"
+    return "anthropic" if any(has_anthropic_content(restore_sanitized(message)) for message in likely) else "openai"
 
 
-def _without_thoughts(message: MessageRow) -> MessageRow:
+def _strip_reasoning(message: MessageRow) -> MessageRow:
     """Return a message without the model's reasoning, which APIs want back only with a tool call."""
-    told = as_sent(message)
-    lighter = {key: value for key, value in told.items() if key not in REASONING}
-    if isinstance(content := told.get("content"), list):
-        lighter["content"] = [part for part in content if part.get("type") not in THOUGHTS]
-    return message if lighter == told else _sent_as(message, lighter)
+    api_message = restore_sanitized(message)
+    stripped = {key: value for key, value in api_message.items() if key not in REASONING_FIELDS}
+    if isinstance(content := api_message.get("content"), list):
+        stripped["content"] = [part for part in content if part.get("type") not in REASONING_BLOCK_TYPES]
+    return message if stripped == api_message else _replace_original(message, stripped)
 
 
-def _without_parts(message: MessageRow) -> MessageRow:
+def _strip_attachments(message: MessageRow) -> MessageRow:
     """Return a message with its text alone, and a note if images or files were left out."""
-    if not attachments_of([as_sent(message)], message.text).media:
+    if not extract_attachments([restore_sanitized(message)], message.text).media:
         return message._replace(original=None)
     text = f"{message.text}\n{PARTS_LEFT_OUT}".lstrip()
     return message._replace(text=text, original=None, tokens=message.tokens + PARTS_LEFT_OUT_TOKENS)
 
 
-def _without_arguments(message: MessageRow) -> MessageRow:
+def _strip_long_arguments(message: MessageRow) -> MessageRow:
     """Return a message without long arguments of its tool calls: a call that writes a file has the whole file in them."""
-    told = as_sent(message)
-    for call in told.get("tool_calls") or ():
-        called = call.get("function") or {}
-        if len(called.get("arguments") or "") > ARGUMENTS_CHARACTERS:
-            called["arguments"] = msgspec.json.encode(ARGUMENTS_LEFT_OUT).decode()
-    content = told.get("content")
+    api_message = restore_sanitized(message)
+    for call in api_message.get("tool_calls") or ():
+        function = call.get("function") or {}
+        if len(function.get("arguments") or "") > ARGUMENTS_CHARACTERS:
+            function["arguments"] = msgspec.json.encode(ARGUMENTS_LEFT_OUT).decode()
+    content = api_message.get("content")
     for part in content if isinstance(content, list) else ():
         if part.get("type") == "tool_use" and len(msgspec.json.encode(part.get("input"))) > ARGUMENTS_CHARACTERS:
             part["input"] = ARGUMENTS_LEFT_OUT
-    return _sent_as(message, told)
+    return _replace_original(message, api_message)
 
 
-def _sent_as(message: MessageRow, told: Message) -> MessageRow:
-    return message._replace(original=msgspec.json.encode(without_text(told, message.text)).decode())
+def _replace_original(message: MessageRow, api_message: Message) -> MessageRow:
+    return message._replace(
+        original=msgspec.json.encode(replace_text_with_placeholder(api_message, message.text)).decode()
+    )
 
 
-class Paired(NamedTuple):
+class PairedMessages(NamedTuple):
     """The messages that an API accepts, and the groups that it accepts only together."""
 
     messages: Sequence[MessageRow]
     groups: Sequence[frozenset[int]]
     """Ordinals of a message that calls tools, and of those with the results."""
-    alone: Sequence[MessageRow]
+    unpaired: Sequence[MessageRow]
     """Calls without all their results, results without their call, and empty messages."""
 
 
-class _Said(NamedTuple):
+class _MessageWithResults(NamedTuple):
     """A message, its calls that have no result yet, and the results."""
 
     message: MessageRow
-    waits: set[str]
+    pending_call_ids: set[str]
     results: list[MessageRow]
 
 
-def pair(messages: Sequence[MessageRow], count: Callable[[str], int]) -> Paired:
+def pair_calls_with_results(messages: Sequence[MessageRow], count_tokens: Callable[[str], int]) -> PairedMessages:
     """Return `messages` without what an API would refuse, with results immediately after their calls.
 
     If a result cannot be shown, the user's own text in the same message is kept.
     """
-    said, alone = _answered(messages, count)
-    kept: list[MessageRow] = []
-    for each in said:
-        if not each.waits:
-            kept += [each.message, *each.results]
+    entries, unpaired = _match_results_to_calls(messages, count_tokens)
+    accepted: list[MessageRow] = []
+    for each in entries:
+        if not each.pending_call_ids:
+            accepted += [each.message, *each.results]
             continue
-        alone += [message for message in each.results if not user_speaks(message)]
+        unpaired += [message for message in each.results if not has_user_text(message)]
         if each.message.text:  # kept as text without its calls
-            kept.append(each.message._replace(original=None))
+            accepted.append(each.message._replace(original=None))
         else:
-            alone.append(each.message)
-        kept += [_words(message, count) for message in each.results if user_speaks(message)]
-    groups = [[each.message, *each.results] for each in said if each.results and not each.waits]
-    return Paired(kept, [frozenset(message.ordinal for message in group) for group in groups], alone)
+            unpaired.append(each.message)
+        accepted += [_strip_tool_results(message, count_tokens) for message in each.results if has_user_text(message)]
+    groups = [[each.message, *each.results] for each in entries if each.results and not each.pending_call_ids]
+    return PairedMessages(accepted, [frozenset(message.ordinal for message in group) for group in groups], unpaired)
 
 
-def _answered(messages: Sequence[MessageRow], count: Callable[[str], int]) -> tuple[Sequence[_Said], list[MessageRow]]:
+def _match_results_to_calls(
+    messages: Sequence[MessageRow], count_tokens: Callable[[str], int]
+) -> tuple[Sequence[_MessageWithResults], list[MessageRow]]:
     """Return messages with the results of their calls, and those that cannot be shown."""
-    said: list[_Said] = []
-    waiting: dict[str, _Said] = {}
-    alone: list[MessageRow] = []
+    entries: list[_MessageWithResults] = []
+    callers_by_id: dict[str, _MessageWithResults] = {}
+    unpaired: list[MessageRow] = []
     for each in messages:
-        blocks = _blocks(each)
-        calls, results = _ids(blocks)
-        caller = waiting.get(min(results)) if results else None
+        blocks = _content_blocks(each)
+        calls, results = _call_and_result_ids(blocks)
+        caller = callers_by_id.get(min(results)) if results else None
         # An API rejects a tool result without a call id: it is sent as text.
         message = each._replace(original=None) if each.role == "tool" and not results else each
-        if _says_nothing(message, blocks):
-            alone.append(message)
+        if _is_empty_message(message, blocks):
+            unpaired.append(message)
         elif not results:
-            said.append(_Said(message, calls, []))
-            waiting.update(dict.fromkeys(calls, said[-1]))
-        elif caller is not None and results <= caller.waits:
+            entries.append(_MessageWithResults(message, calls, []))
+            callers_by_id.update(dict.fromkeys(calls, entries[-1]))
+        elif caller is not None and results <= caller.pending_call_ids:
             caller.results.append(message)
-            caller.waits.difference_update(results)
-        elif user_speaks(message):
-            said.append(_Said(_words(message, count), set(), []))
+            caller.pending_call_ids.difference_update(results)
+        elif has_user_text(message):
+            entries.append(_MessageWithResults(_strip_tool_results(message, count_tokens), set(), []))
         else:
-            alone.append(message)
-    return said, alone
+            unpaired.append(message)
+    return entries, unpaired
 
 
-def structure_tokens(message: MessageRow, dialect: Dialect, count: Callable[[str], int]) -> int:
+def count_structure_tokens(message: MessageRow, dialect: Dialect, count_tokens: Callable[[str], int]) -> int:
     """Return the tokens that a message costs besides its text: JSON of tool calls and results, reasoning, images and files."""
     if message.original is None:
         return 0
-    beside = attachments_of(original_messages(message, dialect), message.text)
-    plain, encoded = _ENCODED.subn('""', beside.json)
-    return (count(plain) if plain else 0) + PICTURE_TOKENS * (beside.media + encoded)
+    attachments = extract_attachments(render_for_dialect(message, dialect), message.text)
+    plain, encoded = _BASE64_STRING.subn('""', attachments.json)
+    return (count_tokens(plain) if plain else 0) + PICTURE_TOKENS * (attachments.media + encoded)
 
 
-def api_messages(message: MessageRow, dialect: Dialect, left_out_tokens: int) -> Iterator[Message]:
+def to_api_messages(message: MessageRow, dialect: Dialect, left_out_tokens: int) -> Iterator[Message]:
     """Yield a message in the API's format; if its text was shortened, long texts within it, such as tool results, are shortened alike."""
-    for told in original_messages(message, dialect):
-        if left_out_tokens and message.original is not None and not _stands_apart(message.original):
+    for api_message in render_for_dialect(message, dialect):
+        if left_out_tokens and message.original is not None and not _has_text_placeholder(message.original):
             share = message.tokens / (message.tokens + left_out_tokens)
-            yield {**told, "content": _shortened(told.get("content"), share)}
+            yield {**api_message, "content": _shorten_content(api_message.get("content"), share)}
         else:
-            yield told
+            yield api_message
 
 
-def _stands_apart(original: str) -> bool:
+def _has_text_placeholder(original: str) -> bool:
     """Return whether `original` has a placeholder for the message's text, so that it already gets the shortened one."""
     message = msgspec.json.decode(original)
     content = message.get("content") if isinstance(message, dict) else None
     parts = content if isinstance(content, list) else ()
-    return content == TEXT or any(isinstance(part, dict) and has_text(part, TEXT) for part in parts)
+    return content == TEXT_PLACEHOLDER or any(
+        isinstance(part, dict) and is_part_with_text(part, TEXT_PLACEHOLDER) for part in parts
+    )
 
 
-def _says_nothing(message: MessageRow, blocks: Sequence[Block]) -> bool:
+def _is_empty_message(message: MessageRow, blocks: Sequence[Block]) -> bool:
     """Return whether a message has nothing that an API accepts: it is an empty answer, or has only the client's own data."""
     if message.text or message.original is None:
         return not message.text
     is_blank = all(block["type"] == "text" and not block["text"].strip() for block in blocks)
-    return is_blank and not attachments_of([as_sent(message)], "").media
+    return is_blank and not extract_attachments([restore_sanitized(message)], "").media
 
 
-def _blocks(message: MessageRow) -> Sequence[Block]:
+def _content_blocks(message: MessageRow) -> Sequence[Block]:
     """Return the content blocks of a message; none for a plain text."""
-    return [] if message.original is None else blocks_of(as_sent(message))
+    return [] if message.original is None else to_anthropic_blocks(restore_sanitized(message))
 
 
-def _ids(blocks: Sequence[Block]) -> tuple[set[str], set[str]]:
+def _call_and_result_ids(blocks: Sequence[Block]) -> tuple[set[str], set[str]]:
     """Return the ids of the tool calls, and the call ids of the tool results."""
     return (
         {str(block.get("id")) for block in blocks if block.get("type") == "tool_use"},
@@ -239,49 +248,55 @@ def _ids(blocks: Sequence[Block]) -> tuple[set[str], set[str]]:
     )
 
 
-def _shortened(value: Any, share: float) -> Any:
+def _shorten_content(value: Any, share: float) -> Any:
     """Return content with long texts shortened to `share` of their characters."""
     if isinstance(value, list):
-        return [_shortened(each, share) for each in value]
+        return [_shorten_content(each, share) for each in value]
     if isinstance(value, dict):
-        return {key: _shortened(each, share) if key in {"text", "content"} else each for key, each in value.items()}
+        return {
+            key: _shorten_content(each, share) if key in {"text", "content"} else each for key, each in value.items()
+        }
     if not isinstance(value, str) or len(value) <= SHORT_CHARACTERS:
         return value
     half = int(len(value) * share / 2)
-    return f"{value[:half]} {SMALL_MARK} {value[len(value) - half :]}"
+    return f"{value[:half]} {SHORT_OMISSION_MARK} {value[len(value) - half :]}"
 
 
-TOLD_CHARACTERS: Final = 200
+ARGUMENTS_PREVIEW_CHARACTERS: Final = 200
 """Characters of a call's arguments that a text shows."""
 
-_SHOWN: Final = {"image": "[picture]", "document": "[file]"}
+_ATTACHMENT_PLACEHOLDERS: Final = {"image": "[picture]", "document": "[file]"}
 """Placeholder texts for a message that has only attachments."""
 
 
-def with_calls_as_text(material: ContextCandidates, count: Callable[[str], int]) -> ContextCandidates:
+def render_calls_as_text(candidates: ContextCandidates, count_tokens: Callable[[str], int]) -> ContextCandidates:
     """Prepare the candidates for a text context: calls and images are described in words, and messages with nothing to show are dropped."""
-    if not [message for message in material.recent if message.original is not None or not message.text]:
-        return material
-    recent = [_told(message, count) for message in material.recent]
-    return replace(material, recent=[message for message in recent if message.text])
+    if not [message for message in candidates.recent if message.original is not None or not message.text]:
+        return candidates
+    recent = [_describe_calls_in_text(message, count_tokens) for message in candidates.recent]
+    return replace(candidates, recent=[message for message in recent if message.text])
 
 
-def _told(message: MessageRow, count: Callable[[str], int]) -> MessageRow:
+def _describe_calls_in_text(message: MessageRow, count_tokens: Callable[[str], int]) -> MessageRow:
     if message.original is None or (message.text and message.role != "assistant"):
         return message
-    blocks = blocks_of(as_sent(message))
-    acts = [call for block in blocks for call in _calls(block)]
-    if not (acts or message.text):
-        acts = [_SHOWN[block["type"]] for block in blocks if block["type"] in _SHOWN]
-    if not acts:
+    blocks = to_anthropic_blocks(restore_sanitized(message))
+    descriptions = [call for block in blocks for call in _format_tool_call(block)]
+    if not (descriptions or message.text):
+        descriptions = [
+            _ATTACHMENT_PLACEHOLDERS[block["type"]] for block in blocks if block["type"] in _ATTACHMENT_PLACEHOLDERS
+        ]
+    if not descriptions:
         return message
-    act = "\n".join(acts)
-    return message._replace(text=f"{message.text}\n{act}".lstrip(), tokens=message.tokens + count(act))
+    description = "\n".join(descriptions)
+    return message._replace(
+        text=f"{message.text}\n{description}".lstrip(), tokens=message.tokens + count_tokens(description)
+    )
 
 
-def _calls(block: dict[str, object]) -> Iterator[str]:
+def _format_tool_call(block: dict[str, object]) -> Iterator[str]:
     if block["type"] in {"tool_use", "server_tool_use"}:
         arguments = msgspec.json.encode(block.get("input") or {}).decode()
-        if len(arguments) > TOLD_CHARACTERS:
-            arguments = f"{arguments[:TOLD_CHARACTERS]} {SMALL_MARK}"
+        if len(arguments) > ARGUMENTS_PREVIEW_CHARACTERS:
+            arguments = f"{arguments[:ARGUMENTS_PREVIEW_CHARACTERS]} {SHORT_OMISSION_MARK}"
         yield f"[called {block.get('name')}({arguments})]"

@@ -5,15 +5,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
-from engram.recall.documents.json_paths import Path, at_path
+from engram.recall.documents.json_paths import Path, select_at_path
 from engram.recall.documents.read_budget import ReadBudget
 
-Comparing = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
+ComparisonOperator = Literal["eq", "ne", "gt", "gte", "lt", "lte", "in", "contains", "icontains"]
 
 CHARACTERS_PER_STEP: Final = 512
 """Characters of a substring search that count as one step of the read budget."""
 
-_ORDERS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
+_ORDER_OPERATORS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "gt": operator.gt,
     "gte": operator.ge,
     "lt": operator.lt,
@@ -21,12 +21,12 @@ _ORDERS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-class Part:
+class PathComparison:
     """A comparison of the value at a path with a JSON operand."""
 
     __slots__ = ("_containers", "_scalars", "comparing", "operand", "path")
 
-    def __init__(self, path: Path, comparing: Comparing, operand: Any) -> None:
+    def __init__(self, path: Path, comparing: ComparisonOperator, operand: Any) -> None:
         self.path = path
         self.comparing = comparing
         self.operand = operand.casefold() if comparing == "icontains" else operand
@@ -42,7 +42,7 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True)
-class Every:
+class AllOf:
     """All of them must hold."""
 
     conditions: Sequence["DocumentCondition"]
@@ -56,41 +56,45 @@ class AnyOf:
 
 
 @dataclass(frozen=True, slots=True)
-class NoneOf:
+class Negation:
     """It must not hold."""
 
     condition: "DocumentCondition"
 
 
-DocumentCondition = Part | Every | AnyOf | NoneOf
+DocumentCondition = PathComparison | AllOf | AnyOf | Negation
 
 
-def holds(condition: DocumentCondition, value: Any, budget: ReadBudget) -> bool:
+def matches_condition(condition: DocumentCondition, value: Any, budget: ReadBudget) -> bool:
     """Return whether a condition holds for a document's value; raises what `ReadBudget.spend_steps` does."""
     budget.spend_steps(1)
     match condition:
-        case Part():
-            return _compares(condition, at_path(value, condition.path, budget), budget)
-        case Every(conditions):
-            return all(holds(each, value, budget) for each in conditions)
+        case PathComparison():
+            return _matches_comparison(condition, select_at_path(value, condition.path, budget), budget)
+        case AllOf(conditions):
+            return all(matches_condition(each, value, budget) for each in conditions)
         case AnyOf(conditions):
-            return any(holds(each, value, budget) for each in conditions)
-        case NoneOf(inner):
-            return not holds(inner, value, budget)
+            return any(matches_condition(each, value, budget) for each in conditions)
+        case Negation(inner):
+            return not matches_condition(inner, value, budget)
 
 
-def _compares(part: Part, values: Sequence[Any], budget: ReadBudget) -> bool:
-    match part.comparing:
+def _matches_comparison(comparison: PathComparison, values: Sequence[Any], budget: ReadBudget) -> bool:
+    match comparison.comparing:
         case "eq" | "ne":
-            is_equal = any(part.equals(value, budget) for value in values) or (part.operand is None and not values)
-            return is_equal == (part.comparing == "eq")
+            is_equal = any(comparison.equals(value, budget) for value in values) or (
+                comparison.operand is None and not values
+            )
+            return is_equal == (comparison.comparing == "eq")
         case "in":
-            return any(part.equals(value, budget) for value in values)
+            return any(comparison.equals(value, budget) for value in values)
         case "contains" | "icontains":
-            return any(_contains(value, part, budget) for value in values)
+            return any(_contains(value, comparison, budget) for value in values)
         case _:
-            order, kind = _ORDERS[part.comparing], _kind(part.operand)
-            return kind is not None and any(_kind(value) is kind and order(value, part.operand) for value in values)
+            order, kind = _ORDER_OPERATORS[comparison.comparing], _orderable_type(comparison.operand)
+            return kind is not None and any(
+                _orderable_type(value) is kind and order(value, comparison.operand) for value in values
+            )
 
 
 def _is_equal(one: Any, other: Any, budget: ReadBudget) -> bool:
@@ -104,17 +108,17 @@ def _is_equal(one: Any, other: Any, budget: ReadBudget) -> bool:
     return isinstance(one, bool) is isinstance(other, bool) and bool(one == other)
 
 
-def _contains(value: Any, part: Part, budget: ReadBudget) -> bool:
-    if isinstance(value, list) and part.comparing == "contains":
+def _contains(value: Any, comparison: PathComparison, budget: ReadBudget) -> bool:
+    if isinstance(value, list) and comparison.comparing == "contains":
         budget.spend_steps(len(value))
-        return any(part.equals(item, budget) for item in value)
-    if not (isinstance(value, str) and isinstance(part.operand, str)):
+        return any(comparison.equals(item, budget) for item in value)
+    if not (isinstance(value, str) and isinstance(comparison.operand, str)):
         return False
     budget.spend_steps(len(value) // CHARACTERS_PER_STEP)
-    return part.operand in (value.casefold() if part.comparing == "icontains" else value)
+    return comparison.operand in (value.casefold() if comparison.comparing == "icontains" else value)
 
 
-def _kind(value: Any) -> type | None:
+def _orderable_type(value: Any) -> type | None:
     """Return the type within which a value is ordered: float or str; None for all other values."""
     if isinstance(value, str):
         return str

@@ -11,12 +11,12 @@ import numpy as np
 from engram.inference import builtin
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import MessageRow, RecallDelta, RecordRow, VectorRow
-from engram.recall.documents.texts import texts_of
-from engram.recall.index.removal import without
+from engram.recall.documents.texts import extract_document_texts
+from engram.recall.index.removal import remove_rows
 from engram.recall.index.session import SessionIndex
 
 
-class Version(NamedTuple):
+class IndexedVersion(NamedTuple):
     """The version of a document that the index has."""
 
     slot: int
@@ -31,15 +31,15 @@ class DocumentIndex:
         """`labels`: those of the namespace, by which its documents are found, too."""
         self._labels = labels
         self.rows = SessionIndex.empty()
-        self.versions: dict[str, Version] = {}
+        self.versions: dict[str, IndexedVersion] = {}
         """By the name of the record."""
         self._names: dict[int, str] = {}
         """By the ordinal of a row."""
-        self.seen_index = 0
+        self.applied_index = 0
         """The index contains all changes of the namespace up to this log index."""
         self.last_slot = 0
         """The latest version that it has seen."""
-        self._next = 0
+        self._next_ordinal = 0
 
     @property
     def size_bytes(self) -> int:
@@ -53,45 +53,45 @@ class DocumentIndex:
 
     def forget(self, names: Collection[str]) -> None:
         """Take out documents that were deleted."""
-        self._remove([self.versions.pop(name) for name in names if name in self.versions])
+        self._remove_versions([self.versions.pop(name) for name in names if name in self.versions])
 
     def fold(self, records: Sequence[RecordRow], embedder: LocalEmbedder) -> None:
         """Add new versions of documents, in the order of their slots, in place of those that they replace."""
-        self._remove([self.versions[row.name] for row in records if row.name in self.versions])
+        self._remove_versions([self.versions[row.name] for row in records if row.name in self.versions])
         texts: dict[int, Sequence[str]] = {}
         messages: list[MessageRow] = []
         for row in records:
-            found = texts_of(row)
-            self.versions[row.name] = Version(row.slot, self._next if found else -1)
+            row_texts = extract_document_texts(row)
+            self.versions[row.name] = IndexedVersion(row.slot, self._next_ordinal if row_texts else -1)
             self.last_slot = max(self.last_slot, row.slot)
-            if found:
-                texts[self._next] = found
-                self._names[self._next] = row.name
-                named = (*self._labels, row.key) if row.paths is None else ()
-                messages.append(_as_message(row, self._next, [*named, *found]))
-                self._next += 1
-        self.rows.fold(RecallDelta(messages, _vectors(texts, embedder)))
+            if row_texts:
+                texts[self._next_ordinal] = row_texts
+                self._names[self._next_ordinal] = row.name
+                name_texts = (*self._labels, row.key) if row.paths is None else ()
+                messages.append(_to_message_row(row, self._next_ordinal, [*name_texts, *row_texts]))
+                self._next_ordinal += 1
+        self.rows.fold(RecallDelta(messages, _embed_texts(texts, embedder)))
 
-    def _remove(self, versions: Sequence[Version]) -> None:
-        gone = [version.ordinal for version in versions if version.ordinal >= 0]
-        for ordinal in gone:
+    def _remove_versions(self, versions: Sequence[IndexedVersion]) -> None:
+        ordinals = [version.ordinal for version in versions if version.ordinal >= 0]
+        for ordinal in ordinals:
             del self._names[ordinal]
-        if gone:
-            left = without(self.rows, gone)
-            assert left is not None, "documents have no speakers"
-            self.rows = left
+        if ordinals:
+            remaining = remove_rows(self.rows, ordinals)
+            assert remaining is not None, "documents have no speakers"
+            self.rows = remaining
 
 
-def _vectors(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) -> list[VectorRow]:
-    parts = [(ordinal, text) for ordinal, several in texts.items() for text in several]
-    made = embedder.embed([text for _, text in parts]).astype("<f2") if parts else np.empty((0, 0), "<f2")
+def _embed_texts(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) -> list[VectorRow]:
+    parts = [(ordinal, text) for ordinal, row_texts in texts.items() for text in row_texts]
+    embeddings = embedder.embed([text for _, text in parts]).astype("<f2") if parts else np.empty((0, 0), "<f2")
     return [
-        VectorRow(ordinal, place, place + 1, vector.tobytes(), builtin.MODEL)
-        for place, ((ordinal, _), vector) in enumerate(zip(parts, made, strict=True))
+        VectorRow(ordinal, position, position + 1, vector.tobytes(), builtin.MODEL)
+        for position, ((ordinal, _), vector) in enumerate(zip(parts, embeddings, strict=True))
     ]
 
 
-def _as_message(row: RecordRow, ordinal: int, texts: Sequence[str]) -> MessageRow:
+def _to_message_row(row: RecordRow, ordinal: int, texts: Sequence[str]) -> MessageRow:
     """Return a document as a message for the index: a text without a speaker, at the time of the last change."""
     return MessageRow(
         row.session_key, ordinal, "", "system", None, "\n".join(texts), 0, None, row.changed_at_ms, row.log_index, {}, "done"

@@ -4,23 +4,25 @@ from collections.abc import Sequence
 from functools import cache
 
 from engram.inference.embedder import LocalEmbedder
-from engram.projections.lance.document_rows import Searched
-from engram.projections.primary.rows import RecordRow, Space
-from engram.recall.documents.texts import texts_of
+from engram.projections.lance.document_rows import DocumentSearchData
+from engram.projections.primary.rows import EmbeddingSpace, RecordRow
+from engram.recall.documents.texts import extract_document_texts
 
 
-def describe(records: Sequence[RecordRow]) -> Searched:
+def build_search_fields(records: Sequence[RecordRow]) -> DocumentSearchData:
     """Return texts and vectors of documents. The embedder is loaded for the first ones: most nodes have none."""
-    embedder = _embedder()
-    texts = ["\n".join(texts_of(record)) for record in records]
+    embedder = _load_embedder()
+    texts = ["\n".join(extract_document_texts(record)) for record in records]
     vectors = embedder.embed(texts).astype("<f2") if texts else ()
-    return Searched(
-        Space(embedder.model, embedder.dimension), texts, [row.tobytes() if row.any() else None for row in vectors]
+    return DocumentSearchData(
+        EmbeddingSpace(embedder.model, embedder.dimension),
+        texts,
+        [row.tobytes() if row.any() else None for row in vectors],
     )
 
 
 @cache
-def _embedder() -> LocalEmbedder:
+def _load_embedder() -> LocalEmbedder:
     from engram.inference.builtin import BuiltinEmbedder  # noqa: PLC0415  see tests/test_tidy.py
 
     return BuiltinEmbedder()

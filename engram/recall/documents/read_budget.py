@@ -12,10 +12,10 @@ STEPS_MAX: Final = 2_000_000
 class ReadBudget:
     """What is left for one request; all reads of a batch share it."""
 
-    __slots__ = ("answer", "remaining_steps")
+    __slots__ = ("remaining_steps", "response_size")
 
     def __init__(self, steps_max: int = STEPS_MAX) -> None:
-        self.answer = AnswerSize("read in pages with `limit` and `offset`, or with fewer operations in a batch")
+        self.response_size = AnswerSize("read in pages with `limit` and `offset`, or with fewer operations in a batch")
         self.remaining_steps = steps_max
 
     def spend_steps(self, steps: int) -> None:

@@ -12,23 +12,23 @@ import msgspec
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.as_of.reads import PastReads
-from engram.projections.primary.queries import EVERY
+from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, holds
+from engram.recall.documents.filters import CHARACTERS_PER_STEP, DocumentCondition, matches_condition
 from engram.recall.documents.index import DocumentIndex
-from engram.recall.documents.ranking import Fit, ranked
+from engram.recall.documents.ranking import RankedDocument, rank_documents
 from engram.recall.documents.read_budget import ReadBudget
-from engram.recall.index.embedding_spaces import Towards
+from engram.recall.index.embedding_spaces import VectorsBySpace
 from engram.recall.index.index_thread import IndexThread
-from engram.recall.ranking.query_vectors import space_of
+from engram.recall.ranking.query_vectors import embedder_space
 from engram.session_ids import labels_of
 from engram.util.lru import LRU
 
 DOCUMENTS_MAX: Final = 200_000
 """Documents of one search by a question: of more, the namespaces that changed last are searched."""
 
-PAGE: Final = 256
+PAGE_DOCUMENTS: Final = 256
 """Minimum number of documents that are ranked or listed when the first ones were not enough; then four times as many each time."""
 
 READ_ROWS: Final = 64
@@ -40,7 +40,7 @@ RANKED_PER_STEP: Final = 8
 INLINE_CHARACTERS_MAX: Final = 16_384
 """Documents that are longer together are filtered in a thread, so that other requests go on."""
 
-SLICE: Final = 256
+FOLD_SLICE_DOCUMENTS: Final = 256
 """Documents that an index takes at a time: other searches get their turn in between."""
 
 CACHE_SHARE: Final = 4
@@ -49,13 +49,13 @@ CACHE_SHARE: Final = 4
 SMALL_DOCUMENTS, SMALL_NAMESPACES, SMALL_QUERY_CHARACTERS = 2_048, 16, 400
 """A search within these limits is ranked on the event loop: the way to the thread and back would cost more."""
 
-Ranks = Callable[..., Sequence[Fit]]
+RankFunction = Callable[..., Sequence[RankedDocument]]
 """Ranks the documents of some indexes for the query of a search."""
 
 _OTHER_FIELDS: Final = " " * 200
 """Stands for the field names, times and version of a document in a response."""
 
-_value = msgspec.json.Decoder(dict[str, Any])
+_value_decoder = msgspec.json.Decoder(dict[str, Any])
 
 
 class DocumentSearchRequest(NamedTuple):
@@ -84,7 +84,7 @@ class DocumentHit(NamedTuple):
 HitBatches = AsyncGenerator[Sequence[DocumentHit]]
 
 
-class DocumentsFound(NamedTuple):
+class DocumentSearchResult(NamedTuple):
     """Documents, best first."""
 
     hits: Sequence[DocumentHit]
@@ -101,201 +101,213 @@ class DocumentSearcher:
         self._thread = thread
         self.indexes: LRU[int, DocumentIndex] = LRU(cache_bytes_max // CACHE_SHARE)
         """By session key."""
-        self._changing: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
+        self._update_locks: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
         """By session key, while an index is changed or waited for."""
-        self._cut_meanwhile: set[int] = set()
+        self._deleted_during_load: set[int] = set()
         """Namespaces that had a deletion while their index was loaded."""
-        self._dropped = 0
+        self._drop_count = 0
 
-    def drop(self) -> None:
+    def drop_indexes(self) -> None:
         """Forget all indexes."""
-        self._dropped += 1
+        self._drop_count += 1
         self.indexes.clear()
 
     async def forget(self, session_keys: Iterable[int]) -> None:
         """Return when no cached index holds a document of these sessions that was deleted by now."""
         for session_key in session_keys:
             if self.indexes.get(session_key) is not None:
-                async with self._changing.setdefault(session_key, asyncio.Lock()):
-                    await self._cut(session_key)
-            elif session_key in self._changing:
-                self._cut_meanwhile.add(session_key)
+                async with self._update_locks.setdefault(session_key, asyncio.Lock()):
+                    await self._remove_stale_documents(session_key)
+            elif session_key in self._update_locks:
+                self._deleted_during_load.add(session_key)
 
-    async def _cut(self, session_key: int) -> None:
+    async def _remove_stale_documents(self, session_key: int) -> None:
         """Remove deleted and replaced documents from a cached index. The next search adds the new versions."""
         index = self.indexes.get(session_key)
         if index is None:
             return
-        index.seen_index = 0
-        changes = await self._reads.record_changes(session_key, after=index.last_slot, known=index.versions.keys())
-        await self._thread.run([session_key], index.forget, {*changes.gone, *(row.name for row in changes.added)})
+        index.applied_index = 0
+        changes = await self._reads.record_changes(
+            session_key, after=index.last_slot, previous_names=index.versions.keys()
+        )
+        await self._thread.run(
+            [session_key], index.forget, {*changes.deleted_names, *(row.name for row in changes.added)}
+        )
         if not index.versions:
             self.indexes.drop(session_key)
 
     async def search(
-        self, scope: Sequence[SessionRow], asked: DocumentSearchRequest, past: PastReads | None = None
-    ) -> DocumentsFound:
+        self, scope: Sequence[SessionRow], request: DocumentSearchRequest, past: PastReads | None = None
+    ) -> DocumentSearchResult:
         """Return documents of the namespaces in `scope`; with `past`, as of its moment."""
-        budget = asked.budget or ReadBudget()
+        budget = request.budget or ReadBudget()
         scope = [session for session in scope if session.record_count or past is not None]
-        chosen = scope if asked.query is None or past is not None else _chosen(scope)
+        chosen = scope if request.query is None or past is not None else _limit_namespaces(scope)
         if past is not None:
-            batches = self._past_hits(past, chosen, asked, budget)
-        elif asked.query is None:
-            batches = self._latest(chosen, asked)
+            batches = self._iter_as_of_hits(past, chosen, request, budget)
+        elif request.query is None:
+            batches = self._iter_latest_hits(chosen, request)
         else:
-            batches = self._ranked(chosen, asked)
+            batches = self._iter_ranked_hits(chosen, request)
         async with aclosing(batches):
-            hits = await _page(batches, asked, budget)
-        if asked.query is not None:  # afterwards: it only limits the further reads of a batch
+            hits = await _collect_page(batches, request, budget)
+        if request.query is not None:  # afterwards: it only limits the further reads of a batch
             budget.remaining_steps -= sum(session.record_count for session in chosen) // RANKED_PER_STEP
-        return DocumentsFound(hits, len(scope) - len(chosen))
+        return DocumentSearchResult(hits, len(scope) - len(chosen))
 
-    async def _ranker(self, query: str, now_ms: int) -> Ranks:
+    async def _build_ranker(self, query: str, now_ms: int) -> RankFunction:
         if self._embedder is None:
             self._embedder = await self._thread.run([], BuiltinEmbedder)
-        return partial(ranked, text=query, now_ms=now_ms, vectors_of=partial(_vectors, self._embedder, query))
+        return partial(
+            rank_documents, text=query, now_ms=now_ms, vectors_of=partial(_embed_query, self._embedder, query)
+        )
 
-    async def _ranked(self, scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> HitBatches:
+    async def _iter_ranked_hits(self, scope: Sequence[SessionRow], request: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, best first; more are ranked only when the first ones were not enough."""
-        ranks = await self._ranker(asked.query or "", asked.now_ms)
-        indexes = [await self._current(session) for session in scope]
-        run = self._thread.run_small if _is_small(scope, asked) else self._thread.run
+        rank = await self._build_ranker(request.query or "", request.now_ms)
+        indexes = [await self._get_current_index(session) for session in scope]
+        run = self._thread.run_inline_if_idle if _is_small_search(scope, request) else self._thread.run
         session_keys = [session.session_key for session in scope]
-        top_k = asked.offset + asked.limit
+        top_k = request.offset + request.limit
         seen: set[tuple[int, str]] = set()
         while True:
-            fits = await run(session_keys, ranks, indexes, top_k=top_k)
-            new = [fit for fit in fits if (fit.place, fit.name) not in seen]
-            seen.update((fit.place, fit.name) for fit in new)
+            ranked_documents = await run(session_keys, rank, indexes, top_k=top_k)
+            new = [
+                document for document in ranked_documents if (document.namespace_position, document.name) not in seen
+            ]
+            seen.update((document.namespace_position, document.name) for document in new)
             for start in range(0, len(new), READ_ROWS):
-                yield await self._read(new[start : start + READ_ROWS], scope)
-            if len(fits) < top_k:
+                yield await self._read_ranked_documents(new[start : start + READ_ROWS], scope)
+            if len(ranked_documents) < top_k:
                 return
-            top_k = max(PAGE, 4 * top_k)
+            top_k = max(PAGE_DOCUMENTS, 4 * top_k)
 
-    async def _read(self, fits: Sequence[Fit], scope: Sequence[SessionRow]) -> list[DocumentHit]:
+    async def _read_ranked_documents(
+        self, ranked_documents: Sequence[RankedDocument], scope: Sequence[SessionRow]
+    ) -> list[DocumentHit]:
         """Return the documents that were ranked.
 
         One that was changed since is returned as it is now: else a search could miss a document that was there all the time.
         """
-        rows = {row.slot: row for row in await self._reads.records_at([fit.slot for fit in fits])}
+        rows = {row.slot: row for row in await self._reads.records_at([document.slot for document in ranked_documents])}
         hits: list[DocumentHit] = []
-        for fit in fits:
-            session = scope[fit.place]
-            if row := rows.get(fit.slot) or await self._reads.record_row(session.session_key, fit.name):
-                hits.append(DocumentHit(session, row, fit.score))
+        for document in ranked_documents:
+            session = scope[document.namespace_position]
+            if row := rows.get(document.slot) or await self._reads.record_row(session.session_key, document.name):
+                hits.append(DocumentHit(session, row, document.score))
         return hits
 
-    async def _past_hits(
-        self, past: PastReads, scope: Sequence[SessionRow], asked: DocumentSearchRequest, budget: ReadBudget
+    async def _iter_as_of_hits(
+        self, past: PastReads, scope: Sequence[SessionRow], request: DocumentSearchRequest, budget: ReadBudget
     ) -> HitBatches:
         """Yield the documents of an earlier moment; for a query they are ranked by indexes that are made for it."""
-        ranks = None if asked.query is None else await self._ranker(asked.query, asked.now_ms)
+        rank = None if request.query is None else await self._build_ranker(request.query, request.now_ms)
         indexes: list[DocumentIndex] = []
         hits: dict[int, DocumentHit] = {}
         for session in scope:
-            rows = await past.record_rows(session.session_key, limit=EVERY)
-            accepted = await _filter([DocumentHit(session, row) for row in rows], asked, budget)
+            rows = await past.record_rows(session.session_key, limit=NO_LIMIT)
+            accepted = await _filter_hits([DocumentHit(session, row) for row in rows], request, budget)
             hits |= {hit.row.slot: hit for hit in accepted}
-            if ranks is not None:
+            if rank is not None:
                 indexes.append(DocumentIndex(labels_of(session.session_id) or ()))
                 await self._fold(indexes[-1], [hit.row for hit in accepted], [])
-        if ranks is None:
+        if rank is None:
             yield sorted(hits.values(), key=lambda hit: hit.row.changed_slot, reverse=True)
         else:
-            best = await self._thread.run([], ranks, indexes, top_k=asked.offset + asked.limit)
-            yield [hits[fit.slot]._replace(score=fit.score) for fit in best]
+            best = await self._thread.run([], rank, indexes, top_k=request.offset + request.limit)
+            yield [hits[document.slot]._replace(score=document.score) for document in best]
 
-    async def _current(self, session: SessionRow) -> DocumentIndex:
+    async def _get_current_index(self, session: SessionRow) -> DocumentIndex:
         """Return the index of a namespace, at least as recent as the session row."""
         key = session.session_key
         index = self.indexes.get(key)
-        if index is not None and index.seen_index >= session.updated_index:
+        if index is not None and index.applied_index >= session.updated_index:
             return index
-        async with self._changing.setdefault(key, asyncio.Lock()):
-            dropped = self._dropped
+        async with self._update_locks.setdefault(key, asyncio.Lock()):
+            drop_count = self._drop_count
             index = self.indexes.get(key) or DocumentIndex(labels_of(session.session_id) or ())
             await self._catch_up(key, index)
-            while key in self._cut_meanwhile:
+            while key in self._deleted_during_load:
                 await self._catch_up(key, index)
-            index.seen_index = max(index.seen_index, session.updated_index)
-            if dropped == self._dropped:
+            index.applied_index = max(index.applied_index, session.updated_index)
+            if drop_count == self._drop_count:
                 self.indexes.put(key, index, index.size_bytes, owner=session.tenant)
         return index
 
     async def _catch_up(self, session_key: int, index: DocumentIndex) -> None:
-        self._cut_meanwhile.discard(session_key)
-        changes = await self._reads.record_changes(session_key, after=index.last_slot, known=index.versions.keys())
-        if changes.gone:
-            await self._thread.run([session_key], index.forget, changes.gone)
+        self._deleted_during_load.discard(session_key)
+        changes = await self._reads.record_changes(
+            session_key, after=index.last_slot, previous_names=index.versions.keys()
+        )
+        if changes.deleted_names:
+            await self._thread.run([session_key], index.forget, changes.deleted_names)
         await self._fold(index, changes.added, [session_key])
 
     async def _fold(self, index: DocumentIndex, rows: Sequence[RecordRow], session_keys: Sequence[int]) -> None:
         embedder = self._embedder
         assert embedder is not None, "the search has loaded it"
-        for start in range(0, len(rows), SLICE):
-            await self._thread.run(session_keys, index.fold, rows[start : start + SLICE], embedder)
+        for start in range(0, len(rows), FOLD_SLICE_DOCUMENTS):
+            await self._thread.run(session_keys, index.fold, rows[start : start + FOLD_SLICE_DOCUMENTS], embedder)
 
-    async def _latest(self, scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> HitBatches:
+    async def _iter_latest_hits(self, scope: Sequence[SessionRow], request: DocumentSearchRequest) -> HitBatches:
         """Yield the documents, the last changed first."""
         sessions = {session.session_key: session for session in scope}
         before: int | None = None
-        limit = asked.offset + asked.limit if asked.where is None else PAGE
+        limit = request.offset + request.limit if request.where is None else PAGE_DOCUMENTS
         while listed := await self._reads.latest_records(list(sessions), before=before, limit=limit):
             for start in range(0, len(listed), READ_ROWS):
-                rows = await self._reads.records_changed_at(listed[start : start + READ_ROWS])
+                rows = await self._reads.records_at_positions(listed[start : start + READ_ROWS])
                 yield [DocumentHit(sessions[row.session_key], row) for row in rows]
-            before, limit = listed[-1].changed_slot, max(PAGE, 4 * limit)
+            before, limit = listed[-1].changed_slot, max(PAGE_DOCUMENTS, 4 * limit)
 
 
-def _is_small(scope: Sequence[SessionRow], asked: DocumentSearchRequest) -> bool:
-    is_short = len(asked.query or "") <= SMALL_QUERY_CHARACTERS
+def _is_small_search(scope: Sequence[SessionRow], request: DocumentSearchRequest) -> bool:
+    is_short = len(request.query or "") <= SMALL_QUERY_CHARACTERS
     return is_short and len(scope) <= SMALL_NAMESPACES and sum(each.record_count for each in scope) <= SMALL_DOCUMENTS
 
 
-def _vectors(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) -> Towards:
-    return {space_of(embedder): embedder.embed_query(weights, query)} if weights else {}
+def _embed_query(embedder: LocalEmbedder, query: str, weights: Mapping[str, float]) -> VectorsBySpace:
+    return {embedder_space(embedder): embedder.embed_query(weights, query)} if weights else {}
 
 
-async def _page(batches: HitBatches, asked: DocumentSearchRequest, budget: ReadBudget) -> list[DocumentHit]:
+async def _collect_page(batches: HitBatches, request: DocumentSearchRequest, budget: ReadBudget) -> list[DocumentHit]:
     """Return the hits from `offset` on that may be found, `limit` at most, and read no further."""
     page: list[DocumentHit] = []
-    to_skip = asked.offset
-    while len(page) < asked.limit and (batch := await anext(batches, None)) is not None:
-        hits = await _filter(batch, asked, budget)
-        for hit in hits[to_skip:][: asked.limit - len(page)]:
-            count_in_answer(budget, hit.session.session_id, hit.row)
+    to_skip = request.offset
+    while len(page) < request.limit and (batch := await anext(batches, None)) is not None:
+        hits = await _filter_hits(batch, request, budget)
+        for hit in hits[to_skip:][: request.limit - len(page)]:
+            count_response_size(budget, hit.session.session_id, hit.row)
             page.append(hit)
         to_skip = max(0, to_skip - len(hits))
-        if len(page) < asked.limit:
+        if len(page) < request.limit:
             await asyncio.sleep(0)  # small reads do not leave the event loop
     return page
 
 
-def count_in_answer(budget: ReadBudget, session_id: str, row: RecordRow) -> None:
+def count_response_size(budget: ReadBudget, session_id: str, row: RecordRow) -> None:
     """Count a document towards the size of a response; raises what `AnswerSize.add` does."""
-    budget.answer.add(session_id, row.key, row.value, _OTHER_FIELDS)
+    budget.response_size.add(session_id, row.key, row.value, _OTHER_FIELDS)
 
 
-async def _filter(
-    hits: Sequence[DocumentHit], asked: DocumentSearchRequest, budget: ReadBudget
+async def _filter_hits(
+    hits: Sequence[DocumentHit], request: DocumentSearchRequest, budget: ReadBudget
 ) -> Sequence[DocumentHit]:
     """Return the hits that are live documents and match the request's condition."""
     characters = sum(len(hit.row.value) for hit in hits)
     budget.spend_steps(len(hits) + characters // CHARACTERS_PER_STEP)
-    hits = [hit for hit in hits if hit.row.value and not (hit.row.collection or hit.row.is_over(asked.now_ms))]
-    where = asked.where
+    hits = [hit for hit in hits if hit.row.value and not (hit.row.collection or hit.row.is_expired(request.now_ms))]
+    where = request.where
     if where is None:
         return hits
 
     def matching() -> list[DocumentHit]:
-        return [hit for hit in hits if holds(where, _value.decode(hit.row.value), budget)]
+        return [hit for hit in hits if matches_condition(where, _value_decoder.decode(hit.row.value), budget)]
 
     return matching() if characters <= INLINE_CHARACTERS_MAX else await asyncio.to_thread(matching)
 
 
-def _chosen(scope: Sequence[SessionRow]) -> Sequence[SessionRow]:
+def _limit_namespaces(scope: Sequence[SessionRow]) -> Sequence[SessionRow]:
     """Return the namespaces that changed last and have no more than DOCUMENTS_MAX documents together."""
     if sum(session.record_count for session in scope) <= DOCUMENTS_MAX:
         return scope

@@ -6,26 +6,34 @@ from functools import cached_property
 import numpy as np
 import numpy.typing as npt
 
-from engram.projections.as_of.reads import Cut
-from engram.projections.primary.rows import Space
-from engram.recall.index.embedding_spaces import SpaceVectors, Towards
-from engram.recall.index.postings import Matches
-from engram.recall.index.protocol import Index
-from engram.recall.index.session import SPEAKERS_MAX, Episodes, IndexRows, SessionIndex, Uint32s, tables, turns_of
-from engram.recall.index.vectors import Chunks, Similarities
+from engram.projections.as_of.reads import RecallIndexRewind
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.index.embedding_spaces import MultiModelVectors, VectorsBySpace
+from engram.recall.index.postings import TermMatches
+from engram.recall.index.protocol import RecallIndex
+from engram.recall.index.session import (
+    SPEAKERS_MAX,
+    Episodes,
+    IndexRows,
+    SessionIndex,
+    Uint32s,
+    compute_talk_turns,
+    group_vectors_by_space,
+)
+from engram.recall.index.vectors import QuantizedVectors, Similarities
 from engram.recall.text.neighbour_turns import TalkTurns
 
 
-def as_it_was(index: SessionIndex, cut: Cut) -> Index:
+def view_index_as_of(index: SessionIndex, cut: RecallIndexRewind) -> RecallIndex:
     """Return `index` limited to the state of `cut`; a view, which is stale when `index` changes."""
     size = int(index.rows.ordinals.searchsorted(cut.next_ordinal))
-    return index if size == len(index) and not cut.hidden else PastIndex(index, cut, size)
+    return index if size == len(index) and not cut.hidden else AsOfIndex(index, cut, size)
 
 
-class PastIndex:
+class AsOfIndex:
     """The first rows of an index, with the vectors that they had."""
 
-    def __init__(self, index: SessionIndex, cut: Cut, size: int) -> None:
+    def __init__(self, index: SessionIndex, cut: RecallIndexRewind, size: int) -> None:
         self._index = index
         self._cut = cut
         self._size = size
@@ -55,49 +63,51 @@ class PastIndex:
 
     @property
     def turns(self) -> TalkTurns:
-        return turns_of(self._rows)
+        return compute_talk_turns(self._rows)
 
-    def matches(self, query: Uint32s) -> Matches:
-        found = self._index.matches(query)
-        there = found.rows < self._size
-        return Matches._make(array[there] for array in found)
+    def find_matches(self, query: Uint32s) -> TermMatches:
+        postings = self._index.find_matches(query)
+        is_present = postings.rows < self._size
+        return TermMatches._make(array[is_present] for array in postings)
 
-    def compare(self, query: Towards, into: Similarities) -> None:
-        self._vectors.compare(query, into)
+    def compute_similarities(self, query: VectorsBySpace, into: Similarities) -> None:
+        self._vectors.compute_similarities(query, into)
 
-    def vectors_of(self, space: Space) -> Chunks | None:
-        return self._vectors.of(space)
+    def vectors_in_space(self, space: EmbeddingSpace) -> QuantizedVectors | None:
+        return self._vectors.for_space(space)
 
     @cached_property
-    def _vectors(self) -> SpaceVectors:
-        table = SpaceVectors({space: self._held(chunks) for space, chunks in self._index.chunks.items()})
-        self._give_earlier(table)
+    def _vectors(self) -> MultiModelVectors:
+        table = MultiModelVectors(
+            {space: self._vectors_before_cut(chunks) for space, chunks in self._index.chunks.items()}
+        )
+        self._restore_earlier_vectors(table)
         return table
 
-    def _held(self, chunks: Chunks) -> Chunks:
+    def _vectors_before_cut(self, chunks: QuantizedVectors) -> QuantizedVectors:
         # Exactly the rows of that time: sums over other blocks are rounded differently, and among equal rows the recipe
         # takes a rounding error for a difference.
         numbers, scales, owners = chunks
         end = int(owners.searchsorted(self._size))
-        held = Chunks(numbers[:end], scales[:end], owners[:end])
+        earlier = QuantizedVectors(numbers[:end], scales[:end], owners[:end])
         if not self._cut.hidden:
-            return held
-        stays = ~np.isin(held.owners, self._places(self._cut.hidden)[0])
-        return Chunks(held.numbers[stays], held.scales[stays], held.owners[stays])
+            return earlier
+        is_visible = ~np.isin(earlier.owners, self._find_row_positions(self._cut.hidden)[0])
+        return QuantizedVectors(earlier.numbers[is_visible], earlier.scales[is_visible], earlier.owners[is_visible])
 
-    def spoken_by(self, name: str) -> npt.NDArray[np.bool_]:
-        return self._index.spoken_by(name)[: self._size]
+    def speaker_mask(self, name: str) -> npt.NDArray[np.bool_]:
+        return self._index.speaker_mask(name)[: self._size]
 
-    def _give_earlier(self, table: SpaceVectors) -> None:
+    def _restore_earlier_vectors(self, table: MultiModelVectors) -> None:
         """Add to `table` the earlier vectors of the rows whose vectors were replaced since."""
-        for space, ordinals, vectors in tables(self._cut.vectors):
-            places, there = self._places(ordinals.tolist())
-            table.replace(space, vectors[there], places)
+        for space, ordinals, vectors in group_vectors_by_space(self._cut.vectors):
+            positions, is_present = self._find_row_positions(ordinals.tolist())
+            table.replace(space, vectors[is_present], positions)
 
-    def _places(self, ordinals: Sequence[int]) -> tuple[npt.NDArray[np.integer], npt.NDArray[np.bool_]]:
+    def _find_row_positions(self, ordinals: Sequence[int]) -> tuple[npt.NDArray[np.integer], npt.NDArray[np.bool_]]:
         """Return the rows of messages, and which of the messages have one: one may have been deleted a moment ago."""
-        wanted = np.array(ordinals, np.uint32)
-        places = self._rows.ordinals.searchsorted(wanted)
-        there = places < self._size
-        there[there] = self._rows.ordinals[places[there]] == wanted[there]
-        return places[there], there
+        targets = np.array(ordinals, np.uint32)
+        positions = self._rows.ordinals.searchsorted(targets)
+        is_present = positions < self._size
+        is_present[is_present] = self._rows.ordinals[positions[is_present]] == targets[is_present]
+        return positions[is_present], is_present

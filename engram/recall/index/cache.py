@@ -24,7 +24,7 @@ from engram.projections.primary.queries import snapshot
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import MessageRow, RecallBlob, RecallDelta, SessionRow
 from engram.recall.index.index_thread import IndexThread
-from engram.recall.index.removal import only
+from engram.recall.index.removal import retain_rows
 from engram.recall.index.serialization import BlobError
 from engram.recall.index.session import SessionIndex
 from engram.util.lru import LRU
@@ -44,24 +44,24 @@ SMALL_CHARS = 8192
 """Up to these limits messages are folded in the event loop. Since the last search there is mostly one question and its answer: handing
 them to the thread would take longer."""
 
-CUT_ROWS = 1024
+INLINE_REMOVAL_ROWS_MAX = 1024
 """Up to this many rows, deleted messages are removed from an index in the event loop: that takes about a millisecond."""
 
-CUTS_MAX = 8
+REMOVALS_MAX = 8
 """After this many removals without a search in between, an index is dropped at the next deletion: a client that deletes messages one
 by one would wait for each removal, and together they could take longer than building the index once.
 """
 
-FORGET_S = 2.0
+FORGET_TIMEOUT_S = 2.0
 """Cached indexes from which deleted messages cannot be removed within this time are dropped: the deleting request is waiting."""
 
-KEPT_ROWS_MIN = 32
+PERSIST_ROWS_MIN = 32
 """If a search had to fold at least so many messages into an index that was not in memory, the index is stored for the next one."""
 
-Keep: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
+PersistCallback: TypeAlias = Callable[[int, RecallBlob], Awaitable[None]]
 """Takes a session's key and its index, to be stored in the background."""
 
-Rest: TypeAlias = Callable[[float], float]
+PausePolicy: TypeAlias = Callable[[float], float]
 """Returns how many seconds to pause after work that took the given seconds."""
 
 _log = logging.getLogger(__name__)
@@ -72,14 +72,14 @@ _ORDINALS: Final = "SELECT group_concat(ordinal, ' ') FROM messages WHERE sessio
 """One text: a row for each number would take three times as long."""
 
 
-class Cursors(NamedTuple):
+class IndexCursors(NamedTuple):
     """How much of a session an index holds; the fields of `SessionRow` by the same names."""
 
     next_ordinal: int
     vectors_index: int
     deletions: int
 
-    def cover(self, session: SessionRow) -> bool:
+    def is_current_for(self, session: SessionRow) -> bool:
         """Return whether the index has all changes that the session row has; an index may be ahead of an older row."""
         return (
             self.next_ordinal >= session.next_ordinal
@@ -93,37 +93,37 @@ class CachedIndex:
     """An index, and how much of its session it holds."""
 
     index: SessionIndex
-    cursors: Cursors
-    cuts: int = 0
+    cursors: IndexCursors
+    removal_count: int = 0
     """How often deleted messages were removed since the last search."""
 
 
-class _Loading:
+class _IndexLoad:
     """An index that is being brought up to date."""
 
-    def __init__(self, rest: Rest | None) -> None:
+    def __init__(self, pause_policy: PausePolicy | None) -> None:
         self.lock = asyncio.Lock()
-        self._rest = rest
-        self._is_wanted = asyncio.Event()
+        self._pause_policy = pause_policy
+        self._is_awaited = asyncio.Event()
 
     @property
-    def is_at_leisure(self) -> bool:
+    def is_background(self) -> bool:
         """Whether no search waits for it."""
-        return self._rest is not None and not self._is_wanted.is_set()
+        return self._pause_policy is not None and not self._is_awaited.is_set()
 
-    def hurry(self) -> None:
+    def stop_pausing(self) -> None:
         """Stop pausing: a search waits for it."""
-        self._is_wanted.set()
+        self._is_awaited.set()
 
-    async def rest(self, worked_s: float) -> None:
+    async def pause_after_slice(self, worked_s: float) -> None:
         """Pause after a slice that took `worked_s`, but only until a search waits for the index."""
-        if self._rest is not None and (rest_s := self._rest(worked_s)):
+        if self._pause_policy is not None and (pause_s := self._pause_policy(worked_s)):
             with suppress(TimeoutError):
-                async with asyncio.timeout(rest_s):
-                    await self._is_wanted.wait()
+                async with asyncio.timeout(pause_s):
+                    await self._is_awaited.wait()
 
 
-class Indexes(IndexThread):
+class IndexCache(IndexThread):
     """The recall indexes of all sessions."""
 
     def __init__(self, reads: PrimaryReads, *, cache_bytes_max: int) -> None:
@@ -131,131 +131,131 @@ class Indexes(IndexThread):
         self._reads = reads
         self._cache: LRU[int, CachedIndex] = LRU(cache_bytes_max)
         """By session key. What is dropped is opened again from its blob, or built from its messages."""
-        self._loading: WeakValueDictionary[int, _Loading] = WeakValueDictionary()
-        self.dropped = 0
+        self._loading: WeakValueDictionary[int, _IndexLoad] = WeakValueDictionary()
+        self.drop_count = 0
         """How often all indexes were dropped, because the read models were replaced."""
-        self._forgotten = 0
-        self._shrunk: set[int] = set()
+        self._forget_count = 0
+        self._sessions_with_deletions: set[int] = set()
         """Keys of sessions whose cached indexes may hold deleted messages."""
-        self._forgetting = asyncio.Lock()
-        self.keep: Keep | None = None
+        self._forget_lock = asyncio.Lock()
+        self.persist: PersistCallback | None = None
         """Stores the indexes that searches had to build: a wide scope has hundreds of short sessions, more than the cache holds."""
-        self._begun: Callable[[], int] = lambda: 0
+        self._count_requests: Callable[[], int] = lambda: 0
 
-    def let_pass(self, begun: Callable[[], int]) -> None:
+    def yield_to_requests(self, count_requests: Callable[[], int]) -> None:
         """Pause between two slices of an index if a request arrived meanwhile; `count_requests` returns the number of requests so far."""
-        self._begun = begun
+        self._count_requests = count_requests
 
     @property
     def size_bytes(self) -> int:
         """Memory that cached indexes held when they were last brought up to date."""
         return self._cache.size
 
-    def limit(self, cache_bytes_max: int) -> None:
+    def set_size_limit(self, cache_bytes_max: int) -> None:
         """Set the size limit of the cache."""
-        self._cache.limit(cache_bytes_max)
+        self._cache.resize(cache_bytes_max)
 
-    def drop(self) -> None:
+    def drop_all(self) -> None:
         """Drop every index, because the read models were rebuilt."""
         self._cache.clear()
-        self.dropped += 1
+        self.drop_count += 1
 
     async def forget(self, session_keys: Iterable[int]) -> None:
         """Return when no cached index holds a message that was deleted by now, from these sessions or in an earlier call.
 
         Indexes that are being loaded now are not cached.
         """
-        self._forgotten += 1
-        self._shrunk.update(session_keys)
-        async with self._forgetting:
-            waiting, self._shrunk = deque(sorted(self._shrunk)), set()
+        self._forget_count += 1
+        self._sessions_with_deletions.update(session_keys)
+        async with self._forget_lock:
+            pending, self._sessions_with_deletions = deque(sorted(self._sessions_with_deletions)), set()
             try:
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(FORGET_S):
-                        while waiting:
-                            await self._cut_cached(waiting[0])
-                            waiting.popleft()
+                    async with asyncio.timeout(FORGET_TIMEOUT_S):
+                        while pending:
+                            await self._remove_deleted_or_drop(pending[0])
+                            pending.popleft()
             finally:
-                self._drop(waiting)
+                self._drop_sessions(pending)
 
-    async def current(self, session: SessionRow, rest: Rest | None = None) -> CachedIndex:
+    async def get_current(self, session: SessionRow, pause_policy: PausePolicy | None = None) -> CachedIndex:
         """Return the index of a session, at least as recent as the session row.
 
         With a `pause_policy`, loading yields to requests until a search needs the index. The index itself may only be used through `run`
         and `run_inline_if_idle`.
         """
-        cached = self._cached(session) or await self._renewed(session, rest)
-        cached.cuts = 0
+        cached = self._get_cached_if_current(session) or await self._refresh_under_lock(session, pause_policy)
+        cached.removal_count = 0
         return cached
 
-    async def _renewed(self, session: SessionRow, rest: Rest | None) -> CachedIndex:
-        loading = self._loading.setdefault(session.session_key, _Loading(rest))
-        if rest is None:
-            loading.hurry()
+    async def _refresh_under_lock(self, session: SessionRow, pause_policy: PausePolicy | None) -> CachedIndex:
+        loading = self._loading.setdefault(session.session_key, _IndexLoad(pause_policy))
+        if pause_policy is None:
+            loading.stop_pausing()
         async with loading.lock:
-            return self._cached(session) or await self._load(session, loading)
+            return self._get_cached_if_current(session) or await self._load(session, loading)
 
-    def _cached(self, session: SessionRow) -> CachedIndex | None:
+    def _get_cached_if_current(self, session: SessionRow) -> CachedIndex | None:
         cached = self._cache.get(session.session_key)
-        return cached if cached is not None and cached.cursors.cover(session) else None
+        return cached if cached is not None and cached.cursors.is_current_for(session) else None
 
-    def _drop(self, session_keys: Iterable[int]) -> None:
+    def _drop_sessions(self, session_keys: Iterable[int]) -> None:
         """Drop indexes with deleted messages; one of them may be in use by a search that would cache it again."""
         for session_key in session_keys:
-            self._forgotten += 1
+            self._forget_count += 1
             self._cache.drop(session_key)
 
-    async def _cut_cached(self, session_key: int) -> None:
-        loading = self._loading.setdefault(session_key, _Loading(None))
+    async def _remove_deleted_or_drop(self, session_key: int) -> None:
+        loading = self._loading.setdefault(session_key, _IndexLoad(None))
         if self._cache.get(session_key) is not None:  # else it may take long to load, and is not cached afterwards
             async with loading.lock:
                 cached = self._cache.get(session_key)
-                if cached is not None and cached.cuts < CUTS_MAX:
-                    cached.cuts += 1
-                    await self._cut(session_key, cached)
+                if cached is not None and cached.removal_count < REMOVALS_MAX:
+                    cached.removal_count += 1
+                    await self._remove_deleted_messages(session_key, cached)
                 else:
                     self._cache.drop(session_key)
 
-    async def _cut(self, session_key: int, cached: CachedIndex) -> bool:
+    async def _remove_deleted_messages(self, session_key: int, cached: CachedIndex) -> bool:
         """Remove deleted messages from a cached index. If that is impossible, or leaves it empty, drop it and return False."""
-        is_small = len(cached.index) <= CUT_ROWS
-        question = partial(present, session_key=session_key, deletions=cached.cursors.deletions)
-        now = await self._reads.ask(question, is_small=is_small)
-        if now is None:
+        is_small = len(cached.index) <= INLINE_REMOVAL_ROWS_MAX
+        query = partial(read_remaining_messages, session_key=session_key, deletions=cached.cursors.deletions)
+        remaining = await self._reads.run_query(query, is_small=is_small)
+        if remaining is None:
             return True
-        run = self.run_small if is_small else self.run
-        left = await run([session_key], only, cached.index, now.ordinals)
-        if not left:
+        run = self.run_inline_if_idle if is_small else self.run
+        reduced_index = await run([session_key], retain_rows, cached.index, remaining.ordinals)
+        if not reduced_index:
             self._cache.drop(session_key)
             return False
-        cached.index, cached.cursors = left, cached.cursors._replace(deletions=now.deletions)
+        cached.index, cached.cursors = reduced_index, cached.cursors._replace(deletions=remaining.deletions)
         return True
 
-    async def _load(self, session: SessionRow, loading: _Loading) -> CachedIndex:
-        dropped = self.dropped, self._forgotten
+    async def _load(self, session: SessionRow, loading: _IndexLoad) -> CachedIndex:
+        invalidations = self.drop_count, self._forget_count
         cached = self._cache.get(session.session_key)
         if cached is not None and cached.cursors.deletions < session.deletions:
-            cached = cached if await self._cut(session.session_key, cached) else None
-        opened: int | None = None
+            cached = cached if await self._remove_deleted_messages(session.session_key, cached) else None
+        opened_ordinal: int | None = None
         if cached is None:
-            cached = await self._open(session)
-            opened = cached.cursors.next_ordinal
+            cached = await self._open_stored_index(session)
+            opened_ordinal = cached.cursors.next_ordinal
         await self._catch_up(cached, session, loading)
-        if opened is not None and cached.cursors.next_ordinal - opened >= KEPT_ROWS_MIN:
-            await self._offer(session.session_key, cached, loading)
-        size_bytes = await self.run_small([session.session_key], _size_bytes, cached.index)
-        if dropped == (self.dropped, self._forgotten):
+        if opened_ordinal is not None and cached.cursors.next_ordinal - opened_ordinal >= PERSIST_ROWS_MIN:
+            await self._queue_for_persistence(session.session_key, cached, loading)
+        size_bytes = await self.run_inline_if_idle([session.session_key], _size_bytes, cached.index)
+        if invalidations == (self.drop_count, self._forget_count):
             self._cache.put(session.session_key, cached, size_bytes, owner=session.tenant)
         return cached
 
-    async def _offer(self, session_key: int, cached: CachedIndex, loading: _Loading) -> None:
+    async def _queue_for_persistence(self, session_key: int, cached: CachedIndex, loading: _IndexLoad) -> None:
         """Queue an index that a search waited for to be stored; one that was loaded in the background is stored by the caller."""
-        if self.keep is not None and not loading.is_at_leisure:
+        if self.persist is not None and not loading.is_background:
             cursors = cached.cursors
             data = await self.run([session_key], cached.index.to_bytes)
-            await self.keep(session_key, RecallBlob(*cursors, data))
+            await self.persist(session_key, RecallBlob(*cursors, data))
 
-    async def _open(self, session: SessionRow) -> CachedIndex:
+    async def _open_stored_index(self, session: SessionRow) -> CachedIndex:
         """Return the index in the session's blob, or an empty one if there is no usable blob."""
         blob = await self._reads.recall_blob(session.session_key)
         if blob is not None and blob.deletions >= session.deletions:
@@ -264,10 +264,10 @@ class Indexes(IndexThread):
             except BlobError as error:
                 _log.warning("rebuilding the recall index: %s", error, extra={"session_key": session.session_key})
             else:
-                return CachedIndex(index, Cursors(blob.next_ordinal, blob.vectors_index, blob.deletions))
-        return CachedIndex(SessionIndex.empty(), Cursors(0, 0, session.deletions))
+                return CachedIndex(index, IndexCursors(blob.next_ordinal, blob.vectors_index, blob.deletions))
+        return CachedIndex(SessionIndex.empty(), IndexCursors(0, 0, session.deletions))
 
-    async def _catch_up(self, cached: CachedIndex, session: SessionRow, loading: _Loading) -> None:
+    async def _catch_up(self, cached: CachedIndex, session: SessionRow, loading: _IndexLoad) -> None:
         """Fold what came since. Cursors move last: an interrupted fold is repeated, and folding is idempotent."""
         key, cursors = session.session_key, cached.cursors
         next_ordinal = cursors.next_ordinal
@@ -276,32 +276,34 @@ class Indexes(IndexThread):
             page = await self._reads.messages(key, after=after, limit=PAGE_ROWS, descending=False)
             if not page:
                 break
-            told = [message for message in page if message.text]  # as in `recall_delta`
-            await self._fold(key, cached.index, RecallDelta(told, []), loading)
+            with_text = [message for message in page if message.text]  # as in `recall_delta`
+            await self._fold_in_slices(key, cached.index, RecallDelta(with_text, []), loading)
             next_ordinal = page[-1].ordinal + 1
         delta = await self._reads.recall_delta(key, next_ordinal=next_ordinal, vectors_index=cursors.vectors_index)
-        await self._fold(key, cached.index, delta, loading)
+        await self._fold_in_slices(key, cached.index, delta, loading)
         if delta.messages:
             next_ordinal = delta.messages[-1].ordinal + 1
-        cached.cursors = Cursors(
+        cached.cursors = IndexCursors(
             max(next_ordinal, session.next_ordinal),
             max(cursors.vectors_index, session.vectors_index),
             max(cursors.deletions, session.deletions),
         )
 
-    async def _fold(self, session_key: int, index: SessionIndex, delta: RecallDelta, loading: _Loading) -> None:
+    async def _fold_in_slices(
+        self, session_key: int, index: SessionIndex, delta: RecallDelta, loading: _IndexLoad
+    ) -> None:
         now_s = asyncio.get_running_loop().time
-        for part in slices(delta):
-            began_s, begun = now_s(), self._begun()
-            run = self.run_small if _is_small(part) else self.run
+        for part in split_delta(delta):
+            began_s, request_count = now_s(), self._count_requests()
+            run = self.run_inline_if_idle if _is_small_delta(part) else self.run
             await run([session_key], index.fold, part)
             worked_s = now_s() - began_s
-            await loading.rest(worked_s)
-            if self._begun() != begun:
+            await loading.pause_after_slice(worked_s)
+            if self._count_requests() != request_count:
                 await asyncio.sleep(worked_s)
 
 
-def slices(delta: RecallDelta) -> Iterator[RecallDelta]:
+def split_delta(delta: RecallDelta) -> Iterator[RecallDelta]:
     """Cut a delta into parts that take a few milliseconds each: messages first, and small deltas whole."""
     messages: list[MessageRow] = []
     chars = 0
@@ -318,7 +320,7 @@ def slices(delta: RecallDelta) -> Iterator[RecallDelta]:
         yield RecallDelta([], delta.vectors[start : start + SLICE_VECTORS])
 
 
-def _is_small(delta: RecallDelta) -> bool:
+def _is_small_delta(delta: RecallDelta) -> bool:
     messages = delta.messages
     is_short = sum(len(message.text) for message in messages) <= SMALL_CHARS
     return is_short and len(messages) <= SMALL_ROWS and len(delta.vectors) <= SMALL_ROWS
@@ -328,7 +330,7 @@ def _size_bytes(index: SessionIndex) -> int:
     return index.size_bytes
 
 
-class Present(NamedTuple):
+class RemainingMessages(NamedTuple):
     """The messages of a session after some deletions."""
 
     ordinals: npt.NDArray[np.uint32]
@@ -337,11 +339,11 @@ class Present(NamedTuple):
     """As in `SessionRow`."""
 
 
-def present(connection: Connection, session_key: int, deletions: int) -> Present | None:
+def read_remaining_messages(connection: Connection, session_key: int, deletions: int) -> RemainingMessages | None:
     """Return the remaining messages of a session (empty if it is deleted); None if it has had no more than `deletions` deletions."""
     with snapshot(connection):
         row = connection.execute(_DELETIONS, (session_key,)).fetchone()
         if row is not None and row[0] <= deletions:
             return None
         (ordinals,) = connection.execute(_ORDINALS, (session_key,)).fetchone()
-    return Present(np.fromstring(ordinals or "", np.uint32, sep=" "), deletions if row is None else row[0])
+    return RemainingMessages(np.fromstring(ordinals or "", np.uint32, sep=" "), deletions if row is None else row[0])

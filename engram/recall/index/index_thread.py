@@ -15,10 +15,10 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class _Given(NamedTuple):
+class _SubmittedJob(NamedTuple):
     """A job that was submitted to the thread, and may not have finished yet."""
 
-    done: Future[Any]
+    future: Future[Any]
     sessions: frozenset[int]
     """Keys of the sessions whose indexes it uses."""
 
@@ -28,7 +28,7 @@ class IndexThread:
 
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="engram-recall")
-        self._given: deque[_Given] = deque()
+        self._jobs: deque[_SubmittedJob] = deque()
 
     def close(self) -> None:
         """End the thread after its current work; queued work is cancelled. Does not block the loop."""
@@ -36,22 +36,22 @@ class IndexThread:
 
     async def run(self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call `function`, which touches the indexes of `sessions`, in the thread."""
-        done = self._thread.submit(partial(function, *args, **kwargs))
-        self._given.append(_Given(done, frozenset(sessions)))
+        future = self._thread.submit(partial(function, *args, **kwargs))
+        self._jobs.append(_SubmittedJob(future, frozenset(sessions)))
         try:
-            return await asyncio.wrap_future(done)
+            return await asyncio.wrap_future(future)
         finally:
-            self._forget_done()
+            self._discard_finished_jobs()
 
-    async def run_small(
+    async def run_inline_if_idle(
         self, sessions: Collection[int], function: Callable[P, T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
         """Call `function`, which takes a millisecond or two: inline, unless the thread has work on one of `sessions`."""
-        self._forget_done()
-        if all(given.sessions.isdisjoint(sessions) for given in self._given):
+        self._discard_finished_jobs()
+        if all(job.sessions.isdisjoint(sessions) for job in self._jobs):
             return function(*args, **kwargs)
         return await self.run(sessions, function, *args, **kwargs)
 
-    def _forget_done(self) -> None:
-        while self._given and self._given[0].done.done():
-            self._given.popleft()
+    def _discard_finished_jobs(self) -> None:
+        while self._jobs and self._jobs[0].future.done():
+            self._jobs.popleft()

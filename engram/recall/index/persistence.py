@@ -10,13 +10,13 @@ from contextlib import suppress
 
 from engram.projections.primary.rows import RecallBlob, SessionRow
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.index.cache import Indexes
+from engram.recall.index.cache import IndexCache
 from engram.util.clock import Clock
 
 ROWS_MIN = 256
 """A new blob is worth writing for so many new messages: indexing them again takes up to a quarter of a second."""
 
-SHARE = 16
+GROWTH_DIVISOR = 16
 """A long session's blob is written when 1/16 of its messages came since the last one, so that writing stays cheap per message."""
 
 SESSIONS_MAX = 1000
@@ -25,13 +25,13 @@ SESSIONS_MAX = 1000
 INTERVAL_S = 5.0
 """Between two rounds."""
 
-RESTS = 16.0
+PAUSE_FACTOR = 16.0
 """Pause after each piece of work, as a multiple of the time it took: during an import the CPU core is left to the import."""
 
 QUIET_S = 1.0
 """After this long without a write an import is taken to be over, and the pauses end: the next search would have to build the index."""
 
-WAITING_BYTES_MAX = 64 * 1024 * 1024
+QUEUE_BYTES_MAX = 64 * 1024 * 1024
 """Limit of indexes that searches had to build and that are not stored yet. Further ones are not stored, but built again when needed."""
 
 _log = logging.getLogger(__name__)
@@ -43,102 +43,102 @@ class IndexPersister:
     def __init__(
         self,
         blobs: PrimaryStore,
-        indexes: Indexes,
+        indexes: IndexCache,
         clock: Clock,
         *,
         interval_s: float = INTERVAL_S,
-        rests: float = RESTS,
+        pause_factor: float = PAUSE_FACTOR,
     ) -> None:
         self._blobs = blobs
         self._indexes = indexes
         self._clock = clock
         self._interval_s = interval_s
-        self._rests = rests
-        self._sealed_ordinals: dict[tuple[int, int], int] = {}
+        self._pause_factor = pause_factor
+        self._persisted_ordinals: dict[tuple[int, int], int] = {}
         """Next ordinals in the blobs of long sessions not yet due, by key and deletions: saves reading the blobs every round."""
-        self._dropped = indexes.dropped
-        self._written = blobs.applied_index, clock.monotonic_s()
+        self._drop_count = indexes.drop_count
+        self._last_write = blobs.applied_index, clock.monotonic_s()
         """The last entry that was seen, and when it was new."""
-        self._waiting: deque[tuple[int, RecallBlob]] = deque()
-        self._waiting_bytes = 0
-        self._is_waiting = asyncio.Event()
-        indexes.keep = self.keep
+        self._queue: deque[tuple[int, RecallBlob]] = deque()
+        self._queue_bytes = 0
+        self._has_queued = asyncio.Event()
+        indexes.persist = self.enqueue
 
     async def run(self) -> None:
         """Until cancelled, store due indexes in rounds, and those that searches had to build at once."""
         while True:
-            await self.seal_due()
+            await self.persist_due_sessions()
             until_s = self._clock.monotonic_s() + self._interval_s
             is_due = False
             while not is_due:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(max(until_s - self._clock.monotonic_s(), 0)):
-                        await self._is_waiting.wait()
-                await self.write_kept()
+                        await self._has_queued.wait()
+                await self.flush_queue()
                 is_due = self._clock.monotonic_s() >= until_s
 
-    async def keep(self, session_key: int, blob: RecallBlob) -> None:
+    async def enqueue(self, session_key: int, blob: RecallBlob) -> None:
         """Queue an index that a search had to build, to be stored soon; drop it if the queue is full."""
-        if self._waiting_bytes + len(blob.data) <= WAITING_BYTES_MAX:
-            self._waiting.append((session_key, blob))
-            self._waiting_bytes += len(blob.data)
-            self._is_waiting.set()
+        if self._queue_bytes + len(blob.data) <= QUEUE_BYTES_MAX:
+            self._queue.append((session_key, blob))
+            self._queue_bytes += len(blob.data)
+            self._has_queued.set()
 
-    async def write_kept(self) -> None:
+    async def flush_queue(self) -> None:
         """Store the queued indexes."""
-        self._is_waiting.clear()
-        while self._waiting:
-            session_key, blob = self._waiting.popleft()
-            self._waiting_bytes -= len(blob.data)
+        self._has_queued.clear()
+        while self._queue:
+            session_key, blob = self._queue.popleft()
+            self._queue_bytes -= len(blob.data)
             await self._blobs.save_recall_blob(session_key, blob)
 
-    async def seal_due(self) -> int:
+    async def persist_due_sessions(self) -> int:
         """Store the index of every session that is due now; return how many."""
-        sealed = 0
-        if self._dropped != self._indexes.dropped:  # the blobs are gone as well
-            self._sealed_ordinals.clear()
-            self._dropped = self._indexes.dropped
-        for session in await self._blobs.unsealed(ROWS_MIN, SESSIONS_MAX):
+        persisted_count = 0
+        if self._drop_count != self._indexes.drop_count:  # the blobs are gone as well
+            self._persisted_ordinals.clear()
+            self._drop_count = self._indexes.drop_count
+        for session in await self._blobs.unsealed_sessions(ROWS_MIN, SESSIONS_MAX):
             if await self._is_due(session):
-                await self._seal(session)
-                sealed += 1
-        return sealed
+                await self._persist_session(session)
+                persisted_count += 1
+        return persisted_count
 
-    def _is_quiet(self) -> bool:
+    def _is_log_idle(self) -> bool:
         now_s = self._clock.monotonic_s()
-        if self._blobs.applied_index != self._written[0]:
-            self._written = self._blobs.applied_index, now_s
-        return now_s - self._written[1] >= QUIET_S
+        if self._blobs.applied_index != self._last_write[0]:
+            self._last_write = self._blobs.applied_index, now_s
+        return now_s - self._last_write[1] >= QUIET_S
 
-    def _slice_rest_s(self, worked_s: float) -> float:
-        return 0 if self._is_quiet() else min(worked_s * self._rests, QUIET_S)
+    def _slice_pause_s(self, worked_s: float) -> float:
+        return 0 if self._is_log_idle() else min(worked_s * self._pause_factor, QUIET_S)
 
-    async def _rest(self, worked_s: float) -> None:
-        until_s = self._clock.monotonic_s() + worked_s * self._rests
+    async def _pause_after_work(self, worked_s: float) -> None:
+        until_s = self._clock.monotonic_s() + worked_s * self._pause_factor
         while True:
             left_s = until_s - self._clock.monotonic_s()
-            if left_s <= 0 or self._is_quiet():
+            if left_s <= 0 or self._is_log_idle():
                 return
             await asyncio.sleep(min(left_s, QUIET_S))
 
     async def _is_due(self, session: SessionRow) -> bool:
-        if session.next_ordinal <= ROWS_MIN * SHARE:
+        if session.next_ordinal <= ROWS_MIN * GROWTH_DIVISOR:
             return True
-        life = session.session_key, session.deletions
-        sealed = self._sealed_ordinals.get(life)
-        if sealed is None:
+        cache_key = session.session_key, session.deletions
+        persisted_ordinal = self._persisted_ordinals.get(cache_key)
+        if persisted_ordinal is None:
             blob = await self._blobs.recall_blob(session.session_key)
-            sealed = self._sealed_ordinals[life] = 0 if blob is None else blob.next_ordinal
-        return session.next_ordinal - sealed >= session.next_ordinal // SHARE
+            persisted_ordinal = self._persisted_ordinals[cache_key] = 0 if blob is None else blob.next_ordinal
+        return session.next_ordinal - persisted_ordinal >= session.next_ordinal // GROWTH_DIVISOR
 
-    async def _seal(self, session: SessionRow) -> None:
-        cached = await self._indexes.current(session, self._slice_rest_s)
+    async def _persist_session(self, session: SessionRow) -> None:
+        cached = await self._indexes.get_current(session, self._slice_pause_s)
         # Cursors before bytes: an index that moves on in between is sealed as older than it is, which does no harm.
         next_ordinal, vectors_index, deletions = cached.cursors
         began_s = self._clock.monotonic_s()
         data = await self._indexes.run([session.session_key], cached.index.to_bytes)
         blob = RecallBlob(next_ordinal, vectors_index, deletions, data)
         if await self._blobs.save_recall_blob(session.session_key, blob):
-            self._sealed_ordinals.pop((session.session_key, session.deletions), None)
+            self._persisted_ordinals.pop((session.session_key, session.deletions), None)
             _log.debug("recall index stored", extra={"session_key": session.session_key, "size_bytes": len(data)})
-        await self._rest(self._clock.monotonic_s() - began_s)
+        await self._pause_after_work(self._clock.monotonic_s() - began_s)

@@ -19,7 +19,7 @@ ROWS_MIN = 16
 T = TypeVar("T", bound=np.generic)
 
 
-class Column(Generic[T]):
+class GrowableArray(Generic[T]):
     """A one- or two-dimensional array that grows at its end. Starts as a view of `data`, which it never writes to."""
 
     __slots__ = ("_data", "_owned", "_size")
@@ -51,14 +51,14 @@ class Column(Generic[T]):
         self._data[self._size : size] = added
         self._size = size
 
-    def put(self, places: npt.NDArray[np.integer], values: npt.ArrayLike) -> None:
+    def put(self, positions: npt.NDArray[np.integer], values: npt.ArrayLike) -> None:
         """Overwrite the values at `positions`."""
         if not self._owned:
             self._grow(self._size)
-        self._data[places] = values
+        self._data[positions] = values
 
-    def _grow(self, room: int) -> None:
-        grown = np.empty((room, *self._data.shape[1:]), self._data.dtype)
+    def _grow(self, capacity: int) -> None:
+        grown = np.empty((capacity, *self._data.shape[1:]), self._data.dtype)
         grown[: self._size] = self._data[: self._size]
         self._data = grown
         self._owned = True
@@ -70,13 +70,13 @@ TAIL_MIN = 4096
 TAIL_SHARE = 16
 """The tail may also grow to 1/16 of the sealed postings, so that sealing stays cheap per posting."""
 
-SHORT_TAIL = 2048
+SHORT_TAIL_MAX = 2048
 """A session with no more postings is compared with all terms in one step: a user has many such, and each step has its overhead."""
 
 COUNT_MAX = 255
 """Counts are bytes: BM25 cannot tell 255 repetitions from more."""
 
-NARROW_ROWS = 65_536
+UINT16_ROWS_MAX = 65_536
 """Row numbers take two bytes while there are no more rows than this, then four."""
 
 Numbers = npt.NDArray[np.integer]
@@ -84,7 +84,7 @@ Uint32s = npt.NDArray[np.uint32]
 Uint8s = npt.NDArray[np.uint8]
 
 
-class Matches(NamedTuple):
+class TermMatches(NamedTuple):
     """Which rows of one session hold the terms of a query, and how often: arrays of one length, by term, then by row."""
 
     slots: Numbers
@@ -93,7 +93,7 @@ class Matches(NamedTuple):
     counts: Uint8s
 
 
-class Sealed(NamedTuple):
+class SealedPostings(NamedTuple):
     """Postings as flat arrays; term number i has those from offsets[i] up to, not including, offsets[i + 1]."""
 
     terms: Uint32s
@@ -104,17 +104,17 @@ class Sealed(NamedTuple):
     counts: Uint8s
 
 
-def no_postings() -> Sealed:
+def empty_postings() -> SealedPostings:
     """Return the sealed postings of no rows."""
-    return Sealed(np.empty(0, np.uint32), np.zeros(1, np.uint32), np.empty(0, np.uint16), np.empty(0, np.uint8))
+    return SealedPostings(np.empty(0, np.uint32), np.zeros(1, np.uint32), np.empty(0, np.uint16), np.empty(0, np.uint8))
 
 
 class Postings:
     """The postings of one session."""
 
-    def __init__(self, sealed: Sealed) -> None:
+    def __init__(self, sealed: SealedPostings) -> None:
         self._sealed = sealed
-        self._open_tail()
+        self._reset_tail()
 
     @property
     def size_bytes(self) -> int:
@@ -130,61 +130,63 @@ class Postings:
         if len(self._tail_terms) > max(TAIL_MIN, len(self._sealed.rows) // TAIL_SHARE):
             self.seal()
 
-    def seal(self) -> Sealed:
+    def seal(self) -> SealedPostings:
         """Merge the tail into the flat arrays and return them; they are not to be written to."""
         if len(self._tail_terms):
-            self._sealed = _merge(self._sealed, self._tail_terms.array, self._tail_rows.array, self._tail_counts.array)
-            self._open_tail()
+            self._sealed = _merge_tail(
+                self._sealed, self._tail_terms.array, self._tail_rows.array, self._tail_counts.array
+            )
+            self._reset_tail()
         return self._sealed
 
-    def matches(self, query: Uint32s) -> Matches:
+    def find_matches(self, query: Uint32s) -> TermMatches:
         """Return the postings of the terms of `query`, which are distinct."""
         tail_terms, tail_rows, tail_counts = self._tail_terms.array, self._tail_rows.array, self._tail_counts.array
-        if not len(self._sealed.terms) and len(tail_terms) <= SHORT_TAIL:
-            slots, places = (query[:, None] == tail_terms).nonzero()
-            return Matches(slots, tail_rows[places], tail_counts[places])
+        if not len(self._sealed.terms) and len(tail_terms) <= SHORT_TAIL_MAX:
+            slots, positions = (query[:, None] == tail_terms).nonzero()
+            return TermMatches(slots, tail_rows[positions], tail_counts[positions])
         terms, offsets, rows, counts = self._sealed
         firsts, lasts = offsets[terms.searchsorted(query)], offsets[terms.searchsorted(query, side="right")]
         sizes = (lasts - firsts).astype(np.intp)
         ends = sizes.cumsum()
         slots = np.arange(len(query)).repeat(sizes)
-        places = np.arange(len(slots)) + (lasts - ends).repeat(sizes)
-        found = [Matches(slots, rows[places], counts[places])]
+        positions = np.arange(len(slots)) + (lasts - ends).repeat(sizes)
+        parts = [TermMatches(slots, rows[positions], counts[positions])]
         for slot, term in enumerate(query if len(tail_terms) else ()):
-            (places,) = (tail_terms == term).nonzero()
-            if len(places):
-                found.append(Matches(np.full(len(places), slot), tail_rows[places], tail_counts[places]))
-        if len(found) == 1:
-            return found[0]
-        slots, rows, counts = map(np.concatenate, zip(*found, strict=True))
+            (positions,) = (tail_terms == term).nonzero()
+            if len(positions):
+                parts.append(TermMatches(np.full(len(positions), slot), tail_rows[positions], tail_counts[positions]))
+        if len(parts) == 1:
+            return parts[0]
+        slots, rows, counts = map(np.concatenate, zip(*parts, strict=True))
         order = slots.argsort(kind="stable")
-        return Matches(slots[order], rows[order], counts[order])
+        return TermMatches(slots[order], rows[order], counts[order])
 
-    def _open_tail(self) -> None:
-        self._tail_terms = Column(np.empty(0, np.uint32))
-        self._tail_rows = Column(np.empty(0, np.uint32))
-        self._tail_counts = Column(np.empty(0, np.uint8))
+    def _reset_tail(self) -> None:
+        self._tail_terms = GrowableArray(np.empty(0, np.uint32))
+        self._tail_rows = GrowableArray(np.empty(0, np.uint32))
+        self._tail_counts = GrowableArray(np.empty(0, np.uint8))
 
 
-def _merge(sealed: Sealed, tail_terms: Uint32s, tail_rows: Uint32s, tail_counts: Uint8s) -> Sealed:
+def _merge_tail(sealed: SealedPostings, tail_terms: Uint32s, tail_rows: Uint32s, tail_counts: Uint8s) -> SealedPostings:
     """Return `sealed` with the tail's postings inserted after those of the same term."""
     order = np.argsort(tail_terms, kind="stable")
     tail_terms, tail_rows, tail_counts = tail_terms[order], tail_rows[order], tail_counts[order]
     new_terms, new_sizes = np.unique(tail_terms, return_counts=True)
-    terms = _united(sealed.terms, new_terms)
+    terms = _sorted_union(sealed.terms, new_terms)
     sizes = np.zeros(len(terms), np.int64)
     sizes[terms.searchsorted(sealed.terms)] = np.diff(sealed.offsets)
     sizes[terms.searchsorted(new_terms)] += new_sizes
     offsets = np.zeros(len(terms) + 1, np.uint32)
     np.cumsum(sizes, out=offsets[1:])
     ends = sealed.offsets[sealed.terms.searchsorted(tail_terms, side="right")].astype(np.intp)
-    wide = int(tail_rows.max()) >= NARROW_ROWS
+    wide = int(tail_rows.max()) >= UINT16_ROWS_MAX
     rows = sealed.rows.astype(np.uint32 if wide else np.uint16, copy=False)
-    return Sealed(terms, offsets, np.insert(rows, ends, tail_rows), np.insert(sealed.counts, ends, tail_counts))
+    return SealedPostings(terms, offsets, np.insert(rows, ends, tail_rows), np.insert(sealed.counts, ends, tail_counts))
 
 
-def _united(terms: Uint32s, others: Uint32s) -> Uint32s:
+def _sorted_union(terms: Uint32s, others: Uint32s) -> Uint32s:
     """Return the terms of both, ascending as they are. Sorting two such runs takes a tenth of the time of `np.union1d`."""
     both = np.sort(np.concatenate((terms, others)), kind="stable")
-    united: Uint32s = both[np.append(True, both[1:] != both[:-1])]
-    return united
+    union: Uint32s = both[np.append(True, both[1:] != both[:-1])]
+    return union

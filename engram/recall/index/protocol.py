@@ -6,15 +6,15 @@ from typing import Protocol
 import numpy as np
 import numpy.typing as npt
 
-from engram.projections.primary.rows import Space
-from engram.recall.index.embedding_spaces import Towards
-from engram.recall.index.postings import Matches
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.index.embedding_spaces import VectorsBySpace
+from engram.recall.index.postings import TermMatches
 from engram.recall.index.session import Episodes, IndexRows, Uint32s
-from engram.recall.index.vectors import Chunks, Similarities
+from engram.recall.index.vectors import QuantizedVectors, Similarities
 from engram.recall.text import neighbour_turns
 
 
-class Index(Protocol):
+class RecallIndex(Protocol):
     """A session's recall index, current or as of an earlier log index."""
 
     def __len__(self) -> int:
@@ -40,14 +40,14 @@ class Index(Protocol):
     def turns(self) -> neighbour_turns.TalkTurns:
         """The turns of talk among the rows."""
 
-    def matches(self, query: Uint32s) -> Matches:
+    def find_matches(self, query: Uint32s) -> TermMatches:
         """Return the postings of the terms of `query`, which are distinct."""
 
-    def compare(self, query: Towards, into: Similarities) -> None:
+    def compute_similarities(self, query: VectorsBySpace, into: Similarities) -> None:
         """Write each row's best cosine with the query's vector of the same model to the row's position in `into`."""
 
-    def vectors_of(self, space: Space) -> Chunks | None:
+    def vectors_in_space(self, space: EmbeddingSpace) -> QuantizedVectors | None:
         """Return the vectors of one model, if there are any; not to be written to."""
 
-    def spoken_by(self, name: str) -> npt.NDArray[np.bool_]:
+    def speaker_mask(self, name: str) -> npt.NDArray[np.bool_]:
         """Return which rows a speaker said."""

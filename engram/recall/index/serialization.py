@@ -29,7 +29,7 @@ class BlobError(ValueError):
     """The bytes are damaged, or of another version. The index is derived data: build it again."""
 
 
-class _Layout(msgspec.Struct, frozen=True, array_like=True):
+class _ArrayLayout(msgspec.Struct, frozen=True, array_like=True):
     name: str
     kind: str
     shape: tuple[int, ...]
@@ -37,7 +37,7 @@ class _Layout(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Header(msgspec.Struct, frozen=True, array_like=True):
-    arrays: list[_Layout]
+    arrays: list[_ArrayLayout]
     names: list[str]
 
 
@@ -45,25 +45,25 @@ _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(_Header)
 
 
-def pack(arrays: Arrays, names: list[str]) -> bytes:
+def serialize_arrays(arrays: Arrays, names: list[str]) -> bytes:
     """Return the bytes of `arrays`, and of the strings that belong to them."""
     layouts, offset = [], 0
     for name, array in arrays.items():
-        layouts.append(_Layout(name, array.dtype.str, array.shape, offset))
-        offset += _padded(array.nbytes)
+        layouts.append(_ArrayLayout(name, array.dtype.str, array.shape, offset))
+        offset += _align_size(array.nbytes)
     header = _encoder.encode(_Header(layouts, names))
-    parts = [_LENGTH.pack(len(header)), header, bytes(_padded(len(header)) - len(header))]
+    parts = [_LENGTH.pack(len(header)), header, bytes(_align_size(len(header)) - len(header))]
     for array in arrays.values():
-        parts += [array.tobytes(), bytes(_padded(array.nbytes) - array.nbytes)]
+        parts += [array.tobytes(), bytes(_align_size(array.nbytes) - array.nbytes)]
     body = b"".join(parts)
     return _PREFIX.pack(MAGIC, VERSION, google_crc32c.value(body)) + body
 
 
-def unpack(data: bytes) -> tuple[dict[str, npt.NDArray[Any]], list[str]]:
-    """Return what `pack` was given; the arrays are read-only views of `data`.
+def deserialize_arrays(data: bytes) -> tuple[dict[str, npt.NDArray[Any]], list[str]]:
+    """Return what `serialize_arrays` was given; the arrays are read-only views of `data`.
 
     Raises:
-        BlobError: `data` is not what `pack` of this version returned.
+        BlobError: `data` is not what `serialize_arrays` of this version returned.
     """
     if len(data) < _PREFIX.size:
         raise BlobError(f"{len(data)} bytes are too few for a recall index")
@@ -75,7 +75,7 @@ def unpack(data: bytes) -> tuple[dict[str, npt.NDArray[Any]], list[str]]:
     (header_bytes,) = _LENGTH.unpack_from(data, _PREFIX.size)
     first = _PREFIX.size + _LENGTH.size
     header = _decoder.decode(memoryview(data)[first : first + header_bytes])
-    start = first + _padded(header_bytes)
+    start = first + _align_size(header_bytes)
     arrays = {}
     for layout in header.arrays:
         flat = np.frombuffer(data, layout.kind, math.prod(layout.shape), start + layout.offset)
@@ -83,5 +83,5 @@ def unpack(data: bytes) -> tuple[dict[str, npt.NDArray[Any]], list[str]]:
     return arrays, header.names
 
 
-def _padded(size: int) -> int:
+def _align_size(size: int) -> int:
     return -(-size // _ALIGNMENT) * _ALIGNMENT

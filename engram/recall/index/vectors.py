@@ -7,7 +7,7 @@ from weakref import ref
 import numpy as np
 import numpy.typing as npt
 
-from engram.recall.index.postings import Column
+from engram.recall.index.postings import GrowableArray
 
 QUANTUM_MAX = 127
 """The largest absolute value of a vector is scaled to this."""
@@ -18,12 +18,12 @@ block of `allocator.MMAP_BYTES_MIN` may be mapped anew for each session, and its
 
 FLOAT_BYTES = 4
 
-WARM_BYTES: Final = 8 * 1024 * 1024
+FLOAT_CACHE_BYTES: Final = 8 * 1024 * 1024
 """Size of the cache of vectors as floats: converting them takes two thirds of the time of a comparison. A conversation is searched
 repeatedly, and the cache holds about eight sessions of a thousand messages.
 """
 
-WARM_PART: Final = 4
+FLOAT_CACHE_SESSION_DIVISOR: Final = 4
 """One session may take up to 1/4 of that cache."""
 
 Floats = npt.NDArray[np.float32]
@@ -31,7 +31,7 @@ Uint32s = npt.NDArray[np.uint32]
 Numbers = npt.NDArray[np.integer]
 
 
-class Chunks(NamedTuple):
+class QuantizedVectors(NamedTuple):
     """Vectors in order of their rows: three arrays of one length. The field names are part of the blob format."""
 
     numbers: npt.NDArray[np.int8]
@@ -47,32 +47,32 @@ class Similarities(NamedTuple):
 
     cosines: Floats
     """From -1 to 1; 0 where there is no vector."""
-    known: npt.NDArray[np.bool_]
+    has_vector: npt.NDArray[np.bool_]
     """Whether a row has a vector."""
     spaces: npt.NDArray[np.uint8]
     """Which of the query's vectors a row was compared with; 0 also where it has none."""
 
 
-def none_known(rows: int) -> Similarities:
+def empty_similarities(rows: int) -> Similarities:
     """Return the similarities of `rows` rows without vectors, or to a query without one."""
     return Similarities(np.zeros(rows, np.float32), np.zeros(rows, np.bool_), np.zeros(rows, np.uint8))
 
 
-def no_chunks(dimension: int = 0) -> Chunks:
+def empty_vectors(dimension: int = 0) -> QuantizedVectors:
     """Return an empty set of vectors."""
-    return Chunks(np.empty((0, dimension), np.int8), np.empty(0, np.float32), np.empty(0, np.uint32))
+    return QuantizedVectors(np.empty((0, dimension), np.int8), np.empty(0, np.float32), np.empty(0, np.uint32))
 
 
 class RowVectors:
     """The vectors of one session's rows, all of one dimension."""
 
-    def __init__(self, chunks: Chunks) -> None:
-        self._open(chunks)
+    def __init__(self, chunks: QuantizedVectors) -> None:
+        self._load_arrays(chunks)
 
     @classmethod
     def empty(cls, dimension: int) -> "RowVectors":
         """Return an empty set of vectors."""
-        return cls(no_chunks(dimension))
+        return cls(empty_vectors(dimension))
 
     @property
     def dimension(self) -> int:
@@ -85,9 +85,9 @@ class RowVectors:
         return self._numbers.size_bytes + self._scales.size_bytes + self._owners.size_bytes
 
     @property
-    def chunks(self) -> Chunks:
+    def chunks(self) -> QuantizedVectors:
         """The stored vectors; not to be written to."""
-        return Chunks(self._numbers.array, self._scales.array, self._owners.array)
+        return QuantizedVectors(self._numbers.array, self._scales.array, self._owners.array)
 
     def replace(self, vectors: Floats, owners: Numbers) -> None:
         """Give rows their vectors, in place of those they had. Vectors of another dimension replace all that are there.
@@ -97,23 +97,23 @@ class RowVectors:
         if not len(owners):
             return
         if vectors.shape[1] != self.dimension:
-            self._open(no_chunks(vectors.shape[1]))
+            self._load_arrays(empty_vectors(vectors.shape[1]))
         order = np.argsort(owners, kind="stable")
-        added, rows = _quantized(vectors[order], owners[order])
+        added, rows = _quantize(vectors[order], owners[order])
         last = int(self._owners.array[-1]) if len(self._owners) else -1
         if int(rows[0]) > last:
             self._append(added)
-        elif not self._overwrite(added, rows):
+        elif not self._try_overwrite(added, rows):
             self._rebuild(added, rows)
 
     def drop(self, owners: Numbers) -> None:
         """Remove the vectors of these rows."""
-        numbers, scales, held = self.chunks
-        kept = ~np.isin(held, owners)
-        if not kept.all():
-            self._open(Chunks(numbers[kept], scales[kept], held[kept]))
+        numbers, scales, current_owners = self.chunks
+        is_kept = ~np.isin(current_owners, owners)
+        if not is_kept.all():
+            self._load_arrays(QuantizedVectors(numbers[is_kept], scales[is_kept], current_owners[is_kept]))
 
-    def compare(self, query: Floats, into: Similarities, number: int = 0) -> None:
+    def compute_similarities(self, query: Floats, into: Similarities, number: int = 0) -> None:
         """Write each row's best cosine with `query` to the row's position in `into`, and `number` as its space.
 
         `query` is L2-normalized; for one of another dimension nothing is written. Rows without a vector are left as they are.
@@ -122,81 +122,88 @@ class RowVectors:
         numbers, scales, owners = self.chunks
         if not len(owners) or len(query) != self.dimension:
             return
-        values = self._as_floats(numbers) if _warm.is_again(self, FLOAT_BYTES * numbers.size) else numbers
-        if len(owners) == len(into.cosines) and self._one_each():
-            _cosines(values, scales, query, into.cosines)
-            into.known.fill(True)  # noqa: FBT003 - numpy's own
+        values = self._as_floats(numbers) if _float_cache.record_use(self, FLOAT_BYTES * numbers.size) else numbers
+        if len(owners) == len(into.cosines) and self._has_one_vector_per_row():
+            _compute_cosines(values, scales, query, into.cosines)
+            into.has_vector.fill(True)  # noqa: FBT003 - numpy's own
             into.spaces.fill(number)
             return
-        cosines = _cosines(values, scales, query, np.empty(len(owners), np.float32))
+        cosines = _compute_cosines(values, scales, query, np.empty(len(owners), np.float32))
         starts = np.flatnonzero(np.diff(owners, prepend=-1))
         rows = owners[starts]
         into.cosines[rows] = np.maximum.reduceat(cosines, starts)
-        into.known[rows] = True
+        into.has_vector[rows] = True
         into.spaces[rows] = number
 
     @property
-    def is_warm(self) -> bool:
+    def has_cached_floats(self) -> bool:
         """Whether floats are kept, so that a search need not make them."""
         return self._floats is not None
 
-    def cool(self) -> None:
+    def drop_cached_floats(self) -> None:
         """Drop the cached floats."""
-        self._floats: Column[np.float32] | None = None
+        self._floats: GrowableArray[np.float32] | None = None
 
     def _as_floats(self, numbers: npt.NDArray[np.int8]) -> Floats:
-        floats = self._floats or Column(np.empty((0, self.dimension), np.float32))
+        floats = self._floats or GrowableArray(np.empty((0, self.dimension), np.float32))
         if len(floats) < len(numbers):
             floats.extend(numbers[len(floats) :])
         self._floats = floats
         return floats.array
 
-    def _open(self, chunks: Chunks) -> None:
-        self._numbers = Column(chunks.numbers)
-        self._scales = Column(chunks.scales)
-        self._owners = Column(chunks.owners)
-        self._single: bool | None = None
-        self.cool()
+    def _load_arrays(self, chunks: QuantizedVectors) -> None:
+        self._numbers = GrowableArray(chunks.numbers)
+        self._scales = GrowableArray(chunks.scales)
+        self._owners = GrowableArray(chunks.owners)
+        self._is_one_per_row: bool | None = None
+        self.drop_cached_floats()
 
-    def _one_each(self) -> bool:
+    def _has_one_vector_per_row(self) -> bool:
         """Whether no row has several vectors: then as many vectors as rows means one for each row."""
-        if self._single is None:
+        if self._is_one_per_row is None:
             owners = self._owners.array
-            self._single = bool((owners[1:] != owners[:-1]).all())
-        return self._single
+            self._is_one_per_row = bool((owners[1:] != owners[:-1]).all())
+        return self._is_one_per_row
 
-    def _append(self, added: Chunks) -> None:
+    def _append(self, added: QuantizedVectors) -> None:
         self._numbers.extend(added.numbers)
         self._scales.extend(added.scales)
         self._owners.extend(added.owners)
-        self._single = None
+        self._is_one_per_row = None
 
-    def _overwrite(self, added: Chunks, rows: Numbers) -> bool:
+    def _try_overwrite(self, added: QuantizedVectors, rows: Numbers) -> bool:
         """Overwrite in place if each row had and gets one vector, else return False. So a delta that is read twice costs little."""
-        held = self._owners.array
-        before = int(rows.searchsorted(held[-1], side="right"))
-        again = rows[:before]
-        first, end = held.searchsorted(again), held.searchsorted(again, side="right")
-        one_each = (end - first == 1).all() and (again[1:] != again[:-1]).all()
+        current_owners = self._owners.array
+        existing_count = int(rows.searchsorted(current_owners[-1], side="right"))
+        existing_rows = rows[:existing_count]
+        first, end = (
+            current_owners.searchsorted(existing_rows),
+            current_owners.searchsorted(existing_rows, side="right"),
+        )
+        one_each = (end - first == 1).all() and (existing_rows[1:] != existing_rows[:-1]).all()
         if not one_each or len(added.owners) != len(rows):
             return False
-        self._numbers.put(first, added.numbers[:before])
-        self.cool()
-        self._scales.put(first, added.scales[:before])
-        self._append(Chunks(added.numbers[before:], added.scales[before:], added.owners[before:]))
+        self._numbers.put(first, added.numbers[:existing_count])
+        self.drop_cached_floats()
+        self._scales.put(first, added.scales[:existing_count])
+        self._append(
+            QuantizedVectors(
+                added.numbers[existing_count:], added.scales[existing_count:], added.owners[existing_count:]
+            )
+        )
         return True
 
-    def _rebuild(self, added: Chunks, rows: Numbers) -> None:
+    def _rebuild(self, added: QuantizedVectors, rows: Numbers) -> None:
         old = self.chunks
-        kept = ~np.isin(old.owners, rows)
-        owners = np.concatenate([old.owners[kept], added.owners])
+        is_kept = ~np.isin(old.owners, rows)
+        owners = np.concatenate([old.owners[is_kept], added.owners])
         order = np.argsort(owners, kind="stable")
-        numbers = np.concatenate([old.numbers[kept], added.numbers])[order]
-        scales = np.concatenate([old.scales[kept], added.scales])[order]
-        self._open(Chunks(numbers, scales, owners[order]))
+        numbers = np.concatenate([old.numbers[is_kept], added.numbers])[order]
+        scales = np.concatenate([old.scales[is_kept], added.scales])[order]
+        self._load_arrays(QuantizedVectors(numbers, scales, owners[order]))
 
 
-def _quantized(vectors: Floats, owners: Numbers) -> tuple[Chunks, Numbers]:
+def _quantize(vectors: Floats, owners: Numbers) -> tuple[QuantizedVectors, Numbers]:
     """Return the usable ones of `vectors` as bytes, and all the rows that they were meant for."""
     largest = np.abs(vectors).max(axis=1, initial=0.0)
     usable = np.isfinite(largest) & (largest > 0)
@@ -204,38 +211,38 @@ def _quantized(vectors: Floats, owners: Numbers) -> tuple[Chunks, Numbers]:
         vectors, largest = vectors[usable], largest[usable]
     scales = (largest / QUANTUM_MAX).astype(np.float32)
     numbers = np.rint(vectors / scales[:, None]).astype(np.int8)
-    return Chunks(numbers, scales, owners[usable].astype(np.uint32)), owners
+    return QuantizedVectors(numbers, scales, owners[usable].astype(np.uint32)), owners
 
 
-class _Warm:
+class _FloatCache:
     """LRU of the vectors that are kept as floats: those that were compared more than once lately. Any thread may call it."""
 
     def __init__(self) -> None:
-        self._lately: dict[int, tuple[ref[RowVectors], int]] = {}
-        """By identity, the latest at the end, with the size of their floats, converted or not: WARM_BYTES in all."""
+        self._recent: dict[int, tuple[ref[RowVectors], int]] = {}
+        """By identity, the latest at the end, with the size of their floats, converted or not: FLOAT_CACHE_BYTES in all."""
         self._bytes = 0
         self._lock = Lock()
 
-    def is_again(self, vectors: RowVectors, size_bytes: int) -> bool:
+    def record_use(self, vectors: RowVectors, size_bytes: int) -> bool:
         """Record a comparison of `vectors`, whose floats take `size_bytes`; return whether they were also compared recently."""
-        if size_bytes * WARM_PART > WARM_BYTES:
+        if size_bytes * FLOAT_CACHE_SESSION_DIVISOR > FLOAT_CACHE_BYTES:
             return False
         with self._lock:
-            before, known_bytes = self._lately.pop(id(vectors), (None, 0))
-            self._lately[id(vectors)] = ref(vectors), size_bytes
-            self._bytes += size_bytes - known_bytes
-            while self._bytes > WARM_BYTES:
-                first, first_bytes = self._lately.pop(next(iter(self._lately)))
+            previous, previous_bytes = self._recent.pop(id(vectors), (None, 0))
+            self._recent[id(vectors)] = ref(vectors), size_bytes
+            self._bytes += size_bytes - previous_bytes
+            while self._bytes > FLOAT_CACHE_BYTES:
+                first, first_bytes = self._recent.pop(next(iter(self._recent)))
                 self._bytes -= first_bytes
-                if (cold := first()) is not None:
-                    cold.cool()
-        return before is not None and before() is vectors
+                if (evicted := first()) is not None:
+                    evicted.drop_cached_floats()
+        return previous is not None and previous() is vectors
 
 
-_warm: Final = _Warm()
+_float_cache: Final = _FloatCache()
 
 
-def _cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Floats, into: Floats) -> Floats:
+def _compute_cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Floats, into: Floats) -> Floats:
     """Write the cosine of each line with `query` to `into`, and return that.
 
     Both kinds of values are summed in the same blocks, so that they are rounded alike.
@@ -245,9 +252,9 @@ def _cosines(values: npt.NDArray[np.int8] | Floats, scales: Floats, query: Float
     if values.dtype == np.int8:
         block = np.empty((min(rows, len(values)), dimension), np.float32)
         for start in range(0, len(values), rows):
-            some = block[: len(values) - start]
-            np.copyto(some, values[start : start + rows])
-            np.matmul(some, query, out=into[start : start + rows])
+            floats = block[: len(values) - start]
+            np.copyto(floats, values[start : start + rows])
+            np.matmul(floats, query, out=into[start : start + rows])
     else:
         full = len(values) - len(values) % rows
         np.matmul(values[:full].reshape(-1, rows, dimension), query, out=into[:full].reshape(-1, rows))

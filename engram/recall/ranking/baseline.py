@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from engram.projections.primary.rows import Space
-from engram.recall.index.protocol import Index
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import NUMBERS_BITS
-from engram.recall.index.vectors import Chunks, Floats
+from engram.recall.index.vectors import Floats, QuantizedVectors
 from engram.recall.ranking.scope_rows import Booleans, Numbers
 from engram.recall.ranking.timeline import Timeline
 
@@ -35,13 +35,13 @@ class Baseline(NamedTuple):
     typicality: Floats
     """How much nearer each is to the mean than the users' messages are on average. A typical message is near every query."""
 
-    def typicality_of(self, rows: Numbers) -> Floats:
+    def lookup_typicality(self, rows: Numbers) -> Floats:
         """Return the typicality of rows; 0 for those without a vector here."""
         positions = np.minimum(self.rows.searchsorted(rows), len(self.rows) - 1)
         typicality: Floats = self.typicality[positions] * (self.rows[positions] == rows)
         return typicality
 
-    def most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
+    def find_most_similar(self, row: int, among: Booleans, count: int) -> list[tuple[int, float]]:
         """Return the marked rows that resemble `row` most, each with its cosine, measured from the mean."""
         position = int(self.rows.searchsorted(row))
         (marked,) = among[self.rows].nonzero()
@@ -54,7 +54,7 @@ class Baseline(NamedTuple):
         return list(zip(self.rows[marked[best]].tolist(), cosines[best].tolist(), strict=True))
 
 
-def baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
+def select_baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
     """Return which of the rows `by_user` a query is compared with: the latest ones, and of repeats only the last."""
     frame = timeline.frame
     rows = np.flatnonzero(by_user)[::-1]
@@ -64,13 +64,13 @@ def baseline_rows(timeline: Timeline, by_user: Booleans) -> Booleans:
     return marked
 
 
-def baseline_of(
-    indexes: Sequence[Index], timeline: Timeline, space: Space, compared: Booleans, candidates: Numbers
+def build_baseline(
+    indexes: Sequence[RecallIndex], timeline: Timeline, space: EmbeddingSpace, compared: Booleans, candidates: Numbers
 ) -> Baseline | None:
     """Return the vectors of the `candidates` and of the rows that are `compared` with; None if none has one of this model."""
     needed = compared.copy()
     needed[candidates] = True
-    chunks = _gather(indexes, timeline.starts, space, needed)
+    chunks = _gather_vectors(indexes, timeline.starts, space, needed)
     if chunks is None:
         return None
     vectors = chunks.numbers.astype(np.float32)
@@ -85,18 +85,20 @@ def baseline_of(
     return Baseline(chunks.owners, vectors, mean, distances, typicality)
 
 
-def _gather(indexes: Sequence[Index], starts: Sequence[int], space: Space, needed: Booleans) -> Chunks | None:
+def _gather_vectors(
+    indexes: Sequence[RecallIndex], starts: Sequence[int], space: EmbeddingSpace, needed: Booleans
+) -> QuantizedVectors | None:
     """Return the first vector of each needed row, with rows counted through the scope."""
-    parts: list[Chunks] = []
+    parts: list[QuantizedVectors] = []
     offsets: list[int] = []
     is_large = len(needed) > 2 * LATEST_ROWS
     for index, start in zip(indexes, starts, strict=False):
-        chunks = index.vectors_of(space)
+        chunks = index.vectors_in_space(space)
         if chunks is None:
             continue
         if is_large:  # in a small scope it takes less time to copy all vectors than to select within each session
-            (kept,) = needed[start:][chunks.owners].nonzero()
-            chunks = Chunks._make(array[kept] for array in chunks)
+            (positions,) = needed[start:][chunks.owners].nonzero()
+            chunks = QuantizedVectors._make(array[positions] for array in chunks)
         parts.append(chunks)
         offsets.append(start)
     if not parts:
@@ -105,4 +107,4 @@ def _gather(indexes: Sequence[Index], starts: Sequence[int], space: Space, neede
     rows = owners + np.repeat(offsets, [len(part.owners) for part in parts])
     is_kept = needed[rows]
     is_kept[1:] &= rows[1:] != rows[:-1]
-    return Chunks(numbers[is_kept], scales[is_kept], rows[is_kept]) if is_kept.any() else None
+    return QuantizedVectors(numbers[is_kept], scales[is_kept], rows[is_kept]) if is_kept.any() else None

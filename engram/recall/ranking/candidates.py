@@ -15,13 +15,13 @@ class Candidate(NamedTuple):
 
     row: int
     fit: float
-    is_query: bool
+    repeats_query: bool
     """Whether it says what the query says, word for word or nearly."""
-    shared: float = 0.0
+    shared_rarity: float = 0.0
     """The general rarity of the words that it shares with the query."""
 
 
-class Candidates(NamedTuple):
+class RankedCandidates(NamedTuple):
     """The ranked rows of a scope, before their messages are read."""
 
     ranked: Sequence[Candidate]
@@ -34,11 +34,11 @@ class Candidates(NamedTuple):
     baseline: Baseline | None
     names_speaker: bool
     """Whether the query names one of the speakers in the scope."""
-    asks_assistant: bool
+    is_about_assistant: bool
     """Whether it asks what the assistant said."""
 
 
-class Selected(NamedTuple):
+class SelectedRow(NamedTuple):
     """A row whose message is to be read."""
 
     row: int
@@ -50,5 +50,5 @@ class Selected(NamedTuple):
     """A longer text is cut to the passage that matches."""
 
 
-Selector = Callable[[Candidates], Sequence[Selected]]
+RowSelector = Callable[[RankedCandidates], Sequence[SelectedRow]]
 """Returns each row once, the most important first. It runs in the index thread."""

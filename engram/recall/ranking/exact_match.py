@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.recall.index.protocol import Index
+from engram.recall.index.protocol import RecallIndex
 from engram.recall.index.session import NUMBERS_BITS, Uint32s
-from engram.recall.ranking.bm25 import QueryPostings, find, idf, split
-from engram.recall.text.identifiers import contained_in, term_of
+from engram.recall.ranking.bm25 import QueryPostings, find_postings, idf, split_postings
+from engram.recall.text.identifiers import extract_nested_identifiers, hash_identifier
 
-SAME, LONGER, SHORTER = 3, 2, 1
+GRADE_SAME, GRADE_LONGER, GRADE_SHORTER = 3, 2, 1
 """Grades of a match: the row has the query's identifier, one that contains it, or one that it contains."""
 
 RARE_ROWS_MAX: Final = 16
@@ -41,19 +41,22 @@ class ExactMatches(NamedTuple):
 NO_MATCHES: Final = ExactMatches(np.empty(0, np.intp), np.empty(0), np.empty(0, np.uint32))
 
 
-def look_up(
-    indexes: Sequence[Index], terms: Sequence[int], identifiers: Mapping[str, int]
+def find_terms_and_identifiers(
+    indexes: Sequence[RecallIndex], terms: Sequence[int], identifiers: Mapping[str, int]
 ) -> tuple[QueryPostings, ExactMatches]:
     """Return the postings of a query's `terms` and the matches of its `identifiers`, in one pass over the indexes."""
     if not identifiers:
-        return find(indexes, terms), NO_MATCHES
-    inner = {term: list(map(term_of, contained_in(identifier))) for identifier, term in identifiers.items()}
+        return find_postings(indexes, terms), NO_MATCHES
+    inner = {
+        term: list(map(hash_identifier, extract_nested_identifiers(identifier)))
+        for identifier, term in identifiers.items()
+    }
     slot_of = {term: slot for slot, term in enumerate(dict.fromkeys(chain(inner, *inner.values())))}
-    of_words, of_identifiers = split(find(indexes, [*terms, *slot_of]), len(terms))
-    return of_words, _matches(of_identifiers, inner, slot_of, sum(map(len, indexes)))
+    word_postings, identifier_postings = split_postings(find_postings(indexes, [*terms, *slot_of]), len(terms))
+    return word_postings, _grade_matches(identifier_postings, inner, slot_of, sum(map(len, indexes)))
 
 
-def _matches(
+def _grade_matches(
     postings: QueryPostings, inner: Mapping[int, Sequence[int]], slot_of: Mapping[int, int], size: int
 ) -> ExactMatches:
     """Return which of `size` rows match. `inner` has the term of each identifier, with those of the ones that it contains."""
@@ -65,15 +68,15 @@ def _matches(
         is_inner[[slot_of[each] for each in inner_terms]] = True
         is_own = postings.slots == slot_of[term]
         grades = np.zeros(len(rows), np.uint32)
-        grades[positions[is_inner[postings.slots] & is_whole]] = SHORTER
-        grades[positions[is_own]] = np.where(is_whole[is_own], SAME, LONGER)
+        grades[positions[is_inner[postings.slots] & is_whole]] = GRADE_SHORTER
+        grades[positions[is_own]] = np.where(is_whole[is_own], GRADE_SAME, GRADE_LONGER)
         strengths += grades * idf(size, np.array([np.count_nonzero(grades)]))
         signatures += grades * np.uint32(term)
     matched = strengths > 0.0
     return ExactMatches(rows[matched], strengths[matched], signatures[matched])
 
 
-def identifier_lift(matches: ExactMatches, scores: Floats, query: str, margin: float) -> Floats | float:
+def compute_identifier_lift(matches: ExactMatches, scores: Floats, query: str, margin: float) -> Floats | float:
     """Step 14: the least lift that puts each matching row `margin` above all rows that match less, and `margin` at least.
 
     Rows that match equally well get the same lift, and so keep their order.
@@ -92,7 +95,7 @@ def identifier_lift(matches: ExactMatches, scores: Floats, query: str, margin: f
     return lift
 
 
-def distinct_shapes(shapes: Uint32s, matches: ExactMatches) -> Uint32s:
+def distinguish_shapes_by_match(shapes: Uint32s, matches: ExactMatches) -> Uint32s:
     """Return shapes by which a matching row repeats only rows that match in the same way."""
     if not len(matches.rows):
         return shapes

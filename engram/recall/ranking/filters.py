@@ -27,7 +27,7 @@ LABEL_FIELDS: Final = ("role", "name")
 _MISSING: Final = object()
 """Value of a metadata key that a message does not have: no comparison holds for it."""
 
-_ORDERS: Final[Mapping[str, Callable[[Any, Any], Any]]] = {
+_ORDER_OPERATORS: Final[Mapping[str, Callable[[Any, Any], Any]]] = {
     "gt": operator.gt,
     "gte": operator.ge,
     "lt": operator.lt,
@@ -47,30 +47,30 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
-class All:
+class AllOf:
     """Every part must hold."""
 
     parts: Sequence["Condition"]
 
 
 @dataclass(frozen=True, slots=True)
-class Some:
+class AnyOf:
     """At least one part must hold."""
 
     parts: Sequence["Condition"]
 
 
 @dataclass(frozen=True, slots=True)
-class Not:
+class Negation:
     """The part must not hold."""
 
     part: "Condition"
 
 
-Condition = Comparison | All | Some | Not
+Condition = Comparison | AllOf | AnyOf | Negation
 
 
-class Labels(NamedTuple):
+class MessageLabels(NamedTuple):
     """Role, name and metadata of each message of a session; sequences of one length, in order of ordinals."""
 
     ordinals: npt.NDArray[np.uint32]
@@ -79,7 +79,7 @@ class Labels(NamedTuple):
     metadata: Sequence[Mapping[str, Label]]
 
 
-class _Decided(dict[tuple[object, object], bool]):
+class _ComparisonCache(dict[tuple[object, object], bool]):
     """Whether a comparison holds for a value and its type: each is compared once, however many messages have it."""
 
     def __init__(self, leaf: Comparison) -> None:
@@ -87,96 +87,102 @@ class _Decided(dict[tuple[object, object], bool]):
         self._leaf = leaf
 
     def __missing__(self, key: tuple[object, object]) -> bool:
-        self[key] = holds = _fits(self._leaf, key[1])
+        self[key] = holds = _matches_value(self._leaf, key[1])
         return holds
 
 
-def comparisons(condition: Condition) -> Iterator[Comparison]:
+def iter_comparisons(condition: Condition) -> Iterator[Comparison]:
     """Yield the leaves of a condition."""
     match condition:
         case Comparison():
             yield condition
-        case Not(part):
-            yield from comparisons(part)
-        case All(parts) | Some(parts):
+        case Negation(part):
+            yield from iter_comparisons(part)
+        case AllOf(parts) | AnyOf(parts):
             for part in parts:
-                yield from comparisons(part)
+                yield from iter_comparisons(part)
 
 
 def needs_labels(condition: Condition) -> bool:
     """Return whether a condition asks for more than times and sessions."""
-    return any(leaf.field in LABEL_FIELDS or leaf.field.startswith(METADATA_PREFIX) for leaf in comparisons(condition))
+    return any(
+        leaf.field in LABEL_FIELDS or leaf.field.startswith(METADATA_PREFIX) for leaf in iter_comparisons(condition)
+    )
 
 
-def mask(condition: Condition, session: SessionRow, rows: IndexRows, labels: Labels | None) -> Booleans:
+def build_row_mask(
+    condition: Condition, session: SessionRow, rows: IndexRows, labels: MessageLabels | None
+) -> Booleans:
     """Return for each of a session's rows whether `condition` holds.
 
     `labels` may hold more messages than there are rows; a row without labels is a message that was deleted meanwhile.
     """
     match condition:
         case Comparison():
-            return _compared(condition, session, rows, labels)
-        case Not(part):
-            return ~mask(part, session, rows, labels)
-        case All(parts):
-            held = np.ones(len(rows.ordinals), np.bool_)
+            return _build_comparison_mask(condition, session, rows, labels)
+        case Negation(part):
+            return ~build_row_mask(part, session, rows, labels)
+        case AllOf(parts):
+            matches = np.ones(len(rows.ordinals), np.bool_)
             for part in parts:
-                held &= mask(part, session, rows, labels)
-            return held
-        case Some(parts):
-            held = np.zeros(len(rows.ordinals), np.bool_)
+                matches &= build_row_mask(part, session, rows, labels)
+            return matches
+        case AnyOf(parts):
+            matches = np.zeros(len(rows.ordinals), np.bool_)
             for part in parts:
-                held |= mask(part, session, rows, labels)
-            return held
+                matches |= build_row_mask(part, session, rows, labels)
+            return matches
 
 
-def may_hold(condition: Condition, session: SessionRow) -> bool:
+def may_match_session(condition: Condition, session: SessionRow) -> bool:
     """Return whether `condition` can hold for any message of a session, judging by the session's own fields."""
-    return _verdict(condition, session) is not False
+    return _evaluate_for_session(condition, session) is not False
 
 
-def _verdict(condition: Condition, session: SessionRow) -> bool | None:
+def _evaluate_for_session(condition: Condition, session: SessionRow) -> bool | None:
     """Evaluate a condition on the session's fields alone; None if the result depends on the message."""
     match condition:
         case Comparison(field):
-            return _fits(condition, getattr(session, field)) if field in SESSION_FIELDS else None
-        case Not(part):
-            verdict = _verdict(part, session)
+            return _matches_value(condition, getattr(session, field)) if field in SESSION_FIELDS else None
+        case Negation(part):
+            verdict = _evaluate_for_session(part, session)
             return None if verdict is None else not verdict
-        case All(parts) | Some(parts):
-            # One true part decides `Some`, and one false part `All`, whatever the others depend on.
-            decides = isinstance(condition, Some)
-            verdicts = {_verdict(part, session) for part in parts}
+        case AllOf(parts) | AnyOf(parts):
+            # One true part decides `Some`, and one false part `AllOf`, whatever the others depend on.
+            decides = isinstance(condition, AnyOf)
+            verdicts = {_evaluate_for_session(part, session) for part in parts}
             if decides in verdicts:
                 return decides
             return None if None in verdicts else not decides
 
 
-def _compared(leaf: Comparison, session: SessionRow, rows: IndexRows, labels: Labels | None) -> Booleans:
+def _build_comparison_mask(
+    leaf: Comparison, session: SessionRow, rows: IndexRows, labels: MessageLabels | None
+) -> Booleans:
     if leaf.field == "timestamp":
-        return _timed(leaf, rows.whens_ms)
+        return _compare_timestamps(leaf, rows.whens_ms)
     if leaf.field in SESSION_FIELDS:
-        return np.full(len(rows.ordinals), _fits(leaf, getattr(session, leaf.field)))
+        return np.full(len(rows.ordinals), _matches_value(leaf, getattr(session, leaf.field)))
     assert labels is not None, "a condition on labels comes with them"
-    found = list(_column(leaf.field, labels))
-    decided = _Decided(leaf)
-    kinds: list[object] = list(map(type, found))
+    field_values = list(_iter_field_values(leaf.field, labels))
+    cache = _ComparisonCache(leaf)
+    kinds: list[object] = list(map(type, field_values))
     if tuple in kinds:  # 1 and true are different items, too
-        kinds = [tuple(map(type, each)) if isinstance(each, tuple) else type(each) for each in found]
-    held = np.fromiter(map(decided.__getitem__, zip(kinds, found, strict=True)), np.bool_, len(found))
-    return _aligned(held, labels.ordinals, rows.ordinals)
+        kinds = [tuple(map(type, each)) if isinstance(each, tuple) else type(each) for each in field_values]
+    matches = np.fromiter(map(cache.__getitem__, zip(kinds, field_values, strict=True)), np.bool_, len(field_values))
+    return _align_mask_to_rows(matches, labels.ordinals, rows.ordinals)
 
 
-def _timed(leaf: Comparison, whens_ms: npt.NDArray[np.int64]) -> Booleans:
-    order = _ORDERS.get(leaf.operator)
+def _compare_timestamps(leaf: Comparison, whens_ms: npt.NDArray[np.int64]) -> Booleans:
+    order = _ORDER_OPERATORS.get(leaf.operator)
     if order is None:
         return np.isin(whens_ms, np.array(leaf.values, np.int64))
     [bound] = leaf.values
-    held: Booleans = order(whens_ms, bound)
-    return held
+    matches: Booleans = order(whens_ms, bound)
+    return matches
 
 
-def _column(field: str, labels: Labels) -> Iterator[object]:
+def _iter_field_values(field: str, labels: MessageLabels) -> Iterator[object]:
     match field:
         case "role":
             return iter(labels.roles)
@@ -187,40 +193,44 @@ def _column(field: str, labels: Labels) -> Iterator[object]:
             return (each.get(key, _MISSING) for each in labels.metadata)
 
 
-def _aligned(held: Booleans, ordinals: npt.NDArray[np.uint32], wanted: npt.NDArray[np.uint32]) -> Booleans:
+def _align_mask_to_rows(
+    matches: Booleans, ordinals: npt.NDArray[np.uint32], row_ordinals: npt.NDArray[np.uint32]
+) -> Booleans:
     """Return `matches` reordered for the messages with `row_ordinals`; False for those that are not in `ordinals`."""
-    if np.array_equal(ordinals, wanted):
-        return held
-    places = ordinals.searchsorted(wanted)
-    there = places < len(ordinals)
-    there[there] = ordinals[places[there]] == wanted[there]
-    aligned = np.zeros(len(wanted), np.bool_)
-    aligned[there] = held[places[there]]
+    if np.array_equal(ordinals, row_ordinals):
+        return matches
+    positions = ordinals.searchsorted(row_ordinals)
+    is_present = positions < len(ordinals)
+    is_present[is_present] = ordinals[positions[is_present]] == row_ordinals[is_present]
+    aligned = np.zeros(len(row_ordinals), np.bool_)
+    aligned[is_present] = matches[positions[is_present]]
     return aligned
 
 
-def _fits(leaf: Comparison, found: object) -> bool:
+def _matches_value(leaf: Comparison, actual: object) -> bool:
     """Return whether a comparison holds for a value; for a list, `eq`, `in` and `contains` hold if one of its items is equal."""
     match leaf.operator:
         case "eq" | "in":
-            items = found if isinstance(found, tuple) else (found,)
+            items = actual if isinstance(actual, tuple) else (actual,)
             return any(_is_equal(item, value) for item in items for value in leaf.values)
         case "contains":
             [part] = leaf.values
-            if isinstance(found, tuple):
-                return any(_is_equal(item, part) for item in found)
-            return isinstance(found, str) and isinstance(part, str) and part in found
+            if isinstance(actual, tuple):
+                return any(_is_equal(item, part) for item in actual)
+            return isinstance(actual, str) and isinstance(part, str) and part in actual
         case _:
             [bound] = leaf.values
-            return _kind(found) is _kind(bound) is not None and bool(_ORDERS[leaf.operator](found, bound))
+            return _orderable_type(actual) is _orderable_type(bound) is not None and bool(
+                _ORDER_OPERATORS[leaf.operator](actual, bound)
+            )
 
 
-def _is_equal(found: object, wanted: Scalar) -> bool:
+def _is_equal(actual: object, expected: Scalar) -> bool:
     """Return whether two values are the same for JSON: 1 is 1.0, but neither is true, nor is either a text."""
-    return found == wanted and isinstance(found, bool) == isinstance(wanted, bool)
+    return actual == expected and isinstance(actual, bool) == isinstance(expected, bool)
 
 
-def _kind(value: object) -> type | None:
+def _orderable_type(value: object) -> type | None:
     """Return the type within which a value is ordered: float or str; None for all other values."""
     if isinstance(value, str):
         return str

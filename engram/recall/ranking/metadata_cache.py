@@ -12,7 +12,7 @@ import numpy as np
 from engram.events import Label
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
-from engram.recall.ranking.filters import Labels
+from engram.recall.ranking.filters import MessageLabels
 from engram.util.lru import LRU
 
 LABELS_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -25,11 +25,11 @@ ROW_BYTES: Final = 48
 KEY_BYTES: Final = 110
 """Roughly what a message and each of its keys take."""
 
-NONE_READ: Final = Labels(np.empty(0, np.uint32), (), (), ())
+EMPTY_LABELS: Final = MessageLabels(np.empty(0, np.uint32), (), (), ())
 
 
-class _Known(NamedTuple):
-    labels: Labels
+class _CachedLabels(NamedTuple):
+    labels: MessageLabels
     next_ordinal: int
     deletions: int
     size_bytes: int
@@ -40,54 +40,54 @@ class LabelCache:
 
     def __init__(self, reads: PrimaryReads, *, bytes_max: int = LABELS_BYTES_MAX) -> None:
         self._reads = reads
-        self._known: LRU[int, _Known] = LRU(bytes_max)
+        self._cache: LRU[int, _CachedLabels] = LRU(bytes_max)
 
     @property
     def size_bytes(self) -> int:
         """Memory that the labels hold, roughly."""
-        return self._known.size
+        return self._cache.size
 
-    async def of(self, session: SessionRow) -> Labels:
+    async def get_labels(self, session: SessionRow) -> MessageLabels:
         """Return the labels of all messages that the session row covers, and possibly of later ones."""
-        known = self._known.get(session.session_key)
-        if known is None or known.deletions < session.deletions:
-            known = _Known(NONE_READ, 0, session.deletions, 0)
-        if known.next_ordinal < session.next_ordinal:
-            known = await self._caught_up(known, session)
-            self._known.put(session.session_key, known, known.size_bytes)
-        return known.labels
+        cached = self._cache.get(session.session_key)
+        if cached is None or cached.deletions < session.deletions:
+            cached = _CachedLabels(EMPTY_LABELS, 0, session.deletions, 0)
+        if cached.next_ordinal < session.next_ordinal:
+            cached = await self._read_new_labels(cached, session)
+            self._cache.put(session.session_key, cached, cached.size_bytes)
+        return cached.labels
 
     def forget(self, session_keys: Iterable[int]) -> None:
         """Drop the labels of these sessions."""
         for session_key in session_keys:
-            self._known.drop(session_key)
+            self._cache.drop(session_key)
 
     def clear(self) -> None:
         """Drop all of them."""
-        self._known.clear()
+        self._cache.clear()
 
-    async def _caught_up(self, known: _Known, session: SessionRow) -> _Known:
+    async def _read_new_labels(self, cached: _CachedLabels, session: SessionRow) -> _CachedLabels:
         added: list[LabelRow] = []
-        first = known.next_ordinal
+        first = cached.next_ordinal
         while first < session.next_ordinal:
-            page = await self._reads.labels(session.session_key, first=first, limit=PAGE_ROWS)
+            page = await self._reads.message_labels(session.session_key, first=first, limit=PAGE_ROWS)
             added += page
             if len(page) < PAGE_ROWS:
                 break
             first = page[-1].ordinal + 1
         next_ordinal = added[-1].ordinal + 1 if added else 0
-        return _Known(
-            _joined(known.labels, added),
+        return _CachedLabels(
+            _append_labels(cached.labels, added),
             max(session.next_ordinal, next_ordinal),
-            known.deletions,
-            known.size_bytes + sum(map(_size_bytes, added)),
+            cached.deletions,
+            cached.size_bytes + sum(map(_size_bytes, added)),
         )
 
 
-def _joined(labels: Labels, added: Sequence[LabelRow]) -> Labels:
+def _append_labels(labels: MessageLabels, added: Sequence[LabelRow]) -> MessageLabels:
     """Return new labels: a search may still be looking at the old ones, in its own thread."""
     metadata: Sequence[Mapping[str, Label]] = [row.metadata for row in added]
-    return Labels(
+    return MessageLabels(
         np.concatenate([labels.ordinals, np.array([row.ordinal for row in added], np.uint32)]),
         [*labels.roles, *(row.role for row in added)],
         [*labels.names, *(row.name for row in added)],

@@ -13,14 +13,14 @@ import numpy as np
 
 from engram.inference import builtin
 from engram.inference.pretrained.sentence_model import MINILM_NAME
-from engram.recall.index.protocol import Index
-from engram.recall.ranking.baseline import Baseline, baseline_of, baseline_rows
-from engram.recall.ranking.bm25 import idf, sums_at
-from engram.recall.ranking.rank import Booleans, Floats, Numbers, ParsedQuery, Scored
+from engram.recall.index.protocol import RecallIndex
+from engram.recall.ranking.baseline import Baseline, build_baseline, select_baseline_rows
+from engram.recall.ranking.bm25 import idf, sum_by_position
+from engram.recall.ranking.rank import Booleans, Floats, Numbers, ParsedQuery, ScoredScope
 from engram.recall.ranking.timeline import DATE_TERMS, Timeline
 from engram.recall.text import query_cues
-from engram.recall.text.term_weights import WHOLE
-from engram.recall.text.terms import SINGLE_SCRIPT_START, terms
+from engram.recall.text.term_weights import FULL_WEIGHT
+from engram.recall.text.terms import CJK_START, hash_terms
 from engram.recall.text.word_rarity import informativeness
 
 SCORE_WEIGHT: Final = 0.3
@@ -61,7 +61,7 @@ RARITY_ROWS_MIN: Final = 20
 CHARACTER_SHARE: Final = 0.2
 """Share of its rarity that a single Chinese or Japanese character counts: unrelated texts share many, and related ones share pairs."""
 
-SAME: Final = 0.97
+REPEAT_COSINE_MIN: Final = 0.97
 """From this cosine on a message is a repeat of the query."""
 
 RELEVANT_FIT_MIN: Final = 1.8
@@ -73,7 +73,7 @@ SHARED_DISCOUNT_MAX: Final = 1.6
 """... and is lower by the rarity of the shared words: any made-up word is near some message by its letters."""
 
 
-class Fits(NamedTuple):
+class FitScores(NamedTuple):
     """The fits of candidates."""
 
     values: Floats
@@ -81,79 +81,88 @@ class Fits(NamedTuple):
     """What they were compared with; None without vectors."""
 
 
-def fits(
-    indexes: Sequence[Index], timeline: Timeline, scope: Scored, query: ParsedQuery, rows: Numbers, outside: Booleans
-) -> Fits:
+def compute_fit_scores(
+    indexes: Sequence[RecallIndex],
+    timeline: Timeline,
+    scope: ScoredScope,
+    query: ParsedQuery,
+    rows: Numbers,
+    outside: Booleans,
+) -> FitScores:
     """Return the fit of `rows`, whoever said them. They are compared with the rows `outside` the conversation, which has the question itself."""
     cosines, has_vector, spaces = scope.similarities
     nearness, typicality = np.zeros(len(cosines)), np.zeros(len(rows))
-    compared = baseline_rows(timeline, timeline.by_user & outside)
+    compared = select_baseline_rows(timeline, timeline.by_user & outside)
     largest: Baseline | None = None
-    for number, space in enumerate(sorted(scope.towards)):
+    for number, space in enumerate(sorted(scope.query_vectors)):
         in_space = has_vector & (spaces == number)
         is_calibrated = space.model in CALIBRATED_MODELS and not query.is_foreign
-        usual = _usual_cosine(cosines[in_space & compared], cosines[in_space], is_calibrated=is_calibrated)
+        usual = _estimate_baseline_cosine(cosines[in_space & compared], cosines[in_space], is_calibrated=is_calibrated)
         # The share of the way from the usual cosine to 1 is comparable between embedders; the cosine is not.
         nearness[in_space] = (cosines[in_space] - usual) / (1.0 - usual)
-        baseline = baseline_of(indexes, timeline, space, in_space & compared, rows)
+        baseline = build_baseline(indexes, timeline, space, in_space & compared, rows)
         if baseline is not None:
-            typicality += baseline.typicality_of(rows) / (1.0 - usual)
+            typicality += baseline.lookup_typicality(rows) / (1.0 - usual)
             largest = baseline if largest is None or len(baseline.rows) > len(largest.rows) else largest
-    is_about_talk = scope.rows.has_talk and names_speaker(indexes, query)
+    is_about_talk = scope.rows.has_talk and query_names_speaker(indexes, query)
     values = (
         (TALK_SCORE_WEIGHT if is_about_talk else SCORE_WEIGHT) * scope.scores[rows]
         + MEANING_WEIGHT * nearness[rows]
-        + SURROUNDINGS_WEIGHT * _mean_around(nearness, rows, scope.rows.episodes)
+        + SURROUNDINGS_WEIGHT * _mean_with_neighbours(nearness, rows, scope.rows.episodes)
         - TYPICALITY_WEIGHT * np.minimum(typicality, TYPICALITY_MAX)
-        + WORDS_WEIGHT * shared_rarity(scope, query, outside)[rows]
+        + WORDS_WEIGHT * compute_shared_rarity(scope, query, outside)[rows]
     )
     if len(scope.exact.rows):
-        values += IDENTIFIER_GAIN * _identifier_signs(scope, query)[rows]
-    return Fits(values, largest)
+        values += IDENTIFIER_GAIN * _compute_identifier_signs(scope, query)[rows]
+    return FitScores(values, largest)
 
 
-def names_speaker(indexes: Sequence[Index], query: ParsedQuery) -> bool:
+def query_names_speaker(indexes: Sequence[RecallIndex], query: ParsedQuery) -> bool:
     """Return whether the query names any of the speakers in the scope."""
-    return bool(query_cues.named(query.text, {name for index in indexes for name in index.speakers}))
+    return bool(query_cues.find_named_speakers(query.text, {name for index in indexes for name in index.speakers}))
 
 
-def speaker_penalties(scope: Scored, query: ParsedQuery, rows: Numbers) -> Floats:
+def compute_speaker_penalties(scope: ScoredScope, query: ParsedQuery, rows: Numbers) -> Floats:
     """Return what a context takes off the fit of `rows`, unless they are statements of users about themselves."""
     penalties: Floats = NO_STATEMENT_PENALTY * ~scope.rows.is_self_statement[rows]
-    return penalties if query.asks_assistant else penalties + ASSISTANT_PENALTY * scope.rows.by_assistant[rows]
+    return penalties if query.is_about_assistant else penalties + ASSISTANT_PENALTY * scope.rows.by_assistant[rows]
 
 
-def are_relevant(timeline: Timeline, scope: Scored, query: ParsedQuery, rows: Numbers, values: Floats) -> Booleans:
+def mark_relevant_rows(
+    timeline: Timeline, scope: ScoredScope, query: ParsedQuery, rows: Numbers, values: Floats
+) -> Booleans:
     """Return which of `rows` a search keeps: those that fit, have every word of the query however common, or are of a time that it names."""
     bound = max(RELEVANT_FIT_MIN, RELEVANT_FIT_PER_LOG * math.log(min(len(scope.scores), RELEVANT_ROWS_MAX)))
     bounds = bound - np.minimum(
-        shared_rarity(scope, query, np.ones(len(scope.scores), np.bool_))[rows], SHARED_DISCOUNT_MAX
+        compute_shared_rarity(scope, query, np.ones(len(scope.scores), np.bool_))[rows], SHARED_DISCOUNT_MAX
     )
-    relevant: Booleans = (values >= bounds) | _have_all_terms(scope, query)[rows]
-    return relevant | timeline.within(query.spans)[rows] if query.spans else relevant
+    relevant: Booleans = (values >= bounds) | _mark_rows_with_all_terms(scope, query)[rows]
+    return relevant | timeline.period_mask(query.spans)[rows] if query.spans else relevant
 
 
-def repeat_query(timeline: Timeline, scope: Scored, query: ParsedQuery, rows: Numbers) -> Booleans:
+def mark_query_repeats(timeline: Timeline, scope: ScoredScope, query: ParsedQuery, rows: Numbers) -> Booleans:
     """Return which of `rows` say what the query says, and so do not answer it: by their vector, or by having its words and no others."""
-    is_as_short = timeline.frame.lengths[rows] <= WHOLE * (DATE_TERMS + len(terms(query.words)))
-    repeats: Booleans = (scope.similarities.cosines[rows] >= SAME) | (is_as_short & _have_all_terms(scope, query)[rows])
+    is_as_short = timeline.frame.lengths[rows] <= FULL_WEIGHT * (DATE_TERMS + len(hash_terms(query.words)))
+    repeats: Booleans = (scope.similarities.cosines[rows] >= REPEAT_COSINE_MIN) | (
+        is_as_short & _mark_rows_with_all_terms(scope, query)[rows]
+    )
     return repeats
 
 
-def _have_all_terms(scope: Scored, query: ParsedQuery) -> Booleans:
+def _mark_rows_with_all_terms(scope: ScoredScope, query: ParsedQuery) -> Booleans:
     is_word = np.zeros(len(scope.term_idf), np.bool_)
-    is_word[[scope.slot_of[term] for term in query.terms.values()]] = True
-    matched = np.bincount(scope.found.rows[is_word[scope.found.slots]], minlength=len(scope.scores))
+    is_word[[scope.slot_by_term[term] for term in query.terms.values()]] = True
+    matched = np.bincount(scope.postings.rows[is_word[scope.postings.slots]], minlength=len(scope.scores))
     have_all: Booleans = matched >= max(int(np.count_nonzero(is_word)), 1)
     return have_all
 
 
-def _usual_cosine(of_users: Floats, of_all: Floats, *, is_calibrated: bool) -> float:
+def _estimate_baseline_cosine(user_cosines: Floats, all_cosines: Floats, *, is_calibrated: bool) -> float:
     """Return the lower quartile of the users' messages, unless even that is about the query's topic, as all of a diary may be."""
-    if not len(of_users):
+    if not len(user_cosines):
         return 0.0
-    quartile = _quantile(of_users, 0.25) * len(of_users) / (len(of_users) + PRIOR_ROWS)
-    usual = min(quartile, _quantile(of_all, 0.05) + USUAL_SPREAD_MAX)
+    quartile = _quantile(user_cosines, 0.25) * len(user_cosines) / (len(user_cosines) + PRIOR_ROWS)
+    usual = min(quartile, _quantile(all_cosines, 0.05) + USUAL_SPREAD_MAX)
     return min(usual, CALIBRATED_USUAL_MAX) if is_calibrated else usual
 
 
@@ -162,7 +171,7 @@ def _quantile(values: Floats, share: float) -> float:
     return float(np.partition(values, position)[position])
 
 
-def _mean_around(values: Floats, rows: Numbers, episodes: Numbers) -> Floats:
+def _mean_with_neighbours(values: Floats, rows: Numbers, episodes: Numbers) -> Floats:
     """Return the mean of the values of each row and its surroundings."""
     around = rows[:, None] + np.arange(-SURROUNDING_ROWS, SURROUNDING_ROWS + 1)
     clipped = np.minimum(np.maximum(around, 0), len(values) - 1)
@@ -171,24 +180,26 @@ def _mean_around(values: Floats, rows: Numbers, episodes: Numbers) -> Floats:
     return means
 
 
-def _identifier_signs(scope: Scored, query: ParsedQuery) -> Floats:
+def _compute_identifier_signs(scope: ScoredScope, query: ParsedQuery) -> Floats:
     """Return 1 for rows with an identifier of the query, -1 for those that have only some of its numbers, else 0."""
     numbers = [word for word in query.terms if word.isdigit() and any(word in each for each in query.identifiers)]
     signs = np.zeros(len(scope.scores))
-    signs[scope.found.rows[np.isin(scope.found.slots, [scope.slot_of[query.terms[word]] for word in numbers])]] = -1.0
+    signs[
+        scope.postings.rows[np.isin(scope.postings.slots, [scope.slot_by_term[query.terms[word]] for word in numbers])]
+    ] = -1.0
     signs[scope.exact.rows] = 1.0
     return signs
 
 
-def shared_rarity(scope: Scored, query: ParsedQuery, counted: Booleans | None = None) -> Floats:
+def compute_shared_rarity(scope: ScoredScope, query: ParsedQuery, counted: Booleans | None = None) -> Floats:
     """Return for each row how rare the query's words in it are: in general, and among the `counted` rows if these are given."""
     rarities = np.zeros(len(scope.term_idf))
     for word, term in query.terms.items():
-        share = CHARACTER_SHARE if len(word) == 1 and word >= SINGLE_SCRIPT_START else 1.0
-        rarities[scope.slot_of[term]] = share * informativeness(word)
-    size, (slots, rows, _) = len(scope.scores), scope.found
+        share = CHARACTER_SHARE if len(word) == 1 and word >= CJK_START else 1.0
+        rarities[scope.slot_by_term[term]] = share * informativeness(word)
+    size, (slots, rows, _) = len(scope.scores), scope.postings
     if counted is not None:
-        holders = np.bincount(slots[counted[rows]], minlength=len(rarities))
+        row_counts = np.bincount(slots[counted[rows]], minlength=len(rarities))
         assumed = max(size, RARITY_ROWS_MIN)
-        rarities *= np.minimum(idf(assumed, holders) / math.log(assumed + 1), 1.0)
-    return sums_at(rows, rarities[slots], size)
+        rarities *= np.minimum(idf(assumed, row_counts) / math.log(assumed + 1), 1.0)
+    return sum_by_position(rows, rarities[slots], size)

@@ -14,13 +14,13 @@ from typing import Final, Protocol
 
 from engram.errors import UnavailableError
 from engram.events import Role
-from engram.inference.chunking import split
+from engram.inference.chunking import split_text
 from engram.projections.primary.rows import MessageRow
-from engram.recall.text.date_parsing import local_ms
-from engram.recall.text.query_cues import NAME_CHARS_MAX, asks_assistant, name_before
-from engram.recall.text.terms import MONTHS, counted, words
+from engram.recall.text.date_parsing import local_time_ms
+from engram.recall.text.query_cues import NAME_CHARS_MAX, asks_about_assistant, extract_speaker_prefix
+from engram.recall.text.terms import MONTHS, count_terms, split_words
 
-HITS: Final = 10
+RERANKED_HITS: Final = 10
 """This many of the first hits are reranked."""
 
 WEIGHT: Final = 0.3
@@ -59,7 +59,7 @@ class Reranker(Protocol):
         """Accept no more work. Does not wait."""
 
 
-async def lifts(
+async def compute_rerank_lifts(
     reranker: Reranker, query: str, messages: Sequence[MessageRow], weights: Mapping[int, float]
 ) -> Sequence[float] | None:
     """Return what the reranker adds to the score of each hit, 0 or more; None if it does not respond in time.
@@ -68,43 +68,47 @@ async def lifts(
     """
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            passages = await asyncio.to_thread(lambda: [as_read(message, weights) for message in messages])
-            marks = await reranker.logits(query, passages)
+            passages = await asyncio.to_thread(
+                lambda: [format_reranker_input(message, weights) for message in messages]
+            )
+            logits = await reranker.logits(query, passages)
     except (UnavailableError, TimeoutError):
         _log.warning("the reranker is overloaded: hits keep their order", extra={"limit_s": TIMEOUT_S})
         return None
-    return [lift(mark, query, message.role) for mark, message in zip(marks, messages, strict=True)]
+    return [logit_to_lift(logit, query, message.role) for logit, message in zip(logits, messages, strict=True)]
 
 
-def lift(mark: float, query: str, role: Role) -> float:
+def logit_to_lift(logit: float, query: str, role: Role) -> float:
     """Return what a logit of the reranker adds to the score of a message.
 
     Logits are rounded, as processors differ in the last digits, and all nodes should give the same order.
     """
-    share = ASSISTANT_SHARE if role == "assistant" and not asks_assistant(query) else 1.0
-    return round(share * WEIGHT * (max(round(mark, 1), LOGIT_MIN) - LOGIT_MIN), 6)
+    share = ASSISTANT_SHARE if role == "assistant" and not asks_about_assistant(query) else 1.0
+    return round(share * WEIGHT * (max(round(logit, 1), LOGIT_MIN) - LOGIT_MIN), 6)
 
 
-def as_read(message: MessageRow, weights: Mapping[int, float]) -> str:
+def format_reranker_input(message: MessageRow, weights: Mapping[int, float]) -> str:
     """Return the text of a message as the reranker gets it.
 
     A question about somebody names that person, and often asks when. So a message with a speaker's name gets its date, and the name in place
     of "I": the model was trained on encyclopedias, not on conversations.
     """
-    name = message.name or name_before(message.text)
+    name = message.name or extract_speaker_prefix(message.text)
     if not name:
-        return passage(message.text, weights)
-    said = passage(message.text if message.name else message.text.removeprefix(name).lstrip(": "), weights)
+        return select_best_passage(message.text, weights)
+    text = select_best_passage(message.text if message.name else message.text.removeprefix(name).lstrip(": "), weights)
     name, day = name[:NAME_CHARS_MAX], ""
     with suppress(OverflowError, ValueError, OSError):  # a time that no calendar holds
-        when = datetime.fromtimestamp(local_ms(message) / 1000, UTC)
+        when = datetime.fromtimestamp(local_time_ms(message) / 1000, UTC)
         day = f"{when.day} {MONTHS[when.month - 1].capitalize()} {when.year}, "
-    return f"{day}{name}: {_first_person.sub(lambda word: name + _THIRD_PERSON[word[0]], said)}"
+    return f"{day}{name}: {_first_person.sub(lambda word: name + _THIRD_PERSON[word[0]], text)}"
 
 
-def passage(text: str, weights: Mapping[int, float]) -> str:
+def select_best_passage(text: str, weights: Mapping[int, float]) -> str:
     """Return the part of a text with most of the terms in `weights`; the first one of equals."""
     if len(text.encode()) <= PASSAGE_BYTES:
         return text
-    parts = [text[start:end] for start, end in split(text[:TEXT_CHARACTERS_MAX], PASSAGE_BYTES)]
-    return max(parts, key=lambda part: sum(weights.get(term, 0.0) for term in counted(words(part), ()).counts))
+    parts = [text[start:end] for start, end in split_text(text[:TEXT_CHARACTERS_MAX], PASSAGE_BYTES)]
+    return max(
+        parts, key=lambda part: sum(weights.get(term, 0.0) for term in count_terms(split_words(part), ()).counts)
+    )

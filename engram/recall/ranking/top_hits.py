@@ -7,32 +7,41 @@ from typing import Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.projections.as_of.reads import Cut
+from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.primary.rows import SessionRow
-from engram.recall.index.as_of_index import as_it_was
-from engram.recall.index.embedding_spaces import Towards
-from engram.recall.index.protocol import Index
-from engram.recall.index.session import MAY_END_WISH, WISHES, SessionIndex
+from engram.recall.index.as_of_index import view_index_as_of
+from engram.recall.index.embedding_spaces import VectorsBySpace
+from engram.recall.index.protocol import RecallIndex
+from engram.recall.index.session import HAS_INSTRUCTION, MAY_REVOKE_INSTRUCTION, SessionIndex
 from engram.recall.ranking import filters
-from engram.recall.ranking.candidates import Candidate, Candidates, Selected, Selector
-from engram.recall.ranking.explanation import HitExplained, explained_hits
-from engram.recall.ranking.filters import Condition, Labels
-from engram.recall.ranking.rank import ParsedQuery, Ranked, Scored, best_rows, hits, ranked_rows, scored, understand
-from engram.recall.ranking.relevance_score import (
-    are_relevant,
-    fits,
-    names_speaker,
-    repeat_query,
-    shared_rarity,
-    speaker_penalties,
+from engram.recall.ranking.candidates import Candidate, RankedCandidates, RowSelector, SelectedRow
+from engram.recall.ranking.explanation import HitExplained, explain_hits
+from engram.recall.ranking.filters import Condition, MessageLabels
+from engram.recall.ranking.rank import (
+    ParsedQuery,
+    RankedRow,
+    ScoredScope,
+    build_ranked_rows,
+    parse_query,
+    score_scope,
+    select_best_rows,
+    select_top_hits,
 )
-from engram.recall.ranking.scope_rows import Frame, Frames
+from engram.recall.ranking.relevance_score import (
+    compute_fit_scores,
+    compute_shared_rarity,
+    compute_speaker_penalties,
+    mark_query_repeats,
+    mark_relevant_rows,
+    query_names_speaker,
+)
+from engram.recall.ranking.scope_rows import ScopeFrame, ScopeFrameCache
 from engram.recall.ranking.timeline import MessageKey, Timeline
 
-WISHES_MAX: Final = 64
+INSTRUCTIONS_MAX: Final = 64
 """Limit of messages with instructions that are read, the latest first; twice as many are read that may revoke one."""
 
-NOTHING: Final[Mapping[tuple[int, int], bool]] = {}
+NO_INSTRUCTIONS: Final[Mapping[tuple[int, int], bool]] = {}
 NO_WEIGHTS: Final[Mapping[int, float]] = {}
 
 
@@ -41,183 +50,203 @@ class RankRequest(NamedTuple):
 
     query: str
     now_ms: int | None
-    ahead_min: int
-    understood: ParsedQuery | None
+    utc_offset_min: int
+    parsed_query: ParsedQuery | None
     """None: the query is not parsed yet."""
     top_k: int
     where: Condition | None
     explain: bool
-    repeats: bool
-    wishes_of: Collection[int]
-    weighs: bool = False
+    include_repeats: bool
+    instruction_sessions: Collection[int]
+    include_term_weights: bool = False
     """Whether the weights of the query's terms are returned, too."""
     relevant_only: bool = False
-    selector: Selector | None = None
+    selector: RowSelector | None = None
     """Selects the rows that are returned, in place of the best `top_k`, which it gets."""
     conversation: Collection[MessageKey] = ()
     """Messages that the query is not compared with."""
 
 
-class ScopePart(NamedTuple):
+class ScopeSession(NamedTuple):
     """One session of a scope, as it is searched."""
 
     session: SessionRow
-    whole: SessionIndex
-    cut: Cut | None
-    labels: Labels | None
+    session_index: SessionIndex
+    cut: RecallIndexRewind | None
+    labels: MessageLabels | None
 
 
-class Best(NamedTuple):
+class RankResult(NamedTuple):
     """The result of ranking a scope."""
 
-    messages: int
+    message_count: int
     """In the scope."""
-    fitting: int
+    filter_match_count: int
     """Those of them that match the filter."""
-    wished: Mapping[tuple[int, int], bool] = NOTHING
+    instruction_keys: Mapping[tuple[int, int], bool] = NO_INSTRUCTIONS
     """By session key and ordinal: True if the message has an instruction, False if it may only revoke one."""
-    rows: Sequence[Ranked] = ()
+    rows: Sequence[RankedRow] = ()
     explained: Sequence[HitExplained] = ()
     weights: Mapping[int, float] = NO_WEIGHTS
     """How rare each of the query's terms is in the scope."""
-    ranked: int = 0
+    ranked_count: int = 0
     """Number of rows in the best `top_k`, before irrelevant ones were left out or others selected."""
-    selected: Sequence[Selected] = ()
+    selected: Sequence[SelectedRow] = ()
     """With a selector: why each of `rows` was selected, ..."""
     fits: Sequence[float | None] = ()
     """... and its fit, if it was among the best."""
 
 
-def answer(
-    parts: Sequence[ScopePart],
-    asked: RankRequest,
-    vectors_of: Callable[[Mapping[str, float]], Towards],
-    frames: Frames,
-) -> Best:
+def rank_scope(
+    parts: Sequence[ScopeSession],
+    request: RankRequest,
+    vectors_of: Callable[[Mapping[str, float]], VectorsBySpace],
+    frames: ScopeFrameCache,
+) -> RankResult:
     """Rank the indexes of all `parts` together."""
-    indexes = [part.whole if part.cut is None else as_it_was(part.whole, part.cut) for part in parts]
-    messages = sum(map(len, indexes))
-    among = _among(parts, indexes, asked.where)
-    fitting = messages if among is None else int(np.count_nonzero(among))
-    places = [place for place, index in enumerate(indexes) if len(index)]
-    if not places or (asked.top_k <= 0 and not asked.wishes_of):
-        return Best(messages, fitting)
-    indexes = [indexes[place] for place in places]
-    wished = NOTHING
-    if asked.wishes_of and (frame := frames(indexes)).has_wishes:
-        wished = _wishes([parts[place].session.session_key for place in places], indexes, frame, asked.wishes_of)
-    if asked.top_k <= 0:
-        return Best(messages, fitting, wished)
-    now_ms = asked.now_ms
+    indexes = [
+        part.session_index if part.cut is None else view_index_as_of(part.session_index, part.cut) for part in parts
+    ]
+    message_count = sum(map(len, indexes))
+    among = _build_filter_mask(parts, indexes, request.where)
+    filter_match_count = message_count if among is None else int(np.count_nonzero(among))
+    positions = [position for position, index in enumerate(indexes) if len(index)]
+    if not positions or (request.top_k <= 0 and not request.instruction_sessions):
+        return RankResult(message_count, filter_match_count)
+    indexes = [indexes[position] for position in positions]
+    instruction_keys = NO_INSTRUCTIONS
+    if request.instruction_sessions and (frame := frames(indexes)).has_instructions:
+        instruction_keys = _find_instruction_messages(
+            [parts[position].session.session_key for position in positions],
+            indexes,
+            frame,
+            request.instruction_sessions,
+        )
+    if request.top_k <= 0:
+        return RankResult(message_count, filter_match_count, instruction_keys)
+    now_ms = request.now_ms
     if now_ms is None:
         now_ms = max(int(index.rows.whens_ms.max()) for index in indexes)
-    query = asked.understood or understand(asked.query, now_ms, asked.ahead_min)
-    scope = scored(indexes, query, vectors_of, frames)
-    best = Best(messages, fitting, wished)
-    if asked.weighs:
-        best = best._replace(weights=dict(zip(scope.slot_of, scope.term_idf.tolist(), strict=True)))
-    sessions = [parts[place].session for place in places]
-    if asked.selector is not None:
-        search = _Search(indexes, places, Timeline(sessions, indexes, scope.rows), scope, query)
-        return _selected(best, search, asked, asked.selector)
-    rows = hits(indexes, scope, asked.top_k, among, places, repeats=asked.repeats)
-    ranked = len(rows)
-    if asked.relevant_only and rows:
-        rows = _relevant(rows, _Search(indexes, places, Timeline(sessions, indexes, scope.rows), scope, query))
-    return best._replace(rows=rows, ranked=ranked, explained=explained_hits(rows, scope) if asked.explain else ())
+    query = request.parsed_query or parse_query(request.query, now_ms, request.utc_offset_min)
+    scope = score_scope(indexes, query, vectors_of, frames)
+    best = RankResult(message_count, filter_match_count, instruction_keys)
+    if request.include_term_weights:
+        best = best._replace(weights=dict(zip(scope.slot_by_term, scope.term_idf.tolist(), strict=True)))
+    sessions = [parts[position].session for position in positions]
+    if request.selector is not None:
+        search = _ScoredSearch(indexes, positions, Timeline(sessions, indexes, scope.rows), scope, query)
+        return _apply_selector(best, search, request, request.selector)
+    rows = select_top_hits(indexes, scope, request.top_k, among, positions, repeats=request.include_repeats)
+    ranked_count = len(rows)
+    if request.relevant_only and rows:
+        rows = _keep_relevant_rows(
+            rows, _ScoredSearch(indexes, positions, Timeline(sessions, indexes, scope.rows), scope, query)
+        )
+    return best._replace(
+        rows=rows, ranked_count=ranked_count, explained=explain_hits(rows, scope) if request.explain else ()
+    )
 
 
-class _Search(NamedTuple):
+class _ScoredSearch(NamedTuple):
     """A scope that is scored for a query."""
 
-    indexes: Sequence[Index]
+    indexes: Sequence[RecallIndex]
     part_numbers: Sequence[int]
     """Which of the scope's parts each index is of: empty ones are left out."""
     timeline: Timeline
-    scope: Scored
+    scope: ScoredScope
     query: ParsedQuery
 
 
-def _relevant(ranked: Sequence[Ranked], search: _Search) -> list[Ranked]:
+def _keep_relevant_rows(ranked: Sequence[RankedRow], search: _ScoredSearch) -> list[RankedRow]:
     indexes, _, timeline, scope, query = search
     rows = np.array([each.row for each in ranked])
-    values = fits(indexes, timeline, scope, query, rows, np.ones(len(scope.scores), np.bool_)).values
-    return list(compress(ranked, are_relevant(timeline, scope, query, rows, values)))
+    values = compute_fit_scores(indexes, timeline, scope, query, rows, np.ones(len(scope.scores), np.bool_)).values
+    return list(compress(ranked, mark_relevant_rows(timeline, scope, query, rows, values)))
 
 
-def _selected(best: Best, search: _Search, asked: RankRequest, selector: Selector) -> Best:
+def _apply_selector(best: RankResult, search: _ScoredSearch, request: RankRequest, selector: RowSelector) -> RankResult:
     """Return `best` with the rows that `selector` chooses."""
     indexes, part_numbers, timeline, scope, query = search
-    rows, times = best_rows(scope, asked.top_k, None, repeats=asked.repeats)
-    conversation = timeline.rows_of(asked.conversation)
+    rows, repeat_counts = select_best_rows(scope, request.top_k, None, repeats=request.include_repeats)
+    conversation = timeline.find_rows(request.conversation)
     outside = np.ones(len(scope.scores), np.bool_)
     outside[conversation] = False
     by_user = timeline.by_user & outside
-    values, baseline = fits(indexes, timeline, scope, query, rows, outside)
-    values -= speaker_penalties(scope, query, rows)
+    values, baseline = compute_fit_scores(indexes, timeline, scope, query, rows, outside)
+    values -= compute_speaker_penalties(scope, query, rows)
     order = np.argsort(-values, kind="stable")
-    is_query = repeat_query(timeline, scope, query, rows)
-    columns = rows, values, is_query, shared_rarity(scope, query)[rows]
+    repeats_query = mark_query_repeats(timeline, scope, query, rows)
+    columns = rows, values, repeats_query, compute_shared_rarity(scope, query)[rows]
     ranked = list(map(Candidate, *(column[order].tolist() for column in columns)))
     selected = selector(
-        Candidates(
-            ranked, timeline, set(conversation), by_user, baseline, names_speaker(indexes, query), query.asks_assistant
+        RankedCandidates(
+            ranked,
+            timeline,
+            set(conversation),
+            by_user,
+            baseline,
+            query_names_speaker(indexes, query),
+            query.is_about_assistant,
         )
     )
-    times_of = dict(zip(rows.tolist(), times.tolist(), strict=True))
-    fit_of = {candidate.row: candidate.fit for candidate in ranked}
-    chosen = np.array([(each.row, times_of.get(each.row, 1)) for each in selected], np.intp).reshape(-1, 2)
-    found = ranked_rows(indexes, scope, chosen[:, 0], chosen[:, 1], part_numbers)
+    repeats_by_row = dict(zip(rows.tolist(), repeat_counts.tolist(), strict=True))
+    fit_by_row = {candidate.row: candidate.fit for candidate in ranked}
+    chosen = np.array([(each.row, repeats_by_row.get(each.row, 1)) for each in selected], np.intp).reshape(-1, 2)
+    selected_rows = build_ranked_rows(indexes, scope, chosen[:, 0], chosen[:, 1], part_numbers)
     return best._replace(
-        rows=found,
-        ranked=len(rows),
-        explained=explained_hits(found, scope, in_order=False) if asked.explain else (),
+        rows=selected_rows,
+        ranked_count=len(rows),
+        explained=explain_hits(selected_rows, scope, in_order=False) if request.explain else (),
         selected=selected,
-        fits=[fit_of.get(each.row) for each in selected],
+        fits=[fit_by_row.get(each.row) for each in selected],
     )
 
 
-def _wishes(
-    session_keys: Sequence[int], indexes: Sequence[Index], rows: Frame, of: Collection[int]
+def _find_instruction_messages(
+    session_keys: Sequence[int], indexes: Sequence[RecallIndex], rows: ScopeFrame, own_sessions: Collection[int]
 ) -> Mapping[tuple[int, int], bool]:
     """Return the latest messages with instructions, and the latest of those after the first of them that may revoke one."""
-    places = np.flatnonzero(rows.flags & (WISHES | MAY_END_WISH))
-    is_answered = np.append(rows.by_assistant[1:] & rows.follows, False)
+    positions = np.flatnonzero(rows.flags & (HAS_INSTRUCTION | MAY_REVOKE_INSTRUCTION))
+    is_answered = np.append(rows.by_assistant[1:] & rows.continues_episode, False)
     # The message after the answer to an instruction may withdraw it in any words.
-    places = np.union1d(
-        places, np.flatnonzero((rows.flags[:-2] & WISHES != 0) & is_answered[:-2] & rows.follows[1:]) + 2
+    positions = np.union1d(
+        positions,
+        np.flatnonzero((rows.flags[:-2] & HAS_INSTRUCTION != 0) & is_answered[:-2] & rows.continues_episode[1:]) + 2,
     )
     starts = list(accumulate(rows.sizes, initial=0))
-    sessions = np.searchsorted(starts, places, "right") - 1
-    wanted = set(of)
-    own = np.array([key in wanted for key in session_keys])[sessions]
+    sessions = np.searchsorted(starts, positions, "right") - 1
+    own_keys = set(own_sessions)
+    own = np.array([key in own_keys for key in session_keys])[sessions]
     # Where people talk to each other, only what the assistant answers was said to it.
-    own &= is_answered[places] | ~np.isin(
-        sessions, np.searchsorted(starts, np.flatnonzero(rows.turns.answers), "right") - 1
+    own &= is_answered[positions] | ~np.isin(
+        sessions, np.searchsorted(starts, np.flatnonzero(rows.turns.is_reply), "right") - 1
     )
-    places, sessions = places[own], sessions[own]
-    latest = np.argsort(-rows.whens_ms[places], kind="stable")
-    says = (rows.flags[places[latest]] & WISHES) != 0
-    wishes = latest[says][:WISHES_MAX]
-    if not len(wishes):
-        return NOTHING
-    first_ms = rows.whens_ms[places[wishes]].min()
-    may_end = latest[~says & (rows.whens_ms[places[latest]] >= first_ms)][: 2 * WISHES_MAX]
-    chosen = np.concatenate((wishes, may_end))
-    found = zip(places[chosen].tolist(), sessions[chosen].tolist(), strict=True)
+    positions, sessions = positions[own], sessions[own]
+    latest = np.argsort(-rows.whens_ms[positions], kind="stable")
+    has_instruction = (rows.flags[positions[latest]] & HAS_INSTRUCTION) != 0
+    instructions = latest[has_instruction][:INSTRUCTIONS_MAX]
+    if not len(instructions):
+        return NO_INSTRUCTIONS
+    first_ms = rows.whens_ms[positions[instructions]].min()
+    revocations = latest[~has_instruction & (rows.whens_ms[positions[latest]] >= first_ms)][: 2 * INSTRUCTIONS_MAX]
+    chosen = np.concatenate((instructions, revocations))
+    locations = zip(positions[chosen].tolist(), sessions[chosen].tolist(), strict=True)
     return {
-        (session_keys[session], int(indexes[session].rows.ordinals[place - starts[session]])): number < len(wishes)
-        for number, (place, session) in enumerate(found)
+        (session_keys[session], int(indexes[session].rows.ordinals[position - starts[session]])): number
+        < len(instructions)
+        for number, (position, session) in enumerate(locations)
     }
 
 
-def _among(
-    parts: Sequence[ScopePart], indexes: Sequence[Index], where: Condition | None
+def _build_filter_mask(
+    parts: Sequence[ScopeSession], indexes: Sequence[RecallIndex], where: Condition | None
 ) -> npt.NDArray[np.bool_] | None:
     """Return which rows of the scope may be found; None: all of them."""
     if where is None:
         return None
     masks = [
-        filters.mask(where, part.session, index.rows, part.labels) for part, index in zip(parts, indexes, strict=True)
+        filters.build_row_mask(where, part.session, index.rows, part.labels)
+        for part, index in zip(parts, indexes, strict=True)
     ]
     return np.concatenate(masks) if masks else None

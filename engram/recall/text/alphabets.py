@@ -30,12 +30,12 @@ _ALPHABETS: Final[Mapping[str, _Alphabet]] = {
 }
 
 LANGUAGES: Final = tuple(_ALPHABETS)
-LATIN: Final = frozenset({"polish", "czech"})
+LATIN_LANGUAGES: Final = frozenset({"polish", "czech"})
 
-NOT_SERBIAN: Final = frozenset("йщъыьэюяёіїєґўѓќѕ")
+NON_SERBIAN_LETTERS: Final = frozenset("йщъыьэюяёіїєґўѓќѕ")
 """Serbian shares many short words with the languages that have these letters."""
 
-_SMALL_WORDS: Final = (
+_FUNCTION_WORDS_TEXT: Final = (
     "і й та що це як де чи від для або але хто який яка яке які мій моє мої мене мені він вона воно вони ми ви є був була було були із зі з "
     "ў што гэта дзе ці ад хто які якая мае мяне ён яна яны быў былі "
     "или до ли това къде кога какво който съм са се че ще "
@@ -43,7 +43,7 @@ _SMALL_WORDS: Final = (
     "از به در را با که این آن برای است بود چه کجا کی چرا آیا ها های هایم ام ات اش ای مان تان شان می نمی "
     "של את על עם אל זה זאת הוא היא הם אני אנחנו אתה מה מי מתי איפה איך למה כמה האם לא כן יש אין היה גם או אבל שלי שלו שלה שלנו"
 )
-FUNCTION_WORDS: Final = frozenset(_SMALL_WORDS.split())
+FUNCTION_WORDS: Final = frozenset(_FUNCTION_WORDS_TEXT.split())
 """Words of these languages that say nothing about what a message is about."""
 
 _CONJUNCTIONS: Final = ("و", "ו")
@@ -54,9 +54,9 @@ JOINED_FUNCTION_WORDS: Final = frozenset(_CONJUNCTIONS[word < "\u0600"] + word f
 """The commonest with the conjunction "and", which is written as a part of them."""
 
 
-def possible_languages(found: Collection[str]) -> tuple[str, ...]:
+def possible_languages(text_words: Collection[str]) -> tuple[str, ...]:
     """Return those of these languages that a text with these words can be in."""
-    text = "".join(found)
+    text = "".join(text_words)
     if text.isascii():
         return ()
     letters = set(text)
@@ -70,9 +70,13 @@ def possible_languages(found: Collection[str]) -> tuple[str, ...]:
 
 def is_written_in(word: str, language: str) -> bool:
     """Return whether a word of a text that can be in `language` has its script."""
-    return word.isalpha() and word[0] < "\u0250" if language in LATIN else bool(_ALPHABETS[language].script.match(word))
+    return (
+        word.isalpha() and word[0] < "\u0250"
+        if language in LATIN_LANGUAGES
+        else bool(_ALPHABETS[language].script.match(word))
+    )
 
 
-def words_of(found: Collection[str], language: str) -> int:
+def count_words_in_script(text_words: Collection[str], language: str) -> int:
     """Return how many distinct words have letters that indicate `language`."""
-    return sum(1 for word in set(found) if _ALPHABETS[language].script.search(word))
+    return sum(1 for word in set(text_words) if _ALPHABETS[language].script.search(word))

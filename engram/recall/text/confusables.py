@@ -8,18 +8,18 @@ mislead.
 from itertools import product
 from typing import Final
 
-_ZEROS: Final = (
+_ZERO_CODE_POINTS: Final = (
     0x0660, 0x06F0, 0x07C0, 0x0966, 0x09E6, 0x0A66, 0x0AE6, 0x0B66, 0x0BE6, 0x0C66,
     0x0CE6, 0x0D66, 0x0DE6, 0x0E50, 0x0ED0, 0x0F20, 0x1040, 0x17E0, 0x1810,
 )  # fmt: skip
 """Where the ten digits of a script begin."""
 
-_SAME: Final[dict[int, int | str]] = {
+_EQUIVALENT_LETTERS: Final[dict[int, int | str]] = {
     **str.maketrans(
         "\u06cc\u0649\u06d0\u06a9\u06aa\u06be\u06c1\u06d5\u05da\u05dd\u05df\u05e3\u05e5",
         "\u064a\u064a\u064a\u0643\u0643\u0647\u0647\u0647\u05db\u05de\u05e0\u05e4\u05e6",
     ),
-    **{zero + digit: str(digit) for zero, digit in product(_ZEROS, range(10))},
+    **{zero + digit: str(digit) for zero, digit in product(_ZERO_CODE_POINTS, range(10))},
 }
 
 _LOOK_ALIKE: Final = (
@@ -35,16 +35,16 @@ _TO_LATIN: Final = [str.maketrans(*pair) for pair in _LOOK_ALIKE]
 _FROM_LATIN: Final = [str.maketrans(latin, other) for other, latin in _LOOK_ALIKE]
 
 
-OTHER_SCRIPTS: Final = 0x0370
+NON_LATIN_START: Final = 0x0370
 """Greek begins here, Cyrillic follows."""
 
 
-def plain_letters(word: str) -> str:
+def normalize_confusables(word: str) -> str:
     """Return a lower-case word with one letter in place of each that is the same or looks so.
 
     Letters of another script are only replaced if that leaves the word in one script: "\u0441at" is cat.
     """
-    word = word.translate(_SAME)
+    word = word.translate(_EQUIVALENT_LETTERS)
     has_latin = any("a" <= letter <= "z" for letter in word)
     if not has_latin or word.isascii():
         return word
@@ -54,6 +54,8 @@ def plain_letters(word: str) -> str:
             return latin
     for table in _FROM_LATIN:
         other = word.translate(table)
-        if not any("a" <= letter <= "z" for letter in other) and all(ord(letter) >= OTHER_SCRIPTS for letter in other):
+        if not any("a" <= letter <= "z" for letter in other) and all(
+            ord(letter) >= NON_LATIN_START for letter in other
+        ):
             return other
     return word

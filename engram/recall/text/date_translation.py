@@ -79,7 +79,7 @@ _WEEKDAYS = (
 _TODAY = "tänään azi bugün avui сегодня danas данас σήμερα اليوم आज இன்று այսօր täna šiandien"
 _YESTERDAY = "eilen tegnap dün ahir вчера juče јуче χθες χτες أمس நேற்று երեկ eile vakar kemarin"
 
-_ELSEWHERE = frozenset(
+_AMBIGUOUS_WORDS = frozenset(
     [
         "mart",
         "mars",
@@ -107,7 +107,7 @@ _ELSEWHERE = frozenset(
 )
 """Words that mean something else in some language, or that are parsed without translation."""
 
-_WORDS: Final[Mapping[str, str]] = {
+_ENGLISH_BY_WORD: Final[Mapping[str, str]] = {
     word: english
     for lines, meant in (
         (_MONTHS, _ENGLISH_MONTHS),
@@ -117,7 +117,7 @@ _WORDS: Final[Mapping[str, str]] = {
     )
     for line in lines
     for word, english in zip(line.split(), meant, strict=True)
-    if word not in _ELSEWHERE
+    if word not in _AMBIGUOUS_WORDS
 }
 
 _NUMERALS: Final = {numeral: number for number, numeral in enumerate("一二三四五六七八九十", 1)} | {"两": 2, "兩": 2}
@@ -128,33 +128,36 @@ _DAY_SIGNS: Final = ("一月", "二火", "三水", "四木", "五金", "六土",
 """Of each weekday: its number in Chinese, and its first sign in Japanese."""
 
 
-def _month(number: str) -> str:
+def _month_name(number: str) -> str:
     """Return a month by its number; 13 and more are none."""
     return _ENGLISH_MONTHS[int(number) - 1] if 1 <= int(number) <= len(_ENGLISH_MONTHS) else ""
 
 
-def _number(numeral: str) -> str:
+def _numeral_to_digits(numeral: str) -> str:
     return numeral if numeral.isdigit() else str(_NUMERALS.get(numeral, ""))
 
 
-def _weekday(sign: str) -> str:
+def _weekday_name(sign: str) -> str:
     return next(day for day, signs in zip(_ENGLISH_DAYS, _DAY_SIGNS, strict=True) if sign in signs)
 
 
 _Phrase = tuple[str, Callable[[re.Match[str]], str]]
 _PHRASES: Final[tuple[_Phrase, ...]] = (
-    (r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]", lambda m: f" {m[3]} {_month(m[2])} {m[1]} "),
-    (r"(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]", lambda m: f" {m[2]} {_month(m[1])} "),
-    (r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]", lambda m: f" {_month(m[2])} {m[1]} "),
+    (
+        r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]",
+        lambda m: f" {m[3]} {_month_name(m[2])} {m[1]} ",
+    ),
+    (r"(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日号號일]", lambda m: f" {m[2]} {_month_name(m[1])} "),
+    (r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]", lambda m: f" {_month_name(m[2])} {m[1]} "),
     (r"(\d{4})\s*[年년]", lambda m: f" in {m[1]} "),
-    (r"(?<!\d)(\d{1,2})\s*[月월](?!間|间)", lambda m: f" in {_month(m[1])} "),
-    (rf"{_COUNT}\s*(?:天|日)前", lambda m: f" {_number(m[1])} days ago "),
-    (rf"{_COUNT}\s*(?:个|個)?(?:周|星期|週間|週)前", lambda m: f" {_number(m[1])} weeks ago "),
-    (rf"{_COUNT}\s*(?:个月|個月|か月|ヶ月|カ月)前", lambda m: f" {_number(m[1])} months ago "),
-    (rf"{_COUNT}\s*年前", lambda m: f" {_number(m[1])} years ago "),
+    (r"(?<!\d)(\d{1,2})\s*[月월](?!間|间)", lambda m: f" in {_month_name(m[1])} "),
+    (rf"{_COUNT}\s*(?:天|日)前", lambda m: f" {_numeral_to_digits(m[1])} days ago "),
+    (rf"{_COUNT}\s*(?:个|個)?(?:周|星期|週間|週)前", lambda m: f" {_numeral_to_digits(m[1])} weeks ago "),
+    (rf"{_COUNT}\s*(?:个月|個月|か月|ヶ月|カ月)前", lambda m: f" {_numeral_to_digits(m[1])} months ago "),
+    (rf"{_COUNT}\s*年前", lambda m: f" {_numeral_to_digits(m[1])} years ago "),
     (
         r"(?:上(?:个|個)?(?:周|星期|週|礼拜)|先週の?)([一二三四五六日天月火水木金土])(?:曜日?)?",
-        lambda m: f" last {_weekday(m[1])} ",
+        lambda m: f" last {_weekday_name(m[1])} ",
     ),
     ("上个?周|上星期|上週|先週|지난주", lambda _: " last week "),
     ("上个?月|上個月|先月|지난달", lambda _: " last month "),
@@ -164,7 +167,7 @@ _PHRASES: Final[tuple[_Phrase, ...]] = (
 )
 """Of scripts without spaces, longer ones first."""
 
-TIME_PIECES: Final = frozenset(
+TIME_BIGRAMS: Final = frozenset(
     [
         "昨天",
         "今天",
@@ -188,36 +191,40 @@ TIME_PIECES: Final = frozenset(
 )
 """Pieces of two characters that only times have."""
 
-TIME_WORDS: Final = frozenset(_WORDS) | TIME_PIECES
+TIME_WORDS: Final = frozenset(_ENGLISH_BY_WORD) | TIME_BIGRAMS
 """A text with one of these says when something was."""
 
-ASKS_WHEN: Final = (
+TIME_QUESTION_PATTERN: Final = (
     r"когда|как долго|сколько (?:дней|недель|месяцев|лет)|када|колико дуго|πότε|متى|कब|երբ|hvornår|hvor længe|hvor lenge"
     r"|când|cât timp|ne zaman|ne kadar süre|quan|quant de temps|milloin|kuinka kauan|mikor|meddig|kapan|berapa lama|kada|koliko dugo"
     r"|millal|kui kaua"
 )
-ASKS_WHEN_UNSPACED: Final = "எப்போது|什么时候|什麼時候|几时|几月|多久|何時|何日|何月|いつ|どのくらい|언제|얼마나 오래"
+UNSPACED_TIME_QUESTION_PATTERN: Final = (
+    "எப்போது|什么时候|什麼時候|几时|几月|多久|何時|何日|何月|いつ|どのくらい|언제|얼마나 오래"
+)
 
-_ascii_words: Final = frozenset(filter(str.isascii, _WORDS))
-_word: Final = re.compile(rf"(?<!\w)(?:{'|'.join(sorted(map(re.escape, _WORDS), key=len, reverse=True))})(?!\w)")
+_ascii_words: Final = frozenset(filter(str.isascii, _ENGLISH_BY_WORD))
+_word: Final = re.compile(
+    rf"(?<!\w)(?:{'|'.join(sorted(map(re.escape, _ENGLISH_BY_WORD), key=len, reverse=True))})(?!\w)"
+)
 _unspaced: Final = re.compile("[年月日天周週今昨去先上년월어오지작]")
 _digit: Final = re.compile(r"\d")
 _phrases: Final = [(re.compile(pattern), said) for pattern, said in _PHRASES]
 
 
-def in_english(text: str, found: AbstractSet[str]) -> str:
-    """Return a lower-case text with its words for times in English; `found` are its words."""
-    if text.isascii() and _ascii_words.isdisjoint(found):
+def translate_time_words(text: str, text_words: AbstractSet[str]) -> str:
+    """Return a lower-case text with its words for times in English; `text_words` are its words."""
+    if text.isascii() and _ascii_words.isdisjoint(text_words):
         return text
-    text = _word.sub(_translated, text)
+    text = _word.sub(_translate_word, text)
     if _unspaced.search(text):
-        for pattern, said in _phrases:
-            text = pattern.sub(said, text)
+        for pattern, replacement in _phrases:
+            text = pattern.sub(replacement, text)
     return text
 
 
-def _translated(match: re.Match[str]) -> str:
+def _translate_word(match: re.Match[str]) -> str:
     """Return the English word; "in" before a month that has no day and no year, wherever a language says that."""
-    english = _WORDS[match[0]]
+    english = _ENGLISH_BY_WORD[match[0]]
     around = match.string[max(0, match.start() - 4) : match.end() + 8]
     return f"in {english}" if english in _ENGLISH_MONTHS and not _digit.search(around) else english

@@ -25,15 +25,17 @@ _WEEKDAYS = (
 
 TODAY = "heute aujourd'hui hoy hoje oggi vandaag idag"
 YESTERDAY = "gestern ayer ontem ieri gisteren igår"
-_NEAR = (
+_RELATIVE_TIME_WORDS = (
     "vorgestern übermorgen anteayer anteontem eergisteren overmorgen förrgår woche wochen monat monate monaten jahre jahren "
     "semaine semaines année années semana semanas año años anos settimana settimane mese anno anni weken maand maanden "
     "jaar vecka veckan veckor månad månaden året"
 )
-_NOT_TIMES = {"mai", "mars"}
+_AMBIGUOUS_MONTHS = {"mai", "mars"}
 """Months that are another word elsewhere: never in Italian, a planet in English."""
 
-TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_NEAR} {_WEEKDAYS}".split()) | (MONTH_NUMBERS.keys() - _NOT_TIMES)
+TIME_WORDS = frozenset(f"{TODAY} {YESTERDAY} {_RELATIVE_TIME_WORDS} {_WEEKDAYS}".split()) | (
+    MONTH_NUMBERS.keys() - _AMBIGUOUS_MONTHS
+)
 """A text with one of these says when something was."""
 
 NUMBERS = {
@@ -55,28 +57,28 @@ UNITS = {
 _UNIT = rf"(?P<unit>{'|'.join(sorted(UNITS, key=len, reverse=True))})[a-zñ]{{0,3}}"
 _COUNT = rf"(?P<count>\d{{1,4}}|{'|'.join(sorted(NUMBERS, key=len, reverse=True))})"
 
-AGO = rf"\b(?:vor|il y a|hace|há|för) {_COUNT} {_UNIT}\b"
-AGO_BEHIND = rf"\b{_COUNT} {_UNIT} (?:fa|geleden)\b"
-LAST = rf"\b(?:letzte[nrs]?|vorige?|förra) {_UNIT}\b"
-LAST_BEHIND = rf"\b{_UNIT} (?:dernier|dernière|passée?|pasad[oa]|passad[oa]|scors[oa])\b"
+AGO_PREFIX_PATTERN = rf"\b(?:vor|il y a|hace|há|för) {_COUNT} {_UNIT}\b"
+AGO_SUFFIX_PATTERN = rf"\b{_COUNT} {_UNIT} (?:fa|geleden)\b"
+LAST_PREFIX_PATTERN = rf"\b(?:letzte[nrs]?|vorige?|förra) {_UNIT}\b"
+LAST_SUFFIX_PATTERN = rf"\b{_UNIT} (?:dernier|dernière|passée?|pasad[oa]|passad[oa]|scors[oa])\b"
 
-AGO_BEGINS = "vor il hace há för"
-AGO_ENDS = "fa geleden"
-LAST_BEGINS = "letzte letzten letzter letztes vorig vorige förra"
-LAST_ENDS = "dernier dernière passé passée pasado pasada passado passada scorso scorsa"
+AGO_PREFIX_WORDS = "vor il hace há för"
+AGO_SUFFIX_WORDS = "fa geleden"
+LAST_PREFIX_WORDS = "letzte letzten letzter letztes vorig vorige förra"
+LAST_SUFFIX_WORDS = "dernier dernière passé passée pasado pasada passado passada scorso scorsa"
 """Hint words: every text that one of the patterns above matches has a word of the corresponding list."""
 
-IN_MONTH = r"(?:im|seit|en|depuis|em|desde|nel|sinds|i|sedan)"
+MONTH_PREPOSITIONS = r"(?:im|seit|en|depuis|em|desde|nel|sinds|i|sedan)"
 """Words before a month without a day or a year."""
 
-ASKS_WHEN = (
+TIME_QUESTION_PATTERN = (
     r"wann|wie lange|wie viele (?:tage|wochen|monate|jahre)|quand|combien de (?:temps|jours|semaines|mois)|combien d'années"
     r"|cu[aá]ndo|cu[aá]nto tiempo|cu[aá]ntos (?:d[ií]as|meses|años)|cu[aá]ntas semanas|quando|quanto tempo"
     r"|quantos (?:dias|meses|anos)|quantas semanas|quanti (?:giorni|mesi|anni)|quante settimane"
     r"|wanneer|hoe lang|hoeveel (?:dagen|weken|maanden|jaar)|när|hur länge|hur många (?:dagar|veckor|månader|år)"
 )
 
-ASKS_ASSISTANT = (
+ASSISTANT_QUESTION_PATTERN = (
     r"(?:hast du|haben sie)\b[^.?!]{0,80}\b(?:empfohlen|vorgeschlagen|gesagt|erwähnt|genannt|geraten|gegeben|erklärt)"
     r"|(?:as-tu|tu (?:m')?as|avez-vous|vous (?:m')?avez)\b[^.?!]{0,40}\b(?:recommandé|suggéré|dit|mentionné|donné|proposé|conseillé|expliqué)"
     r"|(?:recomendaste|sugeriste|dijiste|mencionaste|propusiste|aconsejaste|explicaste)"

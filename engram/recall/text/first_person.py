@@ -31,42 +31,42 @@ _FIRST_PERSON = (
     "я мой моя моё мои моей моего моих мы наш наша наше наши меня нас",
     "ja mój moja moje moich mam my nasz nasza nasze",
 )
-_NOT_PERSONS = {"min", "mine", "ons", "mam", "mi"}
+_AMBIGUOUS_PRONOUNS = {"min", "mine", "ons", "mam", "mi"}
 """Left out: they often mean something else in another language."""
-_SPOKEN = frozenset(word for words in _FIRST_PERSON for word in words.split()) - _NOT_PERSONS
+_FIRST_PERSON_WORDS = frozenset(word for words in _FIRST_PERSON for word in words.split()) - _AMBIGUOUS_PRONOUNS
 _ABOUT_ME = (
     "about me|about us|of me|of us|describe me|introduce me|know me|know us|von mir|de moi|de mí|de mim|di me|van mij|av mig|über mich|über uns|sur moi|sur nous|sobre mí|sobre mim|sobre nosotros|su di me|over mij|om mig"
     "|обо мне|o mnie|remind me|last time|we talked|you told|you said|letztes mal|dernière fois|última vez|l'ultima volta|vorige keer"  # noqa: RUF001
     "|förra gången|j'ai|j'avais|私|僕|俺|うち|我|咱"
 )
 _PHRASES = tuple(_ABOUT_ME.split("|"))
-_ADDRESSED = re.compile(
+_SECOND_PERSON = re.compile(
     r"\b(?:you|your|yours|du|dich|dir|dein\w*|ihr\w*|sie|tu|te|toi|ton|ta|tes|vous|votre|vos|tú|ti|usted|su|sus|você|seu|sua|voi|vi|tuo|tua|jij|"
     r"je|jouw|dig|din|ditt|ты|вы|ваш\w*|твой|твоя)\b|あなた|你|您"
 )
 
 
-def is_of_writer(text: str) -> bool:
+def is_about_author(text: str) -> bool:
     """Return whether a text is about its author."""
     plain = text[:CHARACTERS_MAX].lower().replace("’", "'")  # noqa: RUF001
-    found = _WORD.findall(plain)
-    if not _speaks_of_self(plain, found):
+    text_words = _WORD.findall(plain)
+    if not _has_self_reference(plain, text_words):
         return False
-    if _HOW_TO_WORDS.isdisjoint(found):
+    if _HOW_TO_WORDS.isdisjoint(text_words):
         return True
     plain = _HOW_TO.sub(" ", plain)
-    return _speaks_of_self(plain, _WORD.findall(plain))
+    return _has_self_reference(plain, _WORD.findall(plain))
 
 
-def has_first_person(found: Iterable[str]) -> bool:
+def has_first_person(text_words: Iterable[str]) -> bool:
     """Return whether words of `terms.words` have "I", "my", "we" or the like."""
-    return not _SPOKEN.isdisjoint(word.partition("'")[0] for word in found)
+    return not _FIRST_PERSON_WORDS.isdisjoint(word.partition("'")[0] for word in text_words)
 
 
-def _speaks_of_self(plain: str, found: Sequence[str]) -> bool:
-    return not _SPOKEN.isdisjoint(found) or any(phrase in plain for phrase in _PHRASES)
+def _has_self_reference(plain: str, text_words: Sequence[str]) -> bool:
+    return not _FIRST_PERSON_WORDS.isdisjoint(text_words) or any(phrase in plain for phrase in _PHRASES)
 
 
-def is_of_reader(text: str) -> bool:
+def is_about_addressee(text: str) -> bool:
     """Return whether a text is about its addressee: an assistant's "the hotel that you liked" is about the user."""
-    return _ADDRESSED.search(text[:CHARACTERS_MAX].lower()) is not None
+    return _SECOND_PERSON.search(text[:CHARACTERS_MAX].lower()) is not None

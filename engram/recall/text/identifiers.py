@@ -11,10 +11,10 @@ from operator import itemgetter
 from typing import Final
 from zlib import crc32
 
-from engram.recall.text.term_weights import WHOLE
+from engram.recall.text.term_weights import FULL_WEIGHT
 
-CONTAINED: Final = 1
-"""The count in an index of an identifier that a row has only inside a longer one; else it is `WHOLE`, however often it occurs."""
+CONTAINED_COUNT: Final = 1
+"""The count in an index of an identifier that a row has only inside a longer one; else it is `FULL_WEIGHT`, however often it occurs."""
 
 CHARS_MAX: Final = 256
 """Nothing is looked for inside a longer identifier: it is a key, or encoded data."""
@@ -54,19 +54,19 @@ _field = re.compile(r"[^:@#]++")
 _embedded = re.compile(r"(?<!\d)\d++(?:\.\d++)++|(?<![a-z])[a-z]++-\d++(?!\.\d)")
 
 
-def identifiers_of(text: str) -> list[str]:
+def extract_identifiers(text: str) -> list[str]:
     """Return the distinct identifiers of a text in order: lower-case, without the punctuation around them."""
-    snippets = " ".join(dict.fromkeys(_snippets(text)))
+    snippets = " ".join(dict.fromkeys(_iter_candidate_snippets(text)))
     if not snippets:
         return []
     if not snippets.isascii():
         snippets = _dash.sub("-", unicodedata.normalize("NFKC", snippets))
     matches = _candidate.finditer(snippets.lower().replace("\\", "/"))
     candidates = dict.fromkeys(filterfalse(str.isalpha, filter(None, map(itemgetter(1), matches))))
-    return list(dict.fromkeys(filter(None, map(_identifier, candidates))))
+    return list(dict.fromkeys(filter(None, map(_normalize_identifier, candidates))))
 
 
-def contained_in(identifier: str) -> list[str]:
+def extract_nested_identifiers(identifier: str) -> list[str]:
     """Return the shorter identifiers inside one: the address before a port, the file of a path, the clause above a subclause."""
     if len(identifier) > CHARS_MAX or not _divider.search(identifier):
         return []
@@ -82,28 +82,34 @@ def contained_in(identifier: str) -> list[str]:
         pieces.append(identifier[identifier.rindex("#") :])
     if "(" in identifier:
         pieces += (identifier[:end] for end, letter in enumerate(identifier) if letter == "(")
-    inner = dict.fromkeys(_identifier(piece) for piece in pieces if piece != identifier)
+    inner = dict.fromkeys(_normalize_identifier(piece) for piece in pieces if piece != identifier)
     return [each for each in inner if each]
 
 
-def term_of(identifier: str) -> int:
+def hash_identifier(identifier: str) -> int:
     """Return the term of an identifier, which is not that of the same letters as a word."""
     return crc32(f" {identifier}".encode())
 
 
-def row_identifiers(text: str) -> dict[int, int]:
-    """Return the terms of a row's identifiers, each with its count: `WHOLE` or `CONTAINED`."""
-    identifiers = identifiers_of(text)
-    counts = {term_of(inner): CONTAINED for identifier in identifiers for inner in contained_in(identifier)}
-    return counts | dict.fromkeys(map(term_of, identifiers), WHOLE)
+def count_identifier_terms(text: str) -> dict[int, int]:
+    """Return the terms of a row's identifiers, each with its count: `FULL_WEIGHT` or `CONTAINED_COUNT`."""
+    identifiers = extract_identifiers(text)
+    counts = {
+        hash_identifier(inner): CONTAINED_COUNT
+        for identifier in identifiers
+        for inner in extract_nested_identifiers(identifier)
+    }
+    return counts | dict.fromkeys(map(hash_identifier, identifiers), FULL_WEIGHT)
 
 
-def query_identifiers(text: str, *, identifiers_max: int) -> dict[str, int]:
+def extract_query_identifiers(text: str, *, identifiers_max: int) -> dict[str, int]:
     """Return the first `identifiers_max` identifiers of a query, each with its term."""
-    return {identifier: term_of(identifier) for identifier in islice(identifiers_of(text), identifiers_max)}
+    return {
+        identifier: hash_identifier(identifier) for identifier in islice(extract_identifiers(text), identifiers_max)
+    }
 
 
-def _snippets(text: str) -> Iterator[str]:
+def _iter_candidate_snippets(text: str) -> Iterator[str]:
     """Yield the pieces between spaces that may have an identifier."""
     end = 0
     for hint in _hint.finditer(text):
@@ -111,7 +117,7 @@ def _snippets(text: str) -> Iterator[str]:
         yield text[start:end]
 
 
-def _identifier(candidate: str) -> str:
+def _normalize_identifier(candidate: str) -> str:
     """Return the identifier that a candidate is; "" for an ordinary word or number."""
     name = candidate.strip("_")  # emphasis in Markdown
     if _ordinary.fullmatch(name):

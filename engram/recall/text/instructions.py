@@ -11,9 +11,9 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from engram.recall.text import first_person, query_cues
-from engram.recall.text.instruction_phrases import LANGUAGES, Language
-from engram.recall.text.languages import ENGLISH_MARKS, SMALL_WORDS
-from engram.recall.text.terms import STOP_WORDS, bare, folded, query_terms, words
+from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE, InstructionPhrases
+from engram.recall.text.languages import ENGLISH_MARKER_WORDS, FUNCTION_WORDS_BY_LANGUAGE
+from engram.recall.text.terms import STOP_WORDS, extract_query_terms, split_words, strip_accents, strip_contractions
 from engram.recall.text.word_rarity import informativeness
 
 CHARACTERS_MAX: Final = 800
@@ -21,10 +21,10 @@ CHARACTERS_MAX: Final = 800
 
 SENTENCE_CHARACTERS_MAX: Final = 300
 
-ENDING_WORDS: Final = 12
+REVOCATION_WORDS_MAX: Final = 12
 """A sentence that revokes an instruction is short: "English again, please"."""
 
-SAME_SHARE: Final = 0.75
+REPLACEMENT_OVERLAP_MIN: Final = 0.75
 """A later instruction replaces an earlier one if they share at least this part of the terms of the shorter one."""
 
 CONJUNCTION_RARITY_MAX: Final = 1.0
@@ -34,12 +34,12 @@ _SENTENCE = re.compile(r"(?:[^.!?\n;:]|:(?=\d))+[.!?;:]*")
 _QUOTED = re.compile(r"[\"“„«`][^\"”“»`]*[\"”“»`]?|(?<!\w)['‘].*?(?:['’](?!\w)|\Z)", re.DOTALL)  # noqa: RUF001
 """A quotation that is not closed runs to the end."""
 
-_LATER = re.compile(
+_IN_THE_FUTURE = re.compile(
     r"\b(?:(?:in|for) (?:the )?future|going forward|in zukunft|à l'avenir|en el futuro|no futuro|in futuro|in de toekomst|i framtiden)\b"
 )
 """After the verb this is often about something else: "give me tips to avoid it in the future"."""
 
-_LANGUAGES_NAMED = (
+_LANGUAGE_NAMES_TEXT = (
     "english german french spanish italian portuguese dutch swedish polish russian chinese japanese turkish arabic "
     "danish norwegian englisch deutsch französisch spanisch italienisch portugiesisch niederländisch holländisch "
     "schwedisch polnisch russisch türkisch anglais allemand français espagnol italien portugais néerlandais suédois "
@@ -49,158 +49,169 @@ _LANGUAGES_NAMED = (
     "russisch turks engelska tyska franska spanska italienska portugisiska nederländska svenska polska ryska "
     "turkiska"
 )
-_LANGUAGE_NAMES = frozenset(folded(name) for name in _LANGUAGES_NAMED.split())
-LANGUAGE, NAME, ADDRESS, LENGTH = "(language)", "(name)", "(address)", "(length)"
+_LANGUAGE_NAMES = frozenset(strip_accents(name) for name in _LANGUAGE_NAMES_TEXT.split())
+LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC = "(language)", "(name)", "(address)", "(length)"
 """Topics for which only the latest instruction applies, whatever it says."""
 
-_LENGTHS_NAMED = (
+_LENGTH_WORDS_TEXT = (
     "short shorter brief briefly concise concisely long longer detailed detail kurz kurze kürzer kürzere knapp lang "
     "lange länger längere ausführlich court courtes bref brèves longues détaillé détaillées cortas breves largas "
     "detalladas curtas longas detalhadas corte brevi lunghe dettagliate kort korte lange uitgebreid korta långa "
     "utförliga"
 )
-_LENGTHS = frozenset(_LENGTHS_NAMED.split())
-_NAMES = re.compile(
+_LENGTH_WORDS = frozenset(_LENGTH_WORDS_TEXT.split())
+_CALL_ME = re.compile(
     r"\bcall me\b|\bnenne?n?(?: sie)? mich\b|\bappelle[sz]?[- ]moi\b|\bappelez[- ]moi\b|\bllámame\b|\bcham[ea]\b|\bchiamami\b|\bnoem me\b|\bkalla mig\b"
 )
-_ADDRESSES = re.compile(
+_FORM_OF_ADDRESS = re.compile(
     r"\b(?:duze?n?|sieze?n?|tuto(?:ie|yez)|vouvo(?:ie|yez)|tutéame|trátame|dammi del|dare del|zeg maar)\b"
 )
 
 
-_split = re.compile(r"[\w'-]+").findall
+_split_words = re.compile(r"[\w'-]+").findall
 _COURTESIES = frozenset(["please", "bitte", "mich", "mir", "moi", "alsjeblieft", "mig", "snälla"])
 """Ignored between the verb and the word that says how long an instruction applies."""
 
 
-class Patterns(NamedTuple):
+class InstructionPatterns(NamedTuple):
     """Patterns that recognize a standing instruction in one language."""
 
     opening: re.Pattern[str]
     """The words that may precede the verb: "and from now on please"."""
     request: re.Pattern[str]
     """An imperative, or what stands in its place, at the beginning of a sentence."""
-    lasting: re.Pattern[str]
+    from_now_on: re.Pattern[str]
     always: re.Pattern[str]
-    outright: re.Pattern[str]
-    ends: re.Pattern[str]
+    standalone: re.Pattern[str]
+    revocation: re.Pattern[str]
     words_after_verb: int
     """How far after the verb "always" may stand. English has it before: "translate never again" is about these words."""
 
 
-class SaidText(NamedTuple):
+class NumberedMessage(NamedTuple):
     """A message that may contain an instruction, or revoke one."""
 
     text: str
-    place: int
+    position: int
     """The caller's number of the message."""
 
 
-class Wish(NamedTuple):
+class StandingInstruction(NamedTuple):
     """An instruction that is in force."""
 
     text: str
     """The sentence that says it."""
-    place: int
+    position: int
 
 
 @cache
-def patterns_of(of: Language) -> Patterns:
+def compile_patterns(phrases: InstructionPhrases) -> InstructionPatterns:
     """Return a language's patterns, compiled at the first use."""
-    is_english = of is LANGUAGES[0]
+    is_english = phrases is PHRASES_BY_LANGUAGE[0]
     # Bounded: the phrases overlap ("no", "nunca más", "no nunca más"), so each repetition doubles the ways to match.
-    opening = rf"(?:(?:{of.fillers}|{of.lasting}|{of.always})\b[\s,–-]*){{0,6}}"  # noqa: RUF001
-    verb = rf"(?P<verb>{of.verbs})(?![\w'-])"
-    asking = rf"(?P<asking>{of.asking})\b"
+    opening = rf"(?:(?:{phrases.fillers}|{phrases.from_now_on}|{phrases.always})\b[\s,–-]*){{0,6}}"  # noqa: RUF001
+    verb = rf"(?P<verb>{phrases.verbs})(?![\w'-])"
+    polite_request = rf"(?P<asking>{phrases.polite_requests})\b"
     condition = r"(?:for|when|whenever|if|in) [^,]{2,60}, (?=(?:please )?(?:always|never) )"
     # Other languages put the verb after "can you" in the infinitive, which is not listed, and often last.
     request = (
-        rf"(?:{condition})?{opening}(?:{asking} {opening})?{verb}" if is_english else rf"{opening}(?:{asking}|{verb})"
+        rf"(?:{condition})?{opening}(?:{polite_request} {opening})?{verb}"
+        if is_english
+        else rf"{opening}(?:{polite_request}|{verb})"
     )
-    return Patterns(
+    return InstructionPatterns(
         opening=re.compile(rf"^{opening}"),
         request=re.compile(rf"^{request}"),
-        lasting=re.compile(rf"\b(?:{of.lasting})\b"),
-        always=re.compile(rf"\b(?:{of.always})\b"),
-        outright=re.compile(rf"^{opening}(?:{of.outright})"),
-        ends=re.compile(rf"\b(?:{of.again})\b"),
+        from_now_on=re.compile(rf"\b(?:{phrases.from_now_on})\b"),
+        always=re.compile(rf"\b(?:{phrases.always})\b"),
+        standalone=re.compile(rf"^{opening}(?:{phrases.standalone})"),
+        revocation=re.compile(rf"\b(?:{phrases.revocations})\b"),
         words_after_verb=0 if is_english else 2,
     )
 
 
-def _languages_by(words_of: Iterable[str]) -> dict[str, tuple[int, ...]]:
+def _index_languages_by_word(keyword_lists: Iterable[str]) -> dict[str, tuple[int, ...]]:
     """Return for each word the languages whose lists have it."""
-    found: dict[str, tuple[int, ...]] = {}
-    for place, marks in enumerate(words_of):
-        for word in marks.split():
-            found[word] = (*found.get(word, ()), place)
-    return found
+    languages_by_word: dict[str, tuple[int, ...]] = {}
+    for position, keywords in enumerate(keyword_lists):
+        for word in keywords.split():
+            languages_by_word[word] = (*languages_by_word.get(word, ()), position)
+    return languages_by_word
 
 
-_marks_of = _languages_by(of.marks for of in LANGUAGES)
-_turns_of = _languages_by(of.turns for of in LANGUAGES)
-_marks, _turns = frozenset(_marks_of), frozenset(_turns_of)
+_languages_by_instruction_keyword = _index_languages_by_word(of.instruction_keywords for of in PHRASES_BY_LANGUAGE)
+_languages_by_revocation_keyword = _index_languages_by_word(of.revocation_keywords for of in PHRASES_BY_LANGUAGE)
+_instruction_keywords, _revocation_keywords = (
+    frozenset(_languages_by_instruction_keyword),
+    frozenset(_languages_by_revocation_keyword),
+)
 
 
-class WishFlags(NamedTuple):
+class InstructionFlags(NamedTuple):
     """Whether a message has standing instructions, or may revoke one."""
 
-    says: bool
-    may_end: bool
+    has_instruction: bool
+    may_revoke: bool
     """Whether it may revoke an earlier one."""
 
 
-NONE: Final = WishFlags(says=False, may_end=False)
+NO_FLAGS: Final = InstructionFlags(has_instruction=False, may_revoke=False)
 
 
-def find(text: str, found: Collection[str]) -> WishFlags:
+def detect_instructions(text: str, text_words: Collection[str]) -> InstructionFlags:
     """Return whether a user's message with these words (of `terms.split_words`) has standing instructions, or may revoke one."""
-    if len(text) > CHARACTERS_MAX or (_marks.isdisjoint(found) and _turns.isdisjoint(found)):
-        return NONE
-    says = not _marks.isdisjoint(found) and bool(_instructions(text))
-    is_short = len(found) <= ENDING_WORDS and not _turns.isdisjoint(found)
-    return WishFlags(says, is_short and any(_may_end(sentence.plain) for sentence in _sentences(text)))
+    if len(text) > CHARACTERS_MAX or (
+        _instruction_keywords.isdisjoint(text_words) and _revocation_keywords.isdisjoint(text_words)
+    ):
+        return NO_FLAGS
+    has_instruction = not _instruction_keywords.isdisjoint(text_words) and bool(_find_instruction_sentences(text))
+    is_short = len(text_words) <= REVOCATION_WORDS_MAX and not _revocation_keywords.isdisjoint(text_words)
+    return InstructionFlags(
+        has_instruction, is_short and any(_may_revoke(sentence.plain) for sentence in _split_sentences(text))
+    )
 
 
-def standing(said: Iterable[SaidText]) -> Sequence[Wish]:
+def resolve_standing_instructions(messages: Iterable[NumberedMessage]) -> Sequence[StandingInstruction]:
     """Return the instructions that are in force after all `messages`, oldest first."""
-    held: list[tuple[Wish, frozenset[str]]] = []
-    for message in said:
-        for start, end, is_wish, about in _told(message.text):
-            held = [each for each in held if not _replaces(about, each[1], is_wish=is_wish)]
-            if is_wish:
-                held.append((Wish(message.text[start:end], message.place), about))
-    return [wish for wish, _ in held]
+    active: list[tuple[StandingInstruction, frozenset[str]]] = []
+    for message in messages:
+        for start, end, is_instruction, topics in _parse_instructions_and_revocations(message.text):
+            active = [each for each in active if not _supersedes(topics, each[1], is_instruction=is_instruction)]
+            if is_instruction:
+                active.append((StandingInstruction(message.text[start:end], message.position), topics))
+    return [instruction for instruction, _ in active]
 
 
-class _Told(NamedTuple):
+class _ParsedSentence(NamedTuple):
     """A sentence that gives an instruction, or may revoke one. None of its text is kept."""
 
     start: int
     end: int
-    is_wish: bool
-    about: frozenset[str]
+    is_instruction: bool
+    topics: frozenset[str]
 
 
-KNOWN_MAX: Final = 1024
+CACHE_ENTRIES_MAX: Final = 1024
 """Messages whose parsed sentences are cached."""
 
-_known: dict[tuple[int, int], Sequence[_Told]] = {}
+_parse_cache: dict[tuple[int, int], Sequence[_ParsedSentence]] = {}
 
 
-def _told(text: str) -> Sequence[_Told]:
+def _parse_instructions_and_revocations(text: str) -> Sequence[_ParsedSentence]:
     key = len(text), hash(text)
-    told = _known.get(key)
-    if told is None:
-        if len(_known) >= KNOWN_MAX:
-            _known.clear()
-        instructions = _instructions(text)
-        told = _known[key] = [
-            _Told(sentence.start, sentence.start + len(sentence.text), is_wish, _about(sentence.text))
-            for sentence in _sentences(text)
-            if (is_wish := sentence in instructions) or _may_end(sentence.plain)
+    parsed = _parse_cache.get(key)
+    if parsed is None:
+        if len(_parse_cache) >= CACHE_ENTRIES_MAX:
+            _parse_cache.clear()
+        instructions = _find_instruction_sentences(text)
+        parsed = _parse_cache[key] = [
+            _ParsedSentence(
+                sentence.start, sentence.start + len(sentence.text), is_instruction, _extract_topics(sentence.text)
+            )
+            for sentence in _split_sentences(text)
+            if (is_instruction := sentence in instructions) or _may_revoke(sentence.plain)
         ]
-    return told
+    return parsed
 
 
 class _Sentence(NamedTuple):
@@ -211,7 +222,7 @@ class _Sentence(NamedTuple):
     line: int
 
 
-def _sentences(text: str) -> Iterator[_Sentence]:
+def _split_sentences(text: str) -> Iterator[_Sentence]:
     masked = _QUOTED.sub(lambda quoted: "*" * len(quoted[0]), text[:CHARACTERS_MAX])
     for match in _SENTENCE.finditer(masked):
         if sentence := match[0].strip():
@@ -220,9 +231,9 @@ def _sentences(text: str) -> Iterator[_Sentence]:
             yield _Sentence(start, text[start : start + len(sentence)], plain, masked.count("\n", 0, start))
 
 
-def _instructions(text: str) -> Sequence[_Sentence]:
+def _find_instruction_sentences(text: str) -> Sequence[_Sentence]:
     """Return the sentences of a message that are the user's own standing instructions."""
-    sentences = list(_sentences(text))
+    sentences = list(_split_sentences(text))
     instructions: list[_Sentence] = []
     follows_task = False
     for sentence in sentences:
@@ -241,23 +252,27 @@ def _instructions(text: str) -> Sequence[_Sentence]:
     }
     if other_lines:
         # Lines of other text make it a pasted block, and its first line may be part of that.
-        return [each for each in instructions if each.line == sentences[0].line and _says_from_now_on(each.plain)]
+        return [each for each in instructions if each.line == sentences[0].line and _has_from_now_on_phrase(each.plain)]
     return instructions
 
 
-def _marked_patterns(plain: str) -> Iterator[Patterns]:
+def _iter_candidate_patterns(plain: str) -> Iterator[InstructionPatterns]:
     """Yield the patterns of the languages in which a sentence may be an instruction."""
-    languages = {language for word in _marks.intersection(_split(plain)) for language in _marks_of[word]}
-    return (patterns_of(LANGUAGES[language]) for language in sorted(languages))
+    languages = {
+        language
+        for word in _instruction_keywords.intersection(_split_words(plain))
+        for language in _languages_by_instruction_keyword[word]
+    }
+    return (compile_patterns(PHRASES_BY_LANGUAGE[language]) for language in sorted(languages))
 
 
 def is_request(plain: str) -> bool:
     """Return whether a lower-case text begins by telling the assistant what to do."""
-    return any(patterns.request.match(plain) for patterns in map(patterns_of, LANGUAGES))
+    return any(patterns.request.match(plain) for patterns in map(compile_patterns, PHRASES_BY_LANGUAGE))
 
 
-def _says_from_now_on(plain: str) -> bool:
-    return any(patterns.lasting.search(plain) for patterns in _marked_patterns(plain))
+def _has_from_now_on_phrase(plain: str) -> bool:
+    return any(patterns.from_now_on.search(plain) for patterns in _iter_candidate_patterns(plain))
 
 
 def _opens_with_filler(plain: str) -> bool:
@@ -265,22 +280,22 @@ def _opens_with_filler(plain: str) -> bool:
     return any(
         (opening := patterns.opening.match(plain)) is not None
         and bool(opening[0])
-        and not (patterns.always.match(plain) or patterns.lasting.match(plain))
-        for patterns in _marked_patterns(plain)
+        and not (patterns.always.match(plain) or patterns.from_now_on.match(plain))
+        for patterns in _iter_candidate_patterns(plain)
     )
 
 
 def _is_lead_in(plain: str) -> bool:
     """Return whether the words before a colon name no speaker, source or task: "One more thing:", "Before we start:"."""
     lead_in = plain.rstrip(": ")
-    if any(patterns.opening.fullmatch(lead_in) for patterns in map(patterns_of, LANGUAGES)):
+    if any(patterns.opening.fullmatch(lead_in) for patterns in map(compile_patterns, PHRASES_BY_LANGUAGE)):
         return True
-    match _split(lead_in):
+    match _split_words(lead_in):
         case [conjunction, subject, verb]:
             # A common word that is no verb or question word: not "proofread my answer" or "should I write".
-            is_excluded = conjunction in _common or conjunction in ENGLISH_MARKS
+            is_excluded = conjunction in _common_words or conjunction in ENGLISH_MARKER_WORDS
             is_conjunction = not is_excluded and informativeness(conjunction) < CONJUNCTION_RARITY_MAX
-            return is_conjunction and first_person.has_first_person([subject]) and verb in _common
+            return is_conjunction and first_person.has_first_person([subject]) and verb in _common_words
         case _:
             return False
 
@@ -292,71 +307,80 @@ def _is_instruction(sentence: _Sentence) -> bool:
     # "I like examples, please always give me two", but not "as my mother says, always give your best".
     parts = [sentence.plain, clause] if clause.partition(" ")[0] in _COURTESIES else [sentence.plain]
     return any(
-        _is_outright(part, sentence.text, patterns) or _is_lasting_request(part, patterns)
-        for patterns in _marked_patterns(sentence.plain)
+        _is_standalone_instruction(part, sentence.text, patterns) or _is_lasting_request(part, patterns)
+        for patterns in _iter_candidate_patterns(sentence.plain)
         for part in parts
-    ) and bool(_about(sentence.text))  # "Don't mention it" is about nothing
+    ) and bool(_extract_topics(sentence.text))  # "Don't mention it" is about nothing
 
 
-def _is_outright(plain: str, text: str, patterns: Patterns) -> bool:
-    outright = patterns.outright.match(plain)
-    if outright is None or not _NAMES.search(outright[0]):
-        return outright is not None
+def _is_standalone_instruction(plain: str, text: str, patterns: InstructionPatterns) -> bool:
+    match = patterns.standalone.match(plain)
+    if match is None or not _CALL_ME.search(match[0]):
+        return match is not None
     # Only its capital tells a name from "call me paranoid" and "call me later".
-    name = _split(outright[0])[-1]
-    return name.capitalize() in _split(text) and not query_cues.tells_time([name])
+    name = _split_words(match[0])[-1]
+    return name.capitalize() in _split_words(text) and not query_cues.mentions_time([name])
 
 
-def _is_lasting_request(plain: str, patterns: Patterns) -> bool:
+def _is_lasting_request(plain: str, patterns: InstructionPatterns) -> bool:
     request = patterns.request.match(plain)
     if request is None or (plain.endswith("?") and not request["asking"]):
         return False
     rest = plain[request.end() :]
-    if patterns.lasting.search(request[0] + _LATER.sub(" ", rest)):
+    if patterns.from_now_on.search(request[0] + _IN_THE_FUTURE.sub(" ", rest)):
         return True
-    following = [word for word in _split(rest) if word not in _COURTESIES][: patterns.words_after_verb]
+    following = [word for word in _split_words(rest) if word not in _COURTESIES][: patterns.words_after_verb]
     return request["verb"] is not None and patterns.always.search(" ".join([request[0], *following])) is not None
 
 
-def _may_end(plain: str) -> bool:
-    found = _split(plain)
-    languages = {place for word in _turns.intersection(found) for place in _turns_of[word]}
-    return len(found) <= ENDING_WORDS and any(
-        patterns_of(LANGUAGES[place]).ends.search(plain) for place in sorted(languages)
+def _may_revoke(plain: str) -> bool:
+    text_words = _split_words(plain)
+    languages = {
+        position
+        for word in _revocation_keywords.intersection(text_words)
+        for position in _languages_by_revocation_keyword[word]
+    }
+    return len(text_words) <= REVOCATION_WORDS_MAX and any(
+        compile_patterns(PHRASES_BY_LANGUAGE[position]).revocation.search(plain) for position in sorted(languages)
     )
 
 
-def _about(sentence: str) -> frozenset[str]:
+def _extract_topics(sentence: str) -> frozenset[str]:
     """Return the topics of an instruction: its terms, without those common to all instructions."""
     plain = sentence.lower().replace("’", "'")  # noqa: RUF001
-    found = {folded(bare(word)) for word in words(plain)}
-    about = {str(term) for word, term in query_terms(sentence, words_max=64).items() if word not in _common}
-    if not _LANGUAGE_NAMES.isdisjoint(found):
-        about.add(LANGUAGE)
-    if _NAMES.search(plain):
-        about.add(NAME)
-    if _ADDRESSES.search(plain):
-        about.add(ADDRESS)
-    if not _LENGTHS.isdisjoint(found):
-        about.add(LENGTH)
-    return frozenset(about)
+    text_words = {strip_accents(strip_contractions(word)) for word in split_words(plain)}
+    topics = {
+        str(term) for word, term in extract_query_terms(sentence, words_max=64).items() if word not in _common_words
+    }
+    if not _LANGUAGE_NAMES.isdisjoint(text_words):
+        topics.add(LANGUAGE_TOPIC)
+    if _CALL_ME.search(plain):
+        topics.add(NAME_TOPIC)
+    if _FORM_OF_ADDRESS.search(plain):
+        topics.add(ADDRESS_TOPIC)
+    if not _LENGTH_WORDS.isdisjoint(text_words):
+        topics.add(LENGTH_TOPIC)
+    return frozenset(topics)
 
 
-def _replaces(new: frozenset[str], old: frozenset[str], *, is_wish: bool) -> bool:
+def _supersedes(new: frozenset[str], old: frozenset[str], *, is_instruction: bool) -> bool:
     """Return whether a later sentence ends an earlier instruction, judging by their topics."""
     both = new & old
     if not both:
         return False
     return (
-        not is_wish
-        or not both.isdisjoint((LANGUAGE, NAME, ADDRESS, LENGTH))
-        or len(both) >= SAME_SHARE * min(len(new), len(old))
+        not is_instruction
+        or not both.isdisjoint((LANGUAGE_TOPIC, NAME_TOPIC, ADDRESS_TOPIC, LENGTH_TOPIC))
+        or len(both) >= REPLACEMENT_OVERLAP_MIN * min(len(new), len(old))
     )
 
 
 _WORD = re.compile(r"[^\W\d_]+(?:'t)?")
-_PHRASES = " ".join(f"{of.lasting} {of.always} {of.verbs} {of.asking} {of.again} {of.fillers}" for of in LANGUAGES)
-_common = STOP_WORDS.union(
+_PHRASES = " ".join(
+    f"{of.from_now_on} {of.always} {of.verbs} {of.polite_requests} {of.revocations} {of.fillers}"
+    for of in PHRASES_BY_LANGUAGE
+)
+_common_words = STOP_WORDS.union(
     [
         "answers",
         "replies",
@@ -369,6 +393,6 @@ _common = STOP_WORDS.union(
         "risposte",
         "svar",
     ],
-    *SMALL_WORDS.values(),
-    map(bare, _WORD.findall(_PHRASES.replace("?", ""))),
+    *FUNCTION_WORDS_BY_LANGUAGE.values(),
+    map(strip_contractions, _WORD.findall(_PHRASES.replace("?", ""))),
 )

@@ -7,11 +7,11 @@ so that an English text is hardly ever taken for another.
 
 from collections.abc import Collection, Mapping
 
-from engram.recall.text.alphabets import LATIN, NOT_SERBIAN, possible_languages, words_of
+from engram.recall.text.alphabets import LATIN_LANGUAGES, NON_SERBIAN_LETTERS, count_words_in_script, possible_languages
 
 ENGLISH = "english"
 
-SMALL_WORDS: Mapping[str, frozenset[str]] = {
+FUNCTION_WORDS_BY_LANGUAGE: Mapping[str, frozenset[str]] = {
     language: frozenset(words.split())
     for language, words in {
         "german": "der das den dem des ein eine einen einem einer und oder aber nicht ist sind bin hat habe haben hatte wir "
@@ -70,8 +70,16 @@ SMALL_WORDS: Mapping[str, frozenset[str]] = {
 }
 """The commonest words of each language, as they are written."""
 
-RARER = frozenset(SMALL_WORDS) - {"german", "french", "spanish", "portuguese", "italian", "dutch", "swedish"}
-RARER_MARKS_MIN = 2
+RARER_LANGUAGES = frozenset(FUNCTION_WORDS_BY_LANGUAGE) - {
+    "german",
+    "french",
+    "spanish",
+    "portuguese",
+    "italian",
+    "dutch",
+    "swedish",
+}
+RARER_LANGUAGE_MARKERS_MIN = 2
 """Common words that make a text one of these: many of their short words are also words of the others, or of languages without a stemmer."""
 
 _ALSO_ENGLISH = (
@@ -81,25 +89,25 @@ _ALSO_ENGLISH = (
 )
 _ENGLISH_TOO = frozenset(_ALSO_ENGLISH.split())
 
-_MARKS: dict[str, tuple[str, ...]] = {}
-for _language, _words in SMALL_WORDS.items():
+_LANGUAGES_BY_MARKER: dict[str, tuple[str, ...]] = {}
+for _language, _words in FUNCTION_WORDS_BY_LANGUAGE.items():
     for _word in _words - _ENGLISH_TOO:
-        _MARKS[_word] = (*_MARKS.get(_word, ()), _language)
+        _LANGUAGES_BY_MARKER[_word] = (*_LANGUAGES_BY_MARKER.get(_word, ()), _language)
 
-_MARK_WORDS = frozenset(_MARKS)
+_MARKER_WORDS = frozenset(_LANGUAGES_BY_MARKER)
 
 _OFTEN_ENGLISH = (
     "the and of to with is are was were be been it its this that you she they my your his her their our does did have has "
     "what when where who how which from not but would could should about there i a in for"
 )
-ENGLISH_MARKS = frozenset(_OFTEN_ENGLISH.split())
+ENGLISH_MARKER_WORDS = frozenset(_OFTEN_ENGLISH.split())
 """The commonest English words."""
 
-_CYRILLIC_SMALL_WORDS = (
+_RUSSIAN_STOP_WORDS = (
     "и в во не что он на я с со как а то все она так его но да ты к у же вы за бы по ее мне "  # noqa: RUF001
     "было вот от меня о из ему когда где кто какой какая какие мой моя мои это был была были мы они их для"  # noqa: RUF001
 )
-CYRILLIC_SMALL_WORDS = frozenset(_CYRILLIC_SMALL_WORDS.split())
+RUSSIAN_STOP_WORDS = frozenset(_RUSSIAN_STOP_WORDS.split())
 """Russian words that say nothing about what a message is about."""
 
 _PARTICLES = (
@@ -108,7 +116,7 @@ _PARTICLES = (
     "あれ どこ いつ だれ では とは への での にも でも ても たの るの くら らい どれ れく ので んで しま しい には のは のが "
     "습니 니다 니까 어요 아요 해요 세요 에서 에게 으로 까지 부터 하는 하고 있는 있어 무엇 어디 언제 누구"
 )
-PARTICLES = frozenset(_PARTICLES.split())
+CJK_PARTICLES = frozenset(_PARTICLES.split())
 """The same of Chinese, Japanese and Korean, in the pieces that texts without spaces are cut into."""
 
 # First and last code point of a script, and its stemmer. Languages that share a script share the stemmer: what matters
@@ -123,50 +131,56 @@ _SCRIPTS = (
     (0x0B80, 0x0BFF, "tamil"),
 )
 
-_SHARING = {"russian": ("serbian",), "hindi": ("nepali",)}
+_LANGUAGES_SHARING_SCRIPT = {"russian": ("serbian",), "hindi": ("nepali",)}
 """Languages with stemmers of their own that have the letters of another one."""
 
 LATIN_END = 0x0250
 """Code points below are Latin letters, digits and signs."""
 
 
-def language_of(found: Collection[str], marks_min: int) -> str:
+def detect_language(text_words: Collection[str], markers_min: int) -> str:
     """Return the language that a text with these words is taken for.
 
-    English, unless at least `marks_min` of the words are common ones of another language, or its letters are those of one in `alphabets`.
+    English, unless at least `markers_min` of the words are common ones of another language, or its letters are those of one in `alphabets`.
     """
-    language = _by_common_words(found, marks_min)
-    if language == "serbian" and not NOT_SERBIAN.isdisjoint("".join(found)):
+    language = _detect_by_common_words(text_words, markers_min)
+    if language == "serbian" and not NON_SERBIAN_LETTERS.isdisjoint("".join(text_words)):
         language = ENGLISH
     if language != ENGLISH:
         return language
     # One word with a Polish or Czech letter may be a name.
     lettered = (
-        each for each in possible_languages(found) if each not in LATIN or words_of(found, each) >= RARER_MARKS_MIN
+        each
+        for each in possible_languages(text_words)
+        if each not in LATIN_LANGUAGES or count_words_in_script(text_words, each) >= RARER_LANGUAGE_MARKERS_MIN
     )
     return next(lettered, ENGLISH)
 
 
-def _by_common_words(found: Collection[str], marks_min: int) -> str:
-    marks = _MARK_WORDS.intersection(found)
-    if len(marks) < marks_min:
+def _detect_by_common_words(text_words: Collection[str], markers_min: int) -> str:
+    markers = _MARKER_WORDS.intersection(text_words)
+    if len(markers) < markers_min:
         return ENGLISH
-    counts = dict.fromkeys(SMALL_WORDS, 0)
-    for mark in marks:
-        for language in _MARKS[mark]:
+    counts = dict.fromkeys(FUNCTION_WORDS_BY_LANGUAGE, 0)
+    for marker in markers:
+        for language in _LANGUAGES_BY_MARKER[marker]:
             counts[language] += 1
     # The first of the best in the order above, so that the same text is always taken for the same language.
     language = max(counts, key=counts.__getitem__)
-    least = max(marks_min, RARER_MARKS_MIN if language in RARER else 1, len(ENGLISH_MARKS.intersection(found)) + 1)
-    return language if counts[language] >= least else ENGLISH
+    minimum = max(
+        markers_min,
+        RARER_LANGUAGE_MARKERS_MIN if language in RARER_LANGUAGES else 1,
+        len(ENGLISH_MARKER_WORDS.intersection(text_words)) + 1,
+    )
+    return language if counts[language] >= minimum else ENGLISH
 
 
-def stemmer_of(word: str, language: str) -> str:
+def choose_stemmer(word: str, language: str) -> str:
     """Return the name of the stemmer for a word in a text that is taken for `language`."""
     point = ord(word[0])
     if point < LATIN_END:
         return ENGLISH if language == "nepali" else language
     for first, last, stemmer in _SCRIPTS:
         if first <= point <= last:
-            return language if language in _SHARING.get(stemmer, ()) else stemmer
+            return language if language in _LANGUAGES_SHARING_SCRIPT.get(stemmer, ()) else stemmer
     return language

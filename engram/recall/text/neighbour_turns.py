@@ -29,7 +29,7 @@ Number = TypeVar("Number", np.uint8, np.uint32, np.floating)
 class TalkTurns(NamedTuple):
     """Which rows are turns of talk; arrays of one length."""
 
-    answers: Booleans
+    is_reply: Booleans
     """Whether a person speaks right after another one, in the same episode."""
     counts: npt.NDArray[np.uint8]
     """Turns around each and itself; 1: no talk."""
@@ -37,52 +37,56 @@ class TalkTurns(NamedTuple):
     """Terms of all of them."""
 
 
-def turns_of(person: Booleans, starts: Booleans, speakers: Numbers, lengths: npt.NDArray[np.uint32]) -> TalkTurns:
+def find_talk_turns(
+    person: Booleans, starts: Booleans, speakers: Numbers, lengths: npt.NDArray[np.uint32]
+) -> TalkTurns:
     """Return the turns of rows: whether a person speaks, whether an episode starts, who speaks, how many terms."""
-    answers = np.zeros(len(person), np.bool_)
-    answers[1:] = person[1:] & person[:-1] & ~starts[1:] & (speakers[1:] != speakers[:-1])
-    return TalkTurns(answers, around(np.ones(len(person), np.uint8), answers), around(lengths, answers))
+    is_reply = np.zeros(len(person), np.bool_)
+    is_reply[1:] = person[1:] & person[:-1] & ~starts[1:] & (speakers[1:] != speakers[:-1])
+    return TalkTurns(
+        is_reply, sum_with_neighbours(np.ones(len(person), np.uint8), is_reply), sum_with_neighbours(lengths, is_reply)
+    )
 
 
-def around(values: npt.NDArray[Number], answers: Booleans) -> npt.NDArray[Number]:
+def sum_with_neighbours(values: npt.NDArray[Number], is_reply: Booleans) -> npt.NDArray[Number]:
     """Return for each row the sum of its value and those of the turns around it."""
     total = values.copy()
-    for distance, together in _reached(answers):
-        np.add(total[distance:], values[:-distance], out=total[distance:], where=together)
-        np.add(total[:-distance], values[distance:], out=total[:-distance], where=together)
+    for distance, in_same_talk in _iter_neighbour_masks(is_reply):
+        np.add(total[distance:], values[:-distance], out=total[distance:], where=in_same_talk)
+        np.add(total[:-distance], values[distance:], out=total[:-distance], where=in_same_talk)
     return total
 
 
-def near(rows: Numbers, turns: TalkTurns) -> Numbers:
+def find_neighbouring_turns(rows: Numbers, turns: TalkTurns) -> Numbers:
     """Return the turns of talk that are one of `rows` or have one around them, ascending."""
-    marked = np.zeros(len(turns.answers), np.bool_)
+    marked = np.zeros(len(turns.is_reply), np.bool_)
     marked[rows] = True
     reached = marked.copy()
-    for distance, together in _reached(turns.answers):
-        reached[distance:] |= marked[:-distance] & together
-        reached[:-distance] |= marked[distance:] & together
+    for distance, in_same_talk in _iter_neighbour_masks(turns.is_reply):
+        reached[distance:] |= marked[:-distance] & in_same_talk
+        reached[:-distance] |= marked[distance:] & in_same_talk
     return np.flatnonzero(reached & (turns.counts > 1))
 
 
-def _reached(answers: Booleans) -> Iterator[tuple[int, Booleans]]:
+def _iter_neighbour_masks(is_reply: Booleans) -> Iterator[tuple[int, Booleans]]:
     """Yield each distance, and whether the row at that distance after each row is a turn of the same talk."""
-    together = answers[1:]
-    for distance in range(1, min(TURNS_REACH, len(answers) - 1) + 1):
-        yield distance, together
-        together = together[:-1] & answers[distance + 1 :]
+    in_same_talk = is_reply[1:]
+    for distance in range(1, min(TURNS_REACH, len(is_reply) - 1) + 1):
+        yield distance, in_same_talk
+        in_same_talk = in_same_talk[:-1] & is_reply[distance + 1 :]
 
 
-def side_by_side(rows: Numbers, turns: TalkTurns) -> Numbers:
+def assign_table_columns(rows: Numbers, turns: TalkTurns) -> Numbers:
     """Return a column of a table for each of `rows`, which ascend.
 
     Turns of one talk are adjacent. Enough columns are empty before each talk to keep the one before it apart.
     """
-    parted = ~turns.answers[rows] | (np.diff(rows, prepend=-1) > 1)
+    parted = ~turns.is_reply[rows] | (np.diff(rows, prepend=-1) > 1)
     return np.arange(len(rows)) + TURNS_REACH * np.cumsum(parted)
 
 
-def sums_around(table: Floats) -> Floats:
-    """Return the sum of each column of `side_by_side` and those around it; the empty ones at both ends are left out."""
+def sum_neighbouring_columns(table: Floats) -> Floats:
+    """Return the sum of each column of `assign_table_columns` and those around it; the empty ones at both ends are left out."""
     width = table.shape[1] - 2 * TURNS_REACH
     total = table[:, :width].copy()
     for shift in range(1, 2 * TURNS_REACH + 1):

@@ -5,9 +5,9 @@ from collections.abc import Collection
 
 from engram.events import Role
 from engram.recall.text import date_translation, date_words
-from engram.recall.text.terms import MONTHS, WEEKDAYS, bare, words
+from engram.recall.text.terms import MONTHS, WEEKDAYS, split_words, strip_contractions
 
-ASK_CHARS = 200
+QUESTION_TAIL_CHARS = 200
 """A question mark this near to a text's end means that the text asks for an answer."""
 
 QUERY_CHARS_MAX = 4096
@@ -19,30 +19,32 @@ NAME_CHARS_MAX = 60
 _QUESTION_MARKS = "?\uff1f\u061f\u037e"
 """Latin, East Asian, Arabic, Greek."""
 _SPEAKER = re.compile(r"[^\W\d_][\w.'-]*(?: [^\W\d_][\w.'-]*){0,2}(?=: )")
-_ASKS_WHEN = re.compile(
+_TIME_QUESTION = re.compile(
     r"\b(?:when|how long|how many (?:days|weeks|months|years)|(?:what|which) (?:date|day|month|year|time)"
-    rf"|{date_words.ASKS_WHEN}|{date_translation.ASKS_WHEN})\b"
+    rf"|{date_words.TIME_QUESTION_PATTERN}|{date_translation.TIME_QUESTION_PATTERN})\b"
 )
-_ASKS_WHEN_UNSPACED = re.compile(date_translation.ASKS_WHEN_UNSPACED)
-_SAY = "recommend suggest mention tell say give list provide advise propose explain share describe create write make"
-_SAID = (
+_UNSPACED_TIME_QUESTION = re.compile(date_translation.UNSPACED_TIME_QUESTION_PATTERN)
+_SPEECH_VERBS = (
+    "recommend suggest mention tell say give list provide advise propose explain share describe create write make"
+)
+_PAST_SPEECH_VERBS = (
     "recommended suggested mentioned told said gave given listed provided advised proposed explained shared described "
     "created wrote written made"
 )
-_ASKS_ASSISTANT = re.compile(
-    rf"\bdid you (?:\w+ )?(?:{'|'.join(_SAY.split())})\b"
-    rf"|\byou(?:'ve| have| had)?(?: \w+)? (?:{'|'.join(_SAID.split())})\b"
+_ASSISTANT_QUESTION = re.compile(
+    rf"\bdid you (?:\w+ )?(?:{'|'.join(_SPEECH_VERBS.split())})\b"
+    rf"|\byou(?:'ve| have| had)?(?: \w+)? (?:{'|'.join(_PAST_SPEECH_VERBS.split())})\b"
     r"|\bremind me (?:of )?what you\b|\bour (?:previous|last|earlier|past) (?:conversation|chat|discussion)\b"
-    rf"|\b(?:{date_words.ASKS_ASSISTANT})\b"
+    rf"|\b(?:{date_words.ASSISTANT_QUESTION_PATTERN})\b"
 )
 _SPEAKING_ROLES = ("user", "assistant")
-_NEAR_WORDS = "yesterday today tonight tomorrow ago days week weeks weekend month months year years"
+_RELATIVE_TIME_WORDS = "yesterday today tonight tomorrow ago days week weeks weekend month months year years"
 _TIME_WORDS = frozenset(
     {
         *MONTHS,
         *WEEKDAYS,
         *map(str, range(1900, 2100)),
-        *_NEAR_WORDS.split(),
+        *_RELATIVE_TIME_WORDS.split(),
         *date_words.TIME_WORDS,
         *date_translation.TIME_WORDS,
     }
@@ -50,47 +52,47 @@ _TIME_WORDS = frozenset(
 """A text with one of these says when something was. "may" is left out: it is mostly the verb."""
 
 
-def asks(text: str) -> bool:
+def is_question(text: str) -> bool:
     """Whether a message asks something, so that the next one may hold the answer."""
-    end = text[-ASK_CHARS:]
+    end = text[-QUESTION_TAIL_CHARS:]
     return any(mark in end for mark in _QUESTION_MARKS)
 
 
-def tells_time(found: Collection[str]) -> bool:
+def mentions_time(text_words: Collection[str]) -> bool:
     """Whether a message with these words (of `terms.words`) says when something was."""
-    return not _TIME_WORDS.isdisjoint(found)
+    return not _TIME_WORDS.isdisjoint(text_words)
 
 
-def asks_when(query: str) -> bool:
+def is_time_question(query: str) -> bool:
     """Whether a query asks for a time or a duration."""
     plain = query[:QUERY_CHARS_MAX].lower()
-    return _ASKS_WHEN.search(plain) is not None or (
-        not plain.isascii() and _ASKS_WHEN_UNSPACED.search(plain) is not None
+    return _TIME_QUESTION.search(plain) is not None or (
+        not plain.isascii() and _UNSPACED_TIME_QUESTION.search(plain) is not None
     )
 
 
-def asks_assistant(query: str) -> bool:
+def asks_about_assistant(query: str) -> bool:
     """Whether a query asks what the one it is put to has said before: "what did you suggest?"."""
-    return _ASKS_ASSISTANT.search(query[:QUERY_CHARS_MAX].lower()) is not None
+    return _ASSISTANT_QUESTION.search(query[:QUERY_CHARS_MAX].lower()) is not None
 
 
-def speaker(name: str | None, text: str, role: Role) -> str:
+def identify_speaker(name: str | None, text: str, role: Role) -> str:
     """Return who speaks, lower-case: the given name, else the one before the text as in "Melanie: Hi", else the role.
 
     "" for systems and tools: in a query these words mostly mean other things.
     """
     if name is None:
-        name = name_before(text) or (role if role in _SPEAKING_ROLES else "")
-    return " ".join(words(name[:NAME_CHARS_MAX]))
+        name = extract_speaker_prefix(text) or (role if role in _SPEAKING_ROLES else "")
+    return " ".join(split_words(name[:NAME_CHARS_MAX]))
 
 
-def name_before(text: str) -> str:
+def extract_speaker_prefix(text: str) -> str:
     """Return the name of the speaker at the beginning of a text, as it is written; "" if there is none."""
     match = _SPEAKER.match(text[:NAME_CHARS_MAX])
     return "" if match is None else match.group()
 
 
-def named(query: str, speakers: Collection[str]) -> set[str]:
+def find_named_speakers(query: str, speakers: Collection[str]) -> set[str]:
     """Return the speakers that a query names, by their whole name or else by its first word.
 
     A whole name wins: "John Smith" is not also "John Doe".
@@ -100,6 +102,6 @@ def named(query: str, speakers: Collection[str]) -> set[str]:
         letters = query.lower().replace("'", "")
         if not any(name and name.partition(" ")[0] in letters for name in speakers):
             return set()
-    spoken = f" {' '.join(map(bare, words(query)))} "
-    whole = {name for name in speakers if name and f" {name} " in spoken}
-    return whole or {name for name in speakers if name and f" {name.partition(' ')[0]} " in spoken}
+    padded_words = f" {' '.join(map(strip_contractions, split_words(query)))} "
+    full_name_matches = {name for name in speakers if name and f" {name} " in padded_words}
+    return full_name_matches or {name for name in speakers if name and f" {name.partition(' ')[0]} " in padded_words}

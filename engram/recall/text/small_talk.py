@@ -3,23 +3,23 @@
 import math
 from typing import Final
 
-from engram.recall.text.first_person import is_of_writer
-from engram.recall.text.languages import ENGLISH, SMALL_WORDS
-from engram.recall.text.terms import STOP_WORDS, bare, words
+from engram.recall.text.first_person import is_about_author
+from engram.recall.text.languages import ENGLISH, FUNCTION_WORDS_BY_LANGUAGE
+from engram.recall.text.terms import STOP_WORDS, split_words, strip_contractions
 from engram.recall.text.word_rarity import informativeness
 
 SHORT_WORDS: Final = 2
 """A text of so few words is self-contained only if they are very specific: "Explain quicksort."."""
 
-SHORT_TELLS: Final = 6.0
+SHORT_SPECIFICITY_MIN: Final = 6.0
 LONGER_WORDS: Final = 12
-LONGER_TELLS: Final = 4.5
+LONGER_SPECIFICITY_MIN: Final = 4.5
 """Minimum sum of `word_rarity.informativeness` over the words of a message that can be understood without the turns before it."""
 
 CHARACTERS_MAX: Final = 200
 """A longer text says enough by itself."""
 
-NUMBER_TELLS: Final = 3.0
+NUMBER_SPECIFICITY: Final = 3.0
 """What a number adds to the specificity of a text: as much as an uncommon word."""
 
 AGREEING_CHARACTERS_MAX: Final = 24
@@ -49,21 +49,21 @@ _PLEASANTRIES = (
     "god morgon natt kväll vi ses så mycket det var allt hur mår du läget",
     "добрый доброе день утро вечер ночи спокойной большое это всё как дела dobry dobranoc bardzo to wszystko",
 )
-_POINTING = (
+_BACK_REFERENCES_TEXT = (
     "it that this one ones those these them him her he she there then other others same second third first last "
     "both either neither das es die der den dort andere anderen zweite erste beide ça ce lui elle là autre deuxième "
     "premier les eso esa ese él ella otro otra segundo segunda primero ambos isso ele ela outro outra segundo "
     "primeiro quello quella lui lei altro altra secondo primo dat die het andere tweede eerste beide den det andra "
     "första båda"
 )
-_POINTERS = frozenset(_POINTING.split())
+_BACK_REFERENCES = frozenset(_BACK_REFERENCES_TEXT.split())
 """Words that refer to something said before."""
 
 _greetings = frozenset(word for group in _GREETINGS for word in group.split())
 _pleasantries = _greetings.union(*(group.split() for group in _PLEASANTRIES), {"good", "night"})
 _OPENING = "good guten gute bonne buenos buenas bom boa buona goede god добрый доброе dobry"
 _openers = frozenset(_OPENING.split())
-_UNSPACED = (
+_UNSPACED_GREETINGS = (
     "こんにちは",
     "こんばんは",
     "おはよう",
@@ -82,7 +82,7 @@ _AGREEING = (
     "no certo va bene nee graag nej gärna да нет tak nie"
 )
 _YES_AND_NO = frozenset(_AGREEING.split())
-_only_polite = _YES_AND_NO | _greetings | {"you", "bitte", "por", "favor", "do", "go", "ahead"}
+_polite_words = _YES_AND_NO | _greetings | {"you", "bitte", "por", "favor", "do", "go", "ahead"}
 
 
 def is_small_talk(text: str) -> bool:
@@ -90,64 +90,66 @@ def is_small_talk(text: str) -> bool:
     if len(text) > CHARACTERS_MAX:
         return False
     plain = text.strip(" \t\r\n!！。.,、…~～🙏👋😊🙂").lower()  # noqa: RUF001
-    if plain.startswith(_UNSPACED) and len(plain) <= 2 * max(map(len, _UNSPACED)):
+    if plain.startswith(_UNSPACED_GREETINGS) and len(plain) <= 2 * max(map(len, _UNSPACED_GREETINGS)):
         return True
-    found = words(text)
+    text_words = split_words(text)
     return (
-        bool(found) and _pleasantries.issuperset(found) and (not _greetings.isdisjoint(found) or found[0] in _openers)
+        bool(text_words)
+        and _pleasantries.issuperset(text_words)
+        and (not _greetings.isdisjoint(text_words) or text_words[0] in _openers)
     )
 
 
-def is_remark(text: str) -> bool:
+def is_comment_on_previous_turn(text: str) -> bool:
     """Return whether a message is a short comment on what came before, and no question, thanks or news of its writer."""
-    found = [bare(word) for word in words(text)] if len(text) <= CHARACTERS_MAX else []
-    is_other = "?" in text or is_small_talk(text) or is_of_writer(text)
-    return len(found) <= LONGER_WORDS and not _POINTERS.isdisjoint(found) and not is_other
+    text_words = [strip_contractions(word) for word in split_words(text)] if len(text) <= CHARACTERS_MAX else []
+    is_other = "?" in text or is_small_talk(text) or is_about_author(text)
+    return len(text_words) <= LONGER_WORDS and not _BACK_REFERENCES.isdisjoint(text_words) and not is_other
 
 
-def only_agrees(text: str) -> bool:
+def is_bare_yes_or_no(text: str) -> bool:
     """Return whether a message is a yes or a no and nothing else: "Yes, please.", "No, thanks"."""
-    found = words(text) if len(text) <= AGREEING_CHARACTERS_MAX else []
-    return bool(found) and found[0] in _YES_AND_NO and _only_polite.issuperset(found)
+    text_words = split_words(text) if len(text) <= AGREEING_CHARACTERS_MAX else []
+    return bool(text_words) and text_words[0] in _YES_AND_NO and _polite_words.issuperset(text_words)
 
 
-def specificity(text: str) -> float:
+def compute_specificity(text: str) -> float:
     """Return how much of a subject a text has: the sum of the rarities of its words. A long one has enough."""
     if len(text) > CHARACTERS_MAX:
         return math.inf
     return sum(
-        NUMBER_TELLS if word.isdigit() else informativeness(word)
-        for word in map(bare, words(text))
-        if word not in _small and word not in _only_polite and word not in _pleasantries
+        NUMBER_SPECIFICITY if word.isdigit() else informativeness(word)
+        for word in map(strip_contractions, split_words(text))
+        if word not in _function_words and word not in _polite_words and word not in _pleasantries
     )
 
 
 def is_pleasantry(text: str) -> bool:
     """Return whether a text has only words of small talk, even if none of them greets: "Morning!"."""
-    return len(text) <= CHARACTERS_MAX and _pleasantries.issuperset(words(text))
+    return len(text) <= CHARACTERS_MAX and _pleasantries.issuperset(split_words(text))
 
 
-def points_back(text: str) -> bool:
+def has_back_reference(text: str) -> bool:
     """Return whether a text has a word that points at something said before."""
-    return not _POINTERS.isdisjoint(map(bare, words(text)))
+    return not _BACK_REFERENCES.isdisjoint(map(strip_contractions, split_words(text)))
 
 
 def needs_previous_turns(text: str) -> bool:
     """Return whether a message can only be understood with what was said before it: "go ahead", "the second one", "why?"."""
     if len(text) > CHARACTERS_MAX:
         return False
-    found = [bare(word) for word in words(text)]
-    if len(found) > LONGER_WORDS:
+    text_words = [strip_contractions(word) for word in split_words(text)]
+    if len(text_words) > LONGER_WORDS:
         return False
-    telling = [word for word in found if word not in _small and word not in _YES_AND_NO]
-    told = sum(map(informativeness, telling))
-    answers = found[:1] and found[0] in _YES_AND_NO
-    if is_of_writer(text) and not answers and _POINTERS.isdisjoint(found):
-        return not telling  # "How much is my rent?" says enough
-    if len(found) <= SHORT_WORDS:
-        return bool(answers) or told < SHORT_TELLS
-    return told < LONGER_TELLS
+    content_words = [word for word in text_words if word not in _function_words and word not in _YES_AND_NO]
+    total_rarity = sum(map(informativeness, content_words))
+    starts_with_yes_or_no = text_words[:1] and text_words[0] in _YES_AND_NO
+    if is_about_author(text) and not starts_with_yes_or_no and _BACK_REFERENCES.isdisjoint(text_words):
+        return not content_words  # "How much is my rent?" says enough
+    if len(text_words) <= SHORT_WORDS:
+        return bool(starts_with_yes_or_no) or total_rarity < SHORT_SPECIFICITY_MIN
+    return total_rarity < LONGER_SPECIFICITY_MIN
 
 
-_small = STOP_WORDS.union(*SMALL_WORDS.values())
-assert ENGLISH not in SMALL_WORDS, "English small words are the stop words"
+_function_words = STOP_WORDS.union(*FUNCTION_WORDS_BY_LANGUAGE.values())
+assert ENGLISH not in FUNCTION_WORDS_BY_LANGUAGE, "English small words are the stop words"

@@ -1,7 +1,7 @@
 """What a message is about is in its prose and near its beginning: an assistant's long tail counts half, and code a quarter.
 
 So do the words in names like `parseUserName`, beside the whole name. Weights are whole numbers, so that an index holds no fractions: a
-word counts `WHOLE`, or 2 or 1 in those parts.
+word counts `FULL_WEIGHT`, or 2 or 1 in those parts.
 """
 
 import re
@@ -9,16 +9,16 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from engram.events import Role
-from engram.inference.code_fences import parts_of
-from engram.recall.text.terms import WORD_CHARS_MAX, words
+from engram.inference.code_fences import split_prose_and_code
+from engram.recall.text.terms import WORD_CHARS_MAX, split_words
 
-WHOLE: Final = 4
+FULL_WEIGHT: Final = 4
 
 OPENING_CHARS: Final = 600
 """So much of an assistant's prose counts whole: it answers first, and explains after that."""
 
 _space = re.compile(r"\s")
-_hump = re.compile(r"[A-Z](?:(?<=[a-z].)|(?=[A-Z][a-z]{2}))")
+_camel_case_boundary = re.compile(r"[A-Z](?:(?<=[a-z].)|(?=[A-Z][a-z]{2}))")
 _name = re.compile(r"[A-Za-z][A-Za-z0-9]+")
 _name_word = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 
@@ -32,9 +32,9 @@ class WeightedWords(NamedTuple):
     """Count a quarter; those of an assistant's tail are listed twice."""
 
 
-def weighted_words(text: str, role: Role) -> WeightedWords:
+def split_words_by_weight(text: str, role: Role) -> WeightedWords:
     """Return the words of a text by how much they count; one that code repeats counts once."""
-    prose, code = parts_of(text)
+    prose, code = split_prose_and_code(text)
     tail = ""
     if role == "assistant" and len(prose) > OPENING_CHARS:
         # Scripts without spaces are cut anywhere.
@@ -42,19 +42,23 @@ def weighted_words(text: str, role: Role) -> WeightedWords:
         end = OPENING_CHARS if space is None else space.start()
         prose, tail = prose[:end], prose[end:]
     if not (tail or code):
-        return WeightedWords(words(prose), name_words(text))
-    later = words(tail)
-    return WeightedWords(words(prose), [*later, *later, *dict.fromkeys(words(code)), *name_words(text)])
-
-
-def name_words(text: str) -> list[str]:
-    """Return the words inside names that are written with capitals, lower-case: parse, user and name of `parseUserName`."""
-    return (
-        [word.lower() for name in _mixed_names(text) for word in _name_word.findall(name)] if _hump.search(text) else []
+        return WeightedWords(split_words(prose), split_camel_case_names(text))
+    later = split_words(tail)
+    return WeightedWords(
+        split_words(prose), [*later, *later, *dict.fromkeys(split_words(code)), *split_camel_case_names(text)]
     )
 
 
-def _mixed_names(text: str) -> Iterator[str]:
+def split_camel_case_names(text: str) -> list[str]:
+    """Return the words inside names that are written with capitals, lower-case: parse, user and name of `parseUserName`."""
+    return (
+        [word.lower() for name in _iter_camel_case_names(text) for word in _name_word.findall(name)]
+        if _camel_case_boundary.search(text)
+        else []
+    )
+
+
+def _iter_camel_case_names(text: str) -> Iterator[str]:
     for match in _name.finditer(text):
-        if match.end() - match.start() <= WORD_CHARS_MAX and _hump.search(match[0]):
+        if match.end() - match.start() <= WORD_CHARS_MAX and _camel_case_boundary.search(match[0]):
             yield match[0]

@@ -19,8 +19,15 @@ from zlib import crc32
 
 from engram.inference import clitics
 from engram.recall.text import alphabets, slavic_stemmers
-from engram.recall.text.confusables import plain_letters
-from engram.recall.text.languages import CYRILLIC_SMALL_WORDS, ENGLISH, PARTICLES, SMALL_WORDS, language_of, stemmer_of
+from engram.recall.text.confusables import normalize_confusables
+from engram.recall.text.languages import (
+    CJK_PARTICLES,
+    ENGLISH,
+    FUNCTION_WORDS_BY_LANGUAGE,
+    RUSSIAN_STOP_WORDS,
+    choose_stemmer,
+    detect_language,
+)
 
 try:
     from Stemmer import Stemmer  # type: ignore[import-not-found]
@@ -49,7 +56,7 @@ STEMS_MAX = 50_000
 OTHER_STEMS_MAX = 10_000
 """The same for each other language."""
 
-ROW_MARKS_MIN, QUERY_MARKS_MIN = 1, 2
+ROW_MARKERS_MIN, QUERY_MARKERS_MIN = 1, 2
 """Common words of a language that make a text one of it. A row keeps its English forms in any case, so one is enough;
 in a query one may be a name ("Los Angeles")."""
 
@@ -59,35 +66,35 @@ PART_CHARS = 4 * 1024
 PART_WORDS = 32 * 1024
 """Terms of a long text that are counted at a time: one call for all of them would block the other threads."""
 
-SINGLE_SCRIPT_START = "\u3041"
+CJK_START = "\u3041"
 """From here on letters have no endings that a stemmer knows, no accents and no stop words: Kana, Han, Hangul."""
 
 HIRAGANA_START, HIRAGANA_END = "\u3041", "\u30a0"
 """Letters of Japanese grammar. One alone is a particle or a part of an ending."""
 
-DROPPED = -1
+NO_TERM = -1
 """The hash of a word that is no term."""
 
 
-def _ranges(points: Iterable[int]) -> str:
+def _build_character_class(points: Iterable[int]) -> str:
     """Return the inside of a character class that matches these code points, which ascend."""
-    found: list[list[int]] = []
+    ranges: list[list[int]] = []
     for point in points:
-        if found and point == found[-1][1] + 1:
-            found[-1][1] = point
+        if ranges and point == ranges[-1][1] + 1:
+            ranges[-1][1] = point
         else:
-            found.append([point, point])
-    return "".join(f"\\U{first:08x}-\\U{last:08x}" for first, last in found)
+            ranges.append([point, point])
+    return "".join(f"\\U{first:08x}-\\U{last:08x}" for first, last in ranges)
 
 
 # Vowel signs and accents of their own are no letters to Python, but part of the word: Hindi, Thai, decomposed accents.
-_SIGNS = _ranges(
+_COMBINING_MARKS = _build_character_class(
     point
     for first, end in ((0x0300, 0x1E00), (0x20D0, 0x2100), (0x3099, 0x309B), (0xA800, 0xAC00), (0x11000, 0x12000))
     for point in range(first, end)
     if unicodedata.category(chr(point))[0] == "M"
 )
-_LETTERS = rf"[^\W_]+(?:[{_SIGNS}]+[^\W_]*)*"
+_LETTERS = rf"[^\W_]+(?:[{_COMBINING_MARKS}]+[^\W_]*)*"
 _SPACE = re.compile(r"\s")
 _ASCII_WORD = re.compile(r"[^\W_]+(?:'[^\W_]+)*")
 _WORD = re.compile(rf"{_LETTERS}(?:'{_LETTERS})*")
@@ -117,31 +124,31 @@ class TermCounts(NamedTuple):
     """How many words are terms, repeats included."""
 
 
-class TermTable(dict[str, int]):
+class TermCache(dict[str, int]):
     """Cache of the terms of words in texts of one language, computed at the first look-up; at most `words_max`."""
 
     def __init__(self, words_max: int, language: str = ENGLISH) -> None:
         super().__init__()
         self._words_max = words_max
         self._language = language
-        self._stop_words = STOP_WORDS if language == ENGLISH else SMALL_WORDS[language]
+        self._stop_words = STOP_WORDS if language == ENGLISH else FUNCTION_WORDS_BY_LANGUAGE[language]
 
     def __missing__(self, word: str) -> int:
-        if len(word) <= 2 and word[0] >= SINGLE_SCRIPT_START <= word[-1]:  # noqa: PLR2004 - a pair, as they are cut
-            is_small = word in PARTICLES or (HIRAGANA_START <= word < HIRAGANA_END and len(word) == 1)
-            return self._remembered(word, DROPPED if is_small else crc32(word.encode()))
-        plain = bare(word)
+        if len(word) <= 2 and word[0] >= CJK_START <= word[-1]:  # noqa: PLR2004 - a pair, as they are cut
+            is_small = word in CJK_PARTICLES or (HIRAGANA_START <= word < HIRAGANA_END and len(word) == 1)
+            return self._cache_term(word, NO_TERM if is_small else crc32(word.encode()))
+        plain = strip_contractions(word)
         if not plain.isascii():
-            plain = "" if _is_function_word(plain) else plain_letters(plain)
-        if not plain or plain in self._stop_words or plain in CYRILLIC_SMALL_WORDS:
-            term = DROPPED
+            plain = "" if _is_function_word(plain) else normalize_confusables(plain)
+        if not plain or plain in self._stop_words or plain in RUSSIAN_STOP_WORDS:
+            term = NO_TERM
         elif len(plain) > WORD_CHARS_MAX:
             return crc32(plain.encode())
         else:
-            term = crc32(_stem(plain, stemmer_of(plain, self._language)).encode())
-        return self._remembered(word, term)
+            term = crc32(_stem(plain, choose_stemmer(plain, self._language)).encode())
+        return self._cache_term(word, term)
 
-    def _remembered(self, word: str, term: int) -> int:
+    def _cache_term(self, word: str, term: int) -> int:
         if len(self) >= self._words_max:
             self.clear()
         self[word] = term
@@ -149,77 +156,90 @@ class TermTable(dict[str, int]):
 
 
 @cache
-def _stemmer(name: str) -> Stemmer:
+def _get_stemmer(name: str) -> Stemmer:
     return Stemmer(name, 0)
 
 
 def _stem(word: str, stemmer: str) -> str:
     """Return a word's stem without accents: removed before stemming in English, else after it, as endings may have some."""
     if stemmer == ENGLISH:
-        stem: str = _stemmer(stemmer).stemWord(folded(word))
+        stem: str = _get_stemmer(stemmer).stemWord(strip_accents(word))
         return stem
     if stemmer == "russian" and not _UKRAINIAN_LETTERS.isdisjoint(word):  # Russian rules take these for consonants
-        return folded(
-            (slavic_stemmers.ukrainian if _BELARUSIAN_LETTERS.isdisjoint(word) else slavic_stemmers.belarusian)(word)[0]
+        return strip_accents(
+            (
+                slavic_stemmers.stem_ukrainian
+                if _BELARUSIAN_LETTERS.isdisjoint(word)
+                else slavic_stemmers.stem_belarusian
+            )(word)[0]
         )
-    return folded(_stemmer(stemmer).stemWord(word))
+    return strip_accents(_get_stemmer(stemmer).stemWord(word))
 
 
 def _is_function_word(word: str) -> bool:
-    plain = clitics.unvowelled(word)
+    plain = clitics.strip_vowel_signs(word)
     return plain in alphabets.FUNCTION_WORDS or plain in alphabets.JOINED_FUNCTION_WORDS
 
 
-def _recent_stems(language: str, word: str) -> list[str]:
+def _stem_if_supported(language: str, word: str) -> list[str]:
     try:
-        return [_stemmer(language).stemWord(word)]
+        return [_get_stemmer(language).stemWord(word)]
     except KeyError:  # an older PyStemmer lacks this language
         return []
 
 
-_STEMS: Mapping[str, Callable[[str], list[str]]] = {
-    "ukrainian": slavic_stemmers.ukrainian,
-    "belarusian": slavic_stemmers.belarusian,
-    "bulgarian": slavic_stemmers.bulgarian,
-    "arabic": clitics.arabic,
-    "persian": clitics.persian,
-    "hebrew": clitics.hebrew,
-    "polish": lambda word: _recent_stems("polish", word),
-    "czech": lambda word: _recent_stems("czech", word),
+_STEMMERS_BY_LANGUAGE: Mapping[str, Callable[[str], list[str]]] = {
+    "ukrainian": slavic_stemmers.stem_ukrainian,
+    "belarusian": slavic_stemmers.stem_belarusian,
+    "bulgarian": slavic_stemmers.stem_bulgarian,
+    "arabic": clitics.arabic_stems,
+    "persian": clitics.persian_stems,
+    "hebrew": clitics.hebrew_stems,
+    "polish": lambda word: _stem_if_supported("polish", word),
+    "czech": lambda word: _stem_if_supported("czech", word),
 }
 
 
 @lru_cache(maxsize=OTHER_STEMS_MAX)
 def _possible_terms(word: str, languages: tuple[str, ...]) -> tuple[int, ...]:
-    plain = plain_letters(bare(word))
-    stems = [stem for each in languages if alphabets.is_written_in(plain, each) for stem in _STEMS[each](plain)]
-    return tuple(dict.fromkeys(crc32(folded(stem).encode()) for stem in stems))
+    plain = normalize_confusables(strip_contractions(word))
+    stems = [
+        stem
+        for each in languages
+        if alphabets.is_written_in(plain, each)
+        for stem in _STEMMERS_BY_LANGUAGE[each](plain)
+    ]
+    return tuple(dict.fromkeys(crc32(strip_accents(stem).encode()) for stem in stems))
 
 
-def _other_terms(word: str, languages: tuple[str, ...], table: TermTable) -> list[int]:
+def _alternative_terms(word: str, languages: tuple[str, ...], table: TermCache) -> list[int]:
     """Return the terms that a word can have in `languages`, besides those that it has in `table` and in English."""
-    if not languages or len(word) > WORD_CHARS_MAX or _english[word] == DROPPED:
+    if not languages or len(word) > WORD_CHARS_MAX or _english[word] == NO_TERM:
         return []
     usual = (table[word], _english[word])
     return [term for term in _possible_terms(word, languages) if term not in usual]
 
 
-_english = TermTable(STEMS_MAX)
+_english = TermCache(STEMS_MAX)
 _tables = dict.fromkeys((ENGLISH, *alphabets.LANGUAGES), _english) | {
-    language: TermTable(OTHER_STEMS_MAX, language) for language in SMALL_WORDS
+    language: TermCache(OTHER_STEMS_MAX, language) for language in FUNCTION_WORDS_BY_LANGUAGE
 }
 
 
-def words(text: str) -> list[str]:
+def split_words(text: str) -> list[str]:
     """Return the words of `text` in order, lower-case, apostrophes inside them kept.
 
     Scripts without spaces give pairs of characters, ideographs also each by itself. A long text is read in parts, so that
     other threads have their turn between them.
     """
-    return _words(text) if len(text) <= PART_CHARS else [word for part in _parts(text) for word in _words(part)]
+    return (
+        _split_chunk_into_words(text)
+        if len(text) <= PART_CHARS
+        else [word for part in _split_into_chunks(text) for word in _split_chunk_into_words(part)]
+    )
 
 
-def _parts(text: str) -> Iterator[str]:
+def _split_into_chunks(text: str) -> Iterator[str]:
     start = 0
     while (space := _SPACE.search(text, start + PART_CHARS)) is not None:
         yield text[start : space.end()]
@@ -227,32 +247,32 @@ def _parts(text: str) -> Iterator[str]:
     yield text[start:]
 
 
-def _words(text: str) -> list[str]:
+def _split_chunk_into_words(text: str) -> list[str]:
     plain = text.lower().replace("’", "'")  # noqa: RUF001 - the typographic apostrophe
     if plain.isascii():
         return _ASCII_WORD.findall(plain)
     plain = unicodedata.normalize("NFKC", plain).lower()
-    found = _WORD.findall(plain)
-    return _cut(found) if _UNSPACED.search(plain) else found
+    text_words = _WORD.findall(plain)
+    return _split_unspaced_scripts(text_words) if _UNSPACED.search(plain) else text_words
 
 
-def _cut(found: Iterable[str]) -> list[str]:
+def _split_unspaced_scripts(text_words: Iterable[str]) -> list[str]:
     """Return words, those of scripts without spaces in pieces."""
-    cut: list[str] = []
-    for word in found:
+    pieces: list[str] = []
+    for word in text_words:
         for piece in _PIECE.findall(word):
             if not _UNSPACED.match(piece) or len(piece) == 1:
-                cut.append(piece)
+                pieces.append(piece)
                 continue
             if _IDEOGRAPH.match(piece):
-                cut.extend(piece)
+                pieces.extend(piece)
             for start in range(0, len(piece), PART_CHARS):
-                cut.extend(map("".join, pairwise(piece[start : start + PART_CHARS + 1])))
-    return cut
+                pieces.extend(map("".join, pairwise(piece[start : start + PART_CHARS + 1])))
+    return pieces
 
 
-def bare(word: str) -> str:
-    """Return a word of `words` without its ending ('s 're 've 'll 'd 'm), its article (l' d' qu') and apostrophes."""
+def strip_contractions(word: str) -> str:
+    """Return a word of `split_words` without its ending ('s 're 've 'll 'd 'm), its article (l' d' qu') and apostrophes."""
     if "'" not in word:
         return word
     word = _ELISION.sub("", word, count=1)
@@ -262,74 +282,74 @@ def bare(word: str) -> str:
     return word.replace("'", "")
 
 
-def folded(stem: str) -> str:
+def strip_accents(stem: str) -> str:
     """Return a stem without accents, so that a query typed without them finds it, too."""
     if stem.isascii():
         return stem
     if stem[0] >= chr(_FOLDED_END):
         return stem
-    apart = unicodedata.normalize("NFD", stem.translate(_PLAIN_LETTERS))
-    return "".join(letter for letter in apart if not unicodedata.combining(letter)) or stem
+    decomposed = unicodedata.normalize("NFD", stem.translate(_PLAIN_LETTERS))
+    return "".join(letter for letter in decomposed if not unicodedata.combining(letter)) or stem
 
 
-def terms(found: Iterable[str], language: str = ENGLISH) -> list[int]:
+def hash_terms(text_words: Iterable[str], language: str = ENGLISH) -> list[int]:
     """Return the terms of words in order, repeats included, stop words left out. Values fit 32 bits."""
-    return [term for term in map(_tables[language].__getitem__, found) if term >= 0]
+    return [term for term in map(_tables[language].__getitem__, text_words) if term >= 0]
 
 
-def counted(found: Sequence[str], dates: Sequence[int]) -> TermCounts:
+def count_terms(text_words: Sequence[str], dates: Sequence[int]) -> TermCounts:
     """Return the terms of a row with these words and the terms of its date.
 
     In another language than English a word also gets its term in that language, if it differs; the length stays the same. Both are needed,
     as a query of a word or two may be taken for English. So are all stems that it can have in the languages that its letters allow.
     """
-    plain = [*dates, *terms(found)]
+    plain = [*dates, *hash_terms(text_words)]
     counts = Counter(plain[:PART_WORDS])
     for start in range(PART_WORDS, len(plain), PART_WORDS):
         counts.update(plain[start : start + PART_WORDS])
-    language = language_of(found, ROW_MARKS_MIN)
+    language = detect_language(text_words, ROW_MARKERS_MIN)
     own, english = _tables[language], _english
     if own is not english:
-        counts.update(own[word] for word in found if own[word] not in (DROPPED, english[word]))
-    if languages := alphabets.possible_languages(found):
-        counts.update(term for word in found for term in _other_terms(word, languages, own))
+        counts.update(own[word] for word in text_words if own[word] not in (NO_TERM, english[word]))
+    if languages := alphabets.possible_languages(text_words):
+        counts.update(term for word in text_words for term in _alternative_terms(word, languages, own))
     return TermCounts(counts, len(plain))
 
 
-def query_terms(text: str, *, words_max: int) -> dict[str, int]:
+def extract_query_terms(text: str, *, words_max: int) -> dict[str, int]:
     """Return the first `words_max` distinct words of a query that are terms, each with its term."""
-    return terms_among(words(text), words_max=words_max)
+    return map_words_to_terms(split_words(text), words_max=words_max)
 
 
-def terms_among(found: Sequence[str], *, words_max: int, is_foreign: bool = False) -> dict[str, int]:
-    """Like `query_terms`, for a query that is split into words already. `is_foreign`: it is known not to be English."""
-    chosen: dict[str, int] = {}
-    table = _tables[language_of(found, ROW_MARKS_MIN if is_foreign else QUERY_MARKS_MIN)]
-    for word in found:
+def map_words_to_terms(text_words: Sequence[str], *, words_max: int, is_foreign: bool = False) -> dict[str, int]:
+    """Like `extract_query_terms`, for a query that is split into words already. `is_foreign`: it is known not to be English."""
+    terms_by_word: dict[str, int] = {}
+    table = _tables[detect_language(text_words, ROW_MARKERS_MIN if is_foreign else QUERY_MARKERS_MIN)]
+    for word in text_words:
         term = table[word]
         if term >= 0:
-            chosen.setdefault(bare(word), term)
-            if len(chosen) == words_max:
+            terms_by_word.setdefault(strip_contractions(word), term)
+            if len(terms_by_word) == words_max:
                 break
-    return chosen
+    return terms_by_word
 
 
-def english_forms(found: Sequence[str], chosen: Mapping[str, int]) -> dict[int, int]:
+def find_english_forms(text_words: Sequence[str], terms_by_word: Mapping[str, int]) -> dict[int, int]:
     """Return the terms that words of a query have in a text that is taken for English, or for a language with the same letters.
 
     `terms_by_word` are the query's words with their terms. Each returned term maps to the query's own term for that word.
     """
-    taken = set(chosen.values())
+    existing_terms = set(terms_by_word.values())
     forms: dict[int, int] = {}
-    languages = alphabets.possible_languages(found)
-    for word in dict.fromkeys(found):
-        if (own := chosen.get(bare(word))) is not None:
-            others = (_english[word], *_other_terms(word, languages, _english))
-            forms |= {term: own for term in others if term not in taken and term != DROPPED}
+    languages = alphabets.possible_languages(text_words)
+    for word in dict.fromkeys(text_words):
+        if (own := terms_by_word.get(strip_contractions(word))) is not None:
+            others = (_english[word], *_alternative_terms(word, languages, _english))
+            forms |= {term: own for term in others if term not in existing_terms and term != NO_TERM}
     return forms
 
 
-def date_terms(when_ms: int) -> list[int]:
+def compute_date_terms(when_ms: int) -> list[int]:
     """Return the terms of a time's date in UTC, as in "08 May 2023 Monday"; none for a time no calendar holds."""
     return _day_terms(when_ms // _DAY_MS)
 
@@ -340,4 +360,4 @@ def _day_terms(day: int) -> list[int]:
         date = _EPOCH + timedelta(days=day)
     except OverflowError:
         return []
-    return terms([f"{date.day:02d}", MONTHS[date.month - 1], f"{date.year:04d}", WEEKDAYS[date.weekday()]])
+    return hash_terms([f"{date.day:02d}", MONTHS[date.month - 1], f"{date.year:04d}", WEEKDAYS[date.weekday()]])

@@ -27,16 +27,16 @@ WORD_CHARACTERS_MAX: Final = 64
 
 def informativeness(word: str) -> float:
     """Return how informative a lower-case word is: 0 for the commonest and for numbers, up to 4.6 for a rare one."""
-    return _told_by(word) if len(word) <= WORD_CHARACTERS_MAX else log(RARE_TOKEN / COMMON_TOKEN)
+    return _compute_rarity(word) if len(word) <= WORD_CHARACTERS_MAX else log(RARE_TOKEN / COMMON_TOKEN)
 
 
 @lru_cache(WORDS_MAX)
-def _told_by(word: str) -> float:
+def _compute_rarity(word: str) -> float:
     if word.isdigit() or word.removesuffix("nt") in STOP_WORDS:  # "dont" is no rarer than "do"
         return 0.0
-    return max(0.0, log(min(map(_token_number, {word, _ENDING.sub("", word)})) / COMMON_TOKEN))
+    return max(0.0, log(min(map(_token_rank, {word, _ENDING.sub("", word)})) / COMMON_TOKEN))
 
 
-def _token_number(word: str) -> int:
+def _token_rank(word: str) -> int:
     tokens = load_encoding().encode_ordinary(f" {word}")
     return tokens[0] if len(tokens) == 1 else RARE_TOKEN

@@ -4,39 +4,39 @@ from collections.abc import Callable, Sequence
 
 from engram.import_export.import_online import OnlineImporter
 from engram.ingest import Ingest
-from engram.projections.lance.feed import LongTerm
-from engram.projections.primary.rows import Space
+from engram.projections.lance.feed import LongTermStore
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.as_of import AsOfReader
-from engram.recall.ranking.query_vectors import Embedder, is_local, space_of
+from engram.recall.ranking.query_vectors import Embedder, embedder_space, is_local
 from engram.recall.search import Searcher
 
 
-class EmbeddingUse:
+class ActiveEmbedders:
     """Sets the embedders of search, ingest, import and the long-term store."""
 
     def __init__(
-        self, target: Embedder, searcher: Searcher, long_term: LongTerm, ingest: Ingest, *, is_settled: bool
+        self, target: Embedder, searcher: Searcher, long_term: LongTermStore, ingest: Ingest, *, is_settled: bool
     ) -> None:
         self._target = target
         self._searcher = searcher
         self._long_term = long_term
         self._ingest = ingest
-        self._intake: OnlineImporter | None = None
-        self._lookback: AsOfReader | None = None
+        self._importer: OnlineImporter | None = None
+        self._as_of_reader: AsOfReader | None = None
         self._others: Sequence[Embedder] = ()
-        self.lacks = False
+        self.lacks_embedder = False
         """Whether there are vectors of a model without an embedder here."""
         self.on_changed: Callable[[], None] = lambda: None
-        """Called when `is_inline`, `embedders` or `lacks` may have changed."""
+        """Called when `is_inline`, `embedders` or `lacks_embedder` may have changed."""
         self.is_settled = is_settled
         """Whether the embedder in use is known; until then a worker embeds new messages later."""
-        self.settle(is_settled=is_settled)
+        self.set_settled(is_settled=is_settled)
 
-    def tell(self, intake: OnlineImporter | None, lookback: AsOfReader | None) -> None:
+    def attach_consumers(self, importer: OnlineImporter | None, as_of_reader: AsOfReader | None) -> None:
         """Keep the embedders of the importer and the as-of reader up to date, too."""
-        self._intake, self._lookback = intake, lookback
+        self._importer, self._as_of_reader = importer, as_of_reader
 
-    def settle(self, *, is_settled: bool) -> None:
+    def set_settled(self, *, is_settled: bool) -> None:
         """Set whether the embedder in use is known."""
         self.is_settled = is_settled
         target = self._target
@@ -53,16 +53,16 @@ class EmbeddingUse:
         """All embedders of queries."""
         return [self._target, *self._others]
 
-    def use(self, target: Embedder, others: Sequence[Embedder], *, lacks: bool = False) -> None:
-        """Embed new messages by `target`, queries by all; `lacks`: there are vectors of a model without an embedder here."""
-        self._target, self._others, self.lacks = target, others, lacks
-        self._searcher.use([target, *others], lacks=lacks)
-        if self._intake is not None:
-            self._intake.use(space_of(target))
-        if self._lookback is not None:
-            self._lookback.use({space_of(embedder).model for embedder in (target, *others)})
-        self.settle(is_settled=self.is_settled)
+    def set_embedders(self, target: Embedder, others: Sequence[Embedder], *, lacks_embedder: bool = False) -> None:
+        """Embed new messages by `target`, queries by all; `lacks_embedder`: there are vectors of a model without an embedder here."""
+        self._target, self._others, self.lacks_embedder = target, others, lacks_embedder
+        self._searcher.set_embedders([target, *others], is_embedder_missing=lacks_embedder)
+        if self._importer is not None:
+            self._importer.set_embedding_space(embedder_space(target))
+        if self._as_of_reader is not None:
+            self._as_of_reader.set_query_models({embedder_space(embedder).model for embedder in (target, *others)})
+        self.set_settled(is_settled=self.is_settled)
 
-    def moved(self, space: Space) -> None:
+    def switch_long_term_space(self, space: EmbeddingSpace) -> None:
         """Switch the long-term store to vectors of `space`."""
-        self._long_term.become(space)
+        self._long_term.switch_space(space)

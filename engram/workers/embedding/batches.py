@@ -10,8 +10,8 @@ import numpy as np
 
 from engram.commands import Vectors, embed_message
 from engram.events import Chunk, Event
-from engram.inference.chunking import TextSpan, group, split
-from engram.inference.embedder import PROBE, EmbedderError, Matrix, RemoteEmbedder
+from engram.inference.chunking import TextSpan, group_by_size, split_text
+from engram.inference.embedder import PROBE_TEXT, EmbedderError, Matrix, RemoteEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.limits import ENTRY_BYTES_MAX
 from engram.observability.metrics import Metrics
@@ -28,7 +28,7 @@ VECTORS_BYTES_MAX = ENTRY_BYTES_MAX // 2
 INLINE_BYTES_MAX = 64 * 1024
 """Splitting this much takes about a millisecond; more is split in a thread."""
 
-PROOF_S = 5.0
+HEALTHY_FOR_S = 5.0
 """How long a success proves that the embedder works, while a failed batch is divided to find the text that caused it."""
 
 
@@ -41,7 +41,7 @@ class MessageIdentity(NamedTuple):
     log_index: int
 
 
-def identity(message: PendingEmbedding) -> MessageIdentity:
+def message_identity(message: PendingEmbedding) -> MessageIdentity:
     """Return the message's identity, which is cheap to compare and to keep."""
     return MessageIdentity(message.tenant, message.session_id, message.message_id, message.log_index)
 
@@ -58,7 +58,7 @@ class EmbeddingJob(NamedTuple):
         return [self.message.text[start:end] for start, end in self.spans]
 
 
-class Embedded(NamedTuple):
+class EmbeddedMessage(NamedTuple):
     """A message with its vectors."""
 
     message: PendingEmbedding
@@ -72,175 +72,177 @@ class RefusedText(NamedTuple):
     error: EmbedderError
 
 
-class Settled(NamedTuple):
+class BatchResult(NamedTuple):
     """The result of a batch; messages in neither list are still open because of `outage`."""
 
-    embedded: list[Embedded]
+    embedded: list[EmbeddedMessage]
     refused: list[RefusedText]
     outage: EmbedderError | None
 
-    def and_then(self, later: "Settled") -> "Settled":
+    def merge(self, later: "BatchResult") -> "BatchResult":
         """Return both results as one."""
-        return Settled(self.embedded + later.embedded, self.refused + later.refused, later.outage)
+        return BatchResult(self.embedded + later.embedded, self.refused + later.refused, later.outage)
 
 
-class Batches:
+class BatchEmbedder:
     """Embeds batches of messages, and tells a text that cannot be embedded from an outage of the embedder."""
 
     def __init__(self, embedder: RemoteEmbedder, clock: Clock, metrics: Metrics) -> None:
         self._embedder = embedder
         self._clock = clock
         self._metrics = metrics
-        self._proven_s = -PROOF_S
+        self._last_success_s = -HEALTHY_FOR_S
 
-    async def plan(self, messages: Sequence[PendingEmbedding]) -> list[list[EmbeddingJob]]:
+    async def plan_batches(self, messages: Sequence[PendingEmbedding]) -> list[list[EmbeddingJob]]:
         """Return the messages in batches, in order; every message is whole in one of them."""
         if isinstance(self._embedder, OpenAIEmbedder):
-            await self._embedder.fit_chunks(message.text for message in messages)
+            await self._embedder.adapt_chunk_size(message.text for message in messages)
         if sum(len(message.text) for message in messages) <= INLINE_BYTES_MAX:
-            return self._plan(messages)
-        return await asyncio.to_thread(self._plan, messages)
+            return self._build_batches(messages)
+        return await asyncio.to_thread(self._build_batches, messages)
 
-    def at_once(self, jobs: Sequence[EmbeddingJob]) -> list[EmbeddingJob]:
+    def jobs_for_one_request(self, jobs: Sequence[EmbeddingJob]) -> list[EmbeddingJob]:
         """Return the first messages of a batch: as many as the embedder gets in one request at present."""
-        return _first(deque(jobs), self._texts_at_once)
+        return _pop_jobs(deque(jobs), self._batch_size)
 
-    async def settle(self, jobs: Sequence[EmbeddingJob]) -> Settled:
+    async def embed_batch(self, jobs: Sequence[EmbeddingJob]) -> BatchResult:
         """Embed a batch in as many requests as the embedder needs; vectors from before an outage are kept.
 
         A message that times out counts as refused if the next one is embedded; else the embedder is unavailable, or too slow.
         """
-        done = Settled([], [], None)
-        late: RefusedText | None = None
+        total = BatchResult([], [], None)
+        timed_out: RefusedText | None = None
         waiting = deque(jobs)
-        texts_max = self._texts_at_once
-        while waiting and done.outage is None:
-            part = _first(waiting, texts_max)
-            settled = await self._settle(part)
-            timeout = _timeout(settled.outage)
+        texts_max = self._batch_size
+        while waiting and total.outage is None:
+            part = _pop_jobs(waiting, texts_max)
+            part_result = await self._embed_jobs(part)
+            timeout = _as_timeout_error(part_result.outage)
             if timeout is not None and len(part) > 1:
                 waiting.extendleft(reversed(part))  # one by one, to find out which it is
                 texts_max = 1
-            elif timeout is not None and late is None:
-                late = RefusedText(part[0].message, timeout)
+            elif timeout is not None and timed_out is None:
+                timed_out = RefusedText(part[0].message, timeout)
             else:
-                done = done.and_then(settled)
-                if late is not None and done.outage is None:
-                    done.refused.append(late)
-                    late = None
-                texts_max = self._texts_at_once
-        return done if late is None or done.outage is not None else done._replace(outage=late.error)
+                total = total.merge(part_result)
+                if timed_out is not None and total.outage is None:
+                    total.refused.append(timed_out)
+                    timed_out = None
+                texts_max = self._batch_size
+        return total if timed_out is None or total.outage is not None else total._replace(outage=timed_out.error)
 
     @property
-    def _texts_at_once(self) -> int | None:
+    def _batch_size(self) -> int | None:
         """How many texts are embedded at once; None: any number."""
-        return self._embedder.texts_at_once if isinstance(self._embedder, OpenAIEmbedder) else None
+        return self._embedder.batch_size if isinstance(self._embedder, OpenAIEmbedder) else None
 
-    async def _settle(self, jobs: Sequence[EmbeddingJob]) -> Settled:
+    async def _embed_jobs(self, jobs: Sequence[EmbeddingJob]) -> BatchResult:
         """Return the vectors of messages. If they fail, they are halved until the texts that caused it are alone."""
         try:
-            vectors = await self._embed([text for job in jobs for text in job.texts])
+            vectors = await self._embed_texts([text for job in jobs for text in job.texts])
         except EmbedderError as error:
-            return await self._isolate(jobs, error)
-        return Settled(self._share(jobs, vectors), [], None)
+            return await self._bisect_failure(jobs, error)
+        return BatchResult(self._assign_vectors(jobs, vectors), [], None)
 
-    async def _isolate(self, jobs: Sequence[EmbeddingJob], error: EmbedderError) -> Settled:
-        outage = await self._outage(error, alone=len(jobs) == 1)
+    async def _bisect_failure(self, jobs: Sequence[EmbeddingJob], error: EmbedderError) -> BatchResult:
+        outage = await self._detect_outage(error, is_single_message=len(jobs) == 1)
         if outage is not None:
-            return Settled([], [], outage)
+            return BatchResult([], [], outage)
         if len(jobs) == 1:
-            return await self._rescue(jobs[0], error)
+            return await self._embed_accepted_chunks(jobs[0], error)
         middle = len(jobs) // 2
-        first = await self._settle(jobs[:middle])
-        return first if first.outage is not None else first.and_then(await self._settle(jobs[middle:]))
+        first = await self._embed_jobs(jobs[:middle])
+        return first if first.outage is not None else first.merge(await self._embed_jobs(jobs[middle:]))
 
-    async def _rescue(self, job: EmbeddingJob, error: EmbedderError) -> Settled:
+    async def _embed_accepted_chunks(self, job: EmbeddingJob, error: EmbedderError) -> BatchResult:
         """Embed a refused message without the chunks that are refused; it stays refused if all of them are."""
         spans: list[TextSpan] = []
         rows: list[Matrix] = []
-        waiting = _halves(job.spans)
+        waiting = _split_in_half(job.spans)
         while waiting:
             part = waiting.pop()
             try:
-                rows.append(await self._embed(EmbeddingJob(job.message, part).texts))
+                rows.append(await self._embed_texts(EmbeddingJob(job.message, part).texts))
                 spans.extend(part)
             except EmbedderError as refusal:
-                if refusal.is_general or refusal.kind in {"unreachable", "timeout", "limited"}:
-                    return Settled([], [], refusal)
-                if not refusal.may_be_size or (not refusal.permanent and len(part) == 1):  # it may yet be taken
-                    return Settled([], [RefusedText(job.message, refusal)], None)
-                waiting.extend(_halves(part))
+                if refusal.is_outage or refusal.kind in {"unreachable", "timeout", "limited"}:
+                    return BatchResult([], [], refusal)
+                if not refusal.may_be_too_large or (not refusal.permanent and len(part) == 1):  # it may yet be taken
+                    return BatchResult([], [RefusedText(job.message, refusal)], None)
+                waiting.extend(_split_in_half(part))
         if not spans:
-            return Settled([], [RefusedText(job.message, error)], None)
-        return Settled(self._share([EmbeddingJob(job.message, spans)], np.concatenate(rows)), [], None)
+            return BatchResult([], [RefusedText(job.message, error)], None)
+        return BatchResult(self._assign_vectors([EmbeddingJob(job.message, spans)], np.concatenate(rows)), [], None)
 
-    async def _outage(self, error: EmbedderError, *, alone: bool) -> EmbedderError | None:
+    async def _detect_outage(self, error: EmbedderError, *, is_single_message: bool) -> EmbedderError | None:
         """Return why the embedder does not work at all; None when it does, and the texts are the cause.
 
         A single text is never refused without testing the embedder first. After a timeout a test would say nothing: it may wait until the
         embedder is done with the request that timed out.
         """
-        if error.retry_after_s is not None or error.is_general or error.kind == "timeout":
+        if error.retry_after_s is not None or error.is_outage or error.kind == "timeout":
             return error
-        if not alone and self._clock.monotonic_s() - self._proven_s < PROOF_S:
+        if not is_single_message and self._clock.monotonic_s() - self._last_success_s < HEALTHY_FOR_S:
             return None
         try:
-            await self._embed([PROBE])
+            await self._embed_texts([PROBE_TEXT])
         except EmbedderError as outage:
             return outage
         return None
 
-    async def _embed(self, texts: Sequence[str]) -> Matrix:
+    async def _embed_texts(self, texts: Sequence[str]) -> Matrix:
         started_s = self._clock.monotonic_s()
         vectors = await self._embedder.embed(texts)
-        self._proven_s = self._clock.monotonic_s()
-        self._metrics.embedded(self._embedder.model, self._proven_s - started_s)
+        self._last_success_s = self._clock.monotonic_s()
+        self._metrics.observe_embedding(self._embedder.model, self._last_success_s - started_s)
         return vectors
 
-    def _plan(self, messages: Sequence[PendingEmbedding]) -> list[list[EmbeddingJob]]:
-        jobs = [EmbeddingJob(message, self._spans(message.text)) for message in messages]
+    def _build_batches(self, messages: Sequence[PendingEmbedding]) -> list[list[EmbeddingJob]]:
+        jobs = [EmbeddingJob(message, self._split_into_chunks(message.text)) for message in messages]
         # A chunk counts as its share of the bytes at least, so that one size bounds the chunks too.
         share = BATCH_BYTES_MAX // BATCH_CHUNKS_MAX
         sizes = [sum(max(share, len(text.encode())) for text in job.texts) for job in jobs]
-        return list(group(jobs, sizes, items_max=BATCH_CHUNKS_MAX, size_max=BATCH_BYTES_MAX))
+        return list(group_by_size(jobs, sizes, items_max=BATCH_CHUNKS_MAX, size_max=BATCH_BYTES_MAX))
 
-    def _spans(self, text: str) -> list[TextSpan]:
+    def _split_into_chunks(self, text: str) -> list[TextSpan]:
         chunk_bytes_max = self._embedder.chunk_bytes_max
         if chunk_bytes_max is None:
             return [TextSpan(0, len(text))]
         chunks_max = max(1, VECTORS_BYTES_MAX // (2 * self._embedder.dimension))
         # Chunks are half full at least, so this many bytes each cannot make too many of them.
         least_bytes = -(-2 * len(text.encode()) // chunks_max) + 8
-        spans = split(text, max(chunk_bytes_max, least_bytes))
+        spans = split_text(text, max(chunk_bytes_max, least_bytes))
         return [span for span in spans if text[span.start : span.end].strip()]
 
-    def _share(self, jobs: Sequence[EmbeddingJob], vectors: Matrix) -> list[Embedded]:
+    def _assign_vectors(self, jobs: Sequence[EmbeddingJob], vectors: Matrix) -> list[EmbeddedMessage]:
         """Return each message with the rows that are its own."""
-        halves = vectors.astype("<f2")
-        done: list[Embedded] = []
+        float16_vectors = vectors.astype("<f2")
+        embedded: list[EmbeddedMessage] = []
         row = 0
         for job in jobs:
             chunks = [
-                Chunk(start=start, end=end, vector=halves[row + place].tobytes())
-                for place, (start, end) in enumerate(job.spans)
+                Chunk(start=start, end=end, vector=float16_vectors[row + index].tobytes())
+                for index, (start, end) in enumerate(job.spans)
             ]
             row += len(chunks)
-            done.append(Embedded(job.message, Vectors(self._embedder.model, self._embedder.dimension, chunks)))
+            embedded.append(
+                EmbeddedMessage(job.message, Vectors(self._embedder.model, self._embedder.dimension, chunks))
+            )
         assert row == len(vectors), "one row a chunk"
-        return done
+        return embedded
 
 
-def _halves(spans: Sequence[TextSpan]) -> list[Sequence[TextSpan]]:
+def _split_in_half(spans: Sequence[TextSpan]) -> list[Sequence[TextSpan]]:
     """Return the two halves of some chunks, the first one last; of a single one nothing."""
     middle = len(spans) // 2
     return [spans[middle:], spans[:middle]] if middle else []
 
 
-def _timeout(outage: EmbedderError | None) -> EmbedderError | None:
+def _as_timeout_error(outage: EmbedderError | None) -> EmbedderError | None:
     return outage if outage is not None and outage.kind == "timeout" else None
 
 
-def _first(waiting: deque[EmbeddingJob], texts_max: int | None) -> list[EmbeddingJob]:
+def _pop_jobs(waiting: deque[EmbeddingJob], texts_max: int | None) -> list[EmbeddingJob]:
     """Take as many of the first messages as have `texts_max` texts together; one at least."""
     part = [waiting.popleft()]
     texts = len(part[0].spans)
@@ -250,26 +252,26 @@ def _first(waiting: deque[EmbeddingJob], texts_max: int | None) -> list[Embeddin
     return part
 
 
-def entries(embedded: Sequence[Embedded]) -> list[list[Embedded]]:
+def group_into_entries(embedded: Sequence[EmbeddedMessage]) -> list[list[EmbeddedMessage]]:
     """Return the messages in groups that fit into one log entry each: of one session, and not too many vectors."""
-    grouped: list[list[Embedded]] = []
-    for _, members in groupby(sorted(embedded, key=_session), key=_session):
-        ones = list(members)
-        sizes = [sum(len(chunk.vector) for chunk in one.vectors.chunks) for one in ones]
-        grouped.extend(group(ones, sizes, items_max=BATCH_CHUNKS_MAX, size_max=VECTORS_BYTES_MAX))
+    grouped: list[list[EmbeddedMessage]] = []
+    for _, members in groupby(sorted(embedded, key=_session_identity), key=_session_identity):
+        messages = list(members)
+        sizes = [sum(len(chunk.vector) for chunk in message.vectors.chunks) for message in messages]
+        grouped.extend(group_by_size(messages, sizes, items_max=BATCH_CHUNKS_MAX, size_max=VECTORS_BYTES_MAX))
     return grouped
 
 
-def events(entry: Sequence[Embedded], at_ms: int) -> list[Event]:
+def build_entry_events(entry: Sequence[EmbeddedMessage], at_ms: int) -> list[Event]:
     """Return the events that give the messages of an entry their vectors, one for each."""
-    return [event for one in entry for event in _events(one, at_ms)]
+    return [event for embedded in entry for event in _build_message_events(embedded, at_ms)]
 
 
-def _session(embedded: Embedded) -> tuple[str, str]:
+def _session_identity(embedded: EmbeddedMessage) -> tuple[str, str]:
     return embedded.message.tenant, embedded.message.session_id
 
 
-def _events(embedded: Embedded, at_ms: int) -> list[Event]:
+def _build_message_events(embedded: EmbeddedMessage, at_ms: int) -> list[Event]:
     message, vectors = embedded
     return embed_message(
         tenant=message.tenant,

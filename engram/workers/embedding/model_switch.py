@@ -15,49 +15,49 @@ from typing import Any, Final
 
 from engram.errors import ConfigError, ConflictError, NotReadyError, TimedOutError, UnavailableError
 from engram.inference.embedder import RemoteEmbedder
-from engram.inference.factory import Move
+from engram.inference.factory import ReembedProgress
 from engram.observability.metrics import Metrics
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
-from engram.recall.ranking.query_vectors import Embedder, is_local, is_remote, space_of
+from engram.recall.ranking.query_vectors import Embedder, embedder_space, is_local, is_remote
 from engram.recorder import Recorder
 from engram.util.backoff import backoff_s
 from engram.util.clock import Clock
 from engram.workers.embedding import reembedding
-from engram.workers.embedding.active_embedders import EmbeddingUse
-from engram.workers.embedding.factory import EmbedderSource
-from engram.workers.embedding.reembedding import ASIDE, InThread, Reembedding
+from engram.workers.embedding.active_embedders import ActiveEmbedders
+from engram.workers.embedding.factory import EmbedderFactory
+from engram.workers.embedding.reembedding import ONLINE_LOAD, Reembedder, ThreadedEmbedder
 from engram.workers.outage_backoff import BACKOFF_MAX_S, BACKOFF_S
 
-LOOK_S: Final = 0.25
+POLL_INTERVAL_S: Final = 0.25
 """How often a follower checks the model of the newest vectors: one query that reads one row."""
 
-CENSUS_S: Final = 1.0
-CENSUS_SHARE: Final = 0.05
+COUNT_INTERVAL_S: Final = 1.0
+COUNT_DUTY_CYCLE: Final = 0.05
 """During a change messages are counted once a second, but for this share of the time at most."""
 
-CENSUS_MESSAGES: Final = 1_000
+COUNT_PAGE_MESSAGES: Final = 1_000
 """Counted in one call of the store's thread: some milliseconds."""
 
-STALLED_CENSUSES: Final = 60
+STALLED_COUNTS_MAX: Final = 60
 """After this many equal counts the remaining messages count as refused by the new embedder."""
 
 
 _log = logging.getLogger(__name__)
 
 
-class Embedders:
+class EmbedderSwitcher:
     """The embedders of a node: the target, which embeds new messages, and those of messages that are not re-embedded yet."""
 
     def __init__(
         self,
         store: PrimaryStore,
         recorder: Recorder,
-        source: EmbedderSource,
-        use: EmbeddingUse,
+        factory: EmbedderFactory,
+        active_embedders: ActiveEmbedders,
         target: Embedder,
         *,
-        leads: Callable[[], bool],
+        is_leader: Callable[[], bool],
         metrics: Metrics,
         clock: Clock,
         rng: random.Random,
@@ -65,118 +65,118 @@ class Embedders:
     ) -> None:
         self._store = store
         self._recorder = recorder
-        self._source = source
-        self._use = use
+        self._factory = factory
+        self._active_embedders = active_embedders
         self.target = target
-        self._others: dict[Space, Embedder] = {}
-        self._unknown: set[Space] = set()
+        self._others: dict[EmbeddingSpace, Embedder] = {}
+        self._unavailable_spaces: set[EmbeddingSpace] = set()
         """Spaces without an embedder on this node; each is logged once."""
-        self._leads = leads
+        self._is_leader = is_leader
         self._metrics = metrics
         self._clock = clock
         self._rng = rng
         self._sleep = sleep
-        self._starting = asyncio.Lock()
-        self._counting = asyncio.Lock()
+        self._switch_lock = asyncio.Lock()
+        self._count_lock = asyncio.Lock()
         self._changed = asyncio.Event()
         """Set when the target changed."""
         self._idle = asyncio.Event()
         """Set while the former target embeds nothing."""
         self._idle.set()
-        self._looked_at_index = -1
+        self._polled_index = -1
         """The applied index of the last check for a change."""
-        self._counts: Mapping[Space, int] = {}
+        self._counts: Mapping[EmbeddingSpace, int] = {}
         self._counted_s = float("-inf")
         self._stalled = 0
-        self._has_moved = False
+        self._has_switched = False
         self._refused = 0
-        self._is_new = False
+        self._is_new_target = False
         """Whether the target is new: then messages that the old embedder refused are tried again."""
-        self._is_spent = False
+        self._is_exhausted = False
         """The last pass re-embedded nothing."""
         self._error: str | None = None
 
     @property
-    def space(self) -> Space:
+    def space(self) -> EmbeddingSpace:
         """The space of the target's vectors."""
-        return space_of(self.target)
+        return embedder_space(self.target)
 
     @property
     def others(self) -> Sequence[Embedder]:
         """The embedders of messages that are not re-embedded yet."""
         return list(self._others.values())
 
-    def status(self) -> Move:
+    def status(self) -> ReembedProgress:
         """Return the progress of a change, as of the last count."""
-        total, left = sum(self._counts.values()), self._left()
-        return Move(
-            state="running" if self._is_under_way() else "done" if self._has_moved else "none",
+        total, remaining = sum(self._counts.values()), self._remaining_messages()
+        return ReembedProgress(
+            state="running" if self._is_switch_running() else "done" if self._has_switched else "none",
             model=self.space.model,
             dimension=self.space.dimension,
             others=tuple(sorted({space.model for space in self._counts if space != self.space})),
-            done=total - left,
+            done=total - remaining,
             total=total,
             refused=self._refused,
             error=self._error,
         )
 
-    async def current(self) -> Move:
+    async def refresh_status(self) -> ReembedProgress:
         """Return the progress of a change, counted within the last seconds."""
-        if self._is_stale():
-            await self.count()
+        if self._is_count_stale():
+            await self.recount_messages()
         return self.status()
 
     async def run(self) -> None:
         """Follow the log, on every node, until cancelled."""
         while True:
-            await self.look()
-            await self._sleep(LOOK_S)
+            await self.poll()
+            await self._sleep(POLL_INTERVAL_S)
 
-    async def look(self) -> None:
+    async def poll(self) -> None:
         """On a follower, use the embedder of the newest vectors; on every node, count when that is due."""
         applied_index = self._store.applied_index
-        if not self._leads() and applied_index != self._looked_at_index:
-            await self.adopt()
-            self._looked_at_index = applied_index
-        if self._is_census_due():
-            await self.count()
+        if not self._is_leader() and applied_index != self._polled_index:
+            await self.adopt_newest_model()
+            self._polled_index = applied_index
+        if self._is_count_due():
+            await self.recount_messages()
 
-    async def adopt(self) -> bool:
+    async def adopt_newest_model(self) -> bool:
         """Use the embedder of the newest vectors; return False if this node has none for them."""
-        async with self._starting:
+        async with self._switch_lock:
             space = await self._store.embedding_space()
             if space is None or space == self.space:
                 return True
-            embedder = None if space in self._unknown else await self._made(space)
+            embedder = None if space in self._unavailable_spaces else await self._try_create_embedder(space)
             if embedder is None:
-                self._tell()
+                self._publish_embedders()
                 return False
-            await self._source.note(space)
+            await self._factory.save_override(space)
             _log.info("the cluster changes to another embedder", extra=space._asdict())
-            await self._switch(embedder)
+            await self._set_target(embedder)
             return True
 
-    async def check(self, space: Space) -> None:
+    async def check_can_switch(self, space: EmbeddingSpace) -> None:
         """Raise if a change to `space` cannot begin now.
 
         Raises:
             ConflictError: A change is under way, or `space` is in use already.
             NotReadyError: This node leads, but has not folded all entries of earlier leaders.
         """
-        if not self._leads():
+        if not self._is_leader():
             raise NotReadyError("it is not known here yet which embedder is in use: retry in a moment")
-        await self.count()
+        await self.recount_messages()
         status = self.status()
         if status.state == "running":
             raise ConflictError(
-                f"memory is being moved to {_named(self.space)}: {status.done} of {status.total} messages are; wait "
+                f"memory is being moved to {_format_space(self.space)}: {status.done} of {status.total} messages are; wait "
                 "until it is done",
                 code="reembedding_running",
             )
         if space == self.space:
-            raise ConflictError(f"{_named(space)} is in use already", code="embedder_in_use")
+            raise ConflictError(f"{_format_space(space)} is in use already", code="embedder_in_use")
 
-    async def start(self, target: Embedder) -> Move:
+    async def start_switch(self, target: Embedder) -> ReembedProgress:
         """Begin to re-embed all messages by `target`; return when its first vectors are in the log.
 
         After an error `target` is closed, and the former embedder stays in use.
@@ -186,55 +186,58 @@ class Embedders:
             EmbedderError: It does not work.
             UnavailableError, TimedOutError: The log does not take its vectors now.
         """
-        async with self._starting:
+        async with self._switch_lock:
             try:
-                await self.check(space_of(target))
+                await self.check_can_switch(embedder_space(target))
             except (ConflictError, NotReadyError):
-                await self._source.close(target)
+                await self._factory.close(target)
                 raise
-            before = self.target
-            await self._source.note(space_of(target))
-            await self._switch(target)
+            previous = self.target
+            await self._factory.save_override(embedder_space(target))
+            await self._set_target(target)
             try:
                 await self._idle.wait()
-                await self._reembedding(target).embed_some()
+                await self._create_reembedder(target).reembed_first_batch()
             except (UnavailableError, TimedOutError):
-                await self._source.note(space_of(before))
-                await self._switch(before)
+                await self._factory.save_override(embedder_space(previous))
+                await self._set_target(previous)
                 raise
-            self._is_new = True
-            await self.count()
+            self._is_new_target = True
+            await self.recount_messages()
             return self.status()
 
-    async def work(self, serve: Callable[[RemoteEmbedder], Coroutine[Any, Any, None]]) -> None:
-        """While this node leads: embed waiting messages by `serve`, and re-embed the others, until cancelled."""
-        self._is_spent, self._refused = False, 0
+    async def run_as_leader(self, run_worker: Callable[[RemoteEmbedder], Coroutine[Any, Any, None]]) -> None:
+        """While this node leads: embed waiting messages by `run_worker`, and re-embed the others, until cancelled."""
+        self._is_exhausted, self._refused = False, 0
         while True:
             self._changed.clear()
             target = self.target
             self._idle.clear()
             try:
                 async with asyncio.TaskGroup() as group:
-                    tasks = [group.create_task(serve(embeds(target))), group.create_task(self._move(target))]
+                    tasks = [
+                        group.create_task(run_worker(as_remote_embedder(target))),
+                        group.create_task(self._reembed_remaining(target)),
+                    ]
                     await self._changed.wait()
                     for task in tasks:
                         task.cancel()
             finally:
                 self._idle.set()
 
-    async def _move(self, target: Embedder) -> None:
-        async with self._starting:
+    async def _reembed_remaining(self, target: Embedder) -> None:
+        async with self._switch_lock:
             pass  # wait until the request has recorded the first batch
         outages = 0
         while True:
-            if not self._is_new and not self._is_under_way():
-                await self._sleep(LOOK_S)
+            if not self._is_new_target and not self._is_switch_running():
+                await self._sleep(POLL_INTERVAL_S)
                 continue
-            moving = self._reembedding(target)
+            reembedder = self._create_reembedder(target)
             try:
-                await moving.embed_others()
-                if self._is_new:
-                    await self._reembedding(target).embed_abandoned()
+                await reembedder.reembed_other_spaces()
+                if self._is_new_target:
+                    await self._create_reembedder(target).embed_abandoned()
             except (UnavailableError, TimedOutError) as error:
                 outages += 1
                 if self._error is None:
@@ -242,103 +245,103 @@ class Embedders:
                 self._error = str(error)
                 await self._sleep(backoff_s(outages, self._rng, first_s=BACKOFF_S, max_s=BACKOFF_MAX_S))
                 continue
-            self._is_new = False
+            self._is_new_target = False
             outages, self._error = 0, None
-            refused, is_spent = len(moving.refused), moving.embedded == 0
-            await self.count()
-            if is_spent and refused:
+            refused, is_exhausted = len(reembedder.refused), reembedder.embedded == 0
+            await self.recount_messages()
+            if is_exhausted and refused:
                 _log.warning("the new embedder refuses messages: they keep their vectors", extra={"refused": refused})
-                self._use.moved(self.space)
+                self._active_embedders.switch_long_term_space(self.space)
             # The long-term store follows before `status` reports that the change is done.
             if target is self.target:
-                self._refused, self._is_spent = refused, is_spent
+                self._refused, self._is_exhausted = refused, is_exhausted
 
-    def _reembedding(self, target: Embedder) -> Reembedding:
-        return Reembedding(
-            self._store, self._recorder, embeds(target), self._tally, clock=self._clock, metrics=self._metrics,
-            pace=ASIDE, sleep=self._sleep,
+    def _create_reembedder(self, target: Embedder) -> Reembedder:
+        return Reembedder(
+            self._store, self._recorder, as_remote_embedder(target), self._ignore_progress, clock=self._clock, metrics=self._metrics,
+            load_limit=ONLINE_LOAD, sleep=self._sleep,
         )  # fmt: skip
 
-    def _tally(self, messages: int) -> None:
+    def _ignore_progress(self, messages: int) -> None:
         """Ignore the progress of a batch: the read models are counted instead."""
 
-    async def _switch(self, target: Embedder) -> None:
-        before = self.target
+    async def _set_target(self, target: Embedder) -> None:
+        previous = self.target
         self.target = target
-        self._others[space_of(before)] = before
-        kept = self._others.pop(space_of(target), None)
-        if kept is not None and kept is not target:
-            await self._source.close(kept)
-        self._is_spent, self._refused, self._error, self._stalled = False, 0, None, 0
+        self._others[embedder_space(previous)] = previous
+        existing = self._others.pop(embedder_space(target), None)
+        if existing is not None and existing is not target:
+            await self._factory.close(existing)
+        self._is_exhausted, self._refused, self._error, self._stalled = False, 0, None, 0
         self._counted_s = float("-inf")
-        self._has_moved = True
-        self._tell()
+        self._has_switched = True
+        self._publish_embedders()
         self._changed.set()
 
-    def _tell(self) -> None:
-        self._use.use(self.target, self.others, lacks=bool(self._unknown))
+    def _publish_embedders(self) -> None:
+        self._active_embedders.set_embedders(self.target, self.others, lacks_embedder=bool(self._unavailable_spaces))
 
-    def _is_census_due(self) -> bool:
+    def _is_count_due(self) -> bool:
         if self._counted_s == float("-inf"):
             return True
-        return bool(self._left() or self._others or self._unknown) and self._is_stale()
+        return bool(self._remaining_messages() or self._others or self._unavailable_spaces) and self._is_count_stale()
 
-    def _is_stale(self) -> bool:
-        return self._clock.monotonic_s() >= self._counted_s + CENSUS_S
+    def _is_count_stale(self) -> bool:
+        return self._clock.monotonic_s() >= self._counted_s + COUNT_INTERVAL_S
 
-    async def count(self) -> None:
+    async def recount_messages(self) -> None:
         """Count the messages by the space of their vectors; keep an embedder for each space in use, and no others."""
-        async with self._counting:
+        async with self._count_lock:
             started_s = self._clock.monotonic_s()
-            counts = await reembedding.census(self._store, CENSUS_MESSAGES)
+            counts = await reembedding.count_messages_by_space(self._store, COUNT_PAGE_MESSAGES)
             took_s = self._clock.monotonic_s() - started_s
-            await self._keep(counts.keys() - {self.space})  # before `status` shows them
-            self._counted_s = self._clock.monotonic_s() + took_s / CENSUS_SHARE
+            await self._sync_other_embedders(counts.keys() - {self.space})  # before `status` shows them
+            self._counted_s = self._clock.monotonic_s() + took_s / COUNT_DUTY_CYCLE
             self._stalled = self._stalled + 1 if counts == self._counts else 0
             self._counts = counts
-            if not self._left() or self._stalled == STALLED_CENSUSES:
-                self._use.moved(self.space)
+            if not self._remaining_messages() or self._stalled == STALLED_COUNTS_MAX:
+                self._active_embedders.switch_long_term_space(self.space)
 
-    async def _keep(self, spaces: Collection[Space]) -> None:
-        found_out = len(self._unknown)
-        self._unknown.intersection_update(spaces)
-        gone = [space for space in self._others if space not in spaces]
-        new = [space for space in sorted(spaces) if space not in self._others and space not in self._unknown]
-        dropped = [self._others.pop(space) for space in gone]
+    async def _sync_other_embedders(self, spaces: Collection[EmbeddingSpace]) -> None:
+        unavailable_before = len(self._unavailable_spaces)
+        self._unavailable_spaces.intersection_update(spaces)
+        unused = [space for space in self._others if space not in spaces]
+        new = [space for space in sorted(spaces) if space not in self._others and space not in self._unavailable_spaces]
+        dropped = [self._others.pop(space) for space in unused]
         for space in new:
-            embedder = await self._made(space)
+            embedder = await self._try_create_embedder(space)
             if embedder is not None:
                 self._others[space] = embedder
-        if dropped or new or len(self._unknown) < found_out:
-            self._has_moved = True
-            self._tell()
+        if dropped or new or len(self._unavailable_spaces) < unavailable_before:
+            self._has_switched = True
+            self._publish_embedders()
         for embedder in dropped:
-            await self._source.close(embedder)
+            await self._factory.close(embedder)
 
-    async def _made(self, space: Space) -> Embedder | None:
+    async def _try_create_embedder(self, space: EmbeddingSpace) -> Embedder | None:
         try:
-            return await self._source.make(space)
+            return await self._factory.create_for_space(space)
         except ConfigError as error:
-            self._unknown.add(space)
+            self._unavailable_spaces.add(space)
             self._counted_s = float("-inf")  # the last count is out of date
-            _log.error("messages with vectors of %s are found by words only: %s", _named(space), error)
+            _log.error("messages with vectors of %s are found by words only: %s", _format_space(space), error)
             return None
 
-    def _is_under_way(self) -> bool:
+    def _is_switch_running(self) -> bool:
         """Whether messages are left to re-embed that the target has not refused."""
-        return self._left() > (self._refused if self._is_spent else 0)
+        return self._remaining_messages() > (self._refused if self._is_exhausted else 0)
 
-    def _left(self) -> int:
+    def _remaining_messages(self) -> int:
         return sum(number for space, number in self._counts.items() if space != self.space)
 
 
-def embeds(embedder: Embedder) -> RemoteEmbedder:
+def as_remote_embedder(embedder: Embedder) -> RemoteEmbedder:
     """Return an embedder with the interface of a remote one."""
     if is_remote(embedder):
         return embedder
     assert is_local(embedder), "an embedder is one or the other"
-    return InThread(embedder)
+    return ThreadedEmbedder(embedder)
 
 
-def _named(space: Space) -> str:
+def _format_space(space: EmbeddingSpace) -> str:
     return f"{space.model} with {space.dimension} dimensions"

@@ -5,29 +5,33 @@ from collections.abc import Mapping
 
 from engram.errors import ConfigError, InvalidError
 from engram.inference import factory
-from engram.inference.embedder import PROBE, EmbedderError, RemoteEmbedder
-from engram.inference.factory import AnyEmbedder, EmbedderRequest, EmbedderSpec, InferenceServer, Move
-from engram.projections.primary.rows import Space
-from engram.workers.embedding.factory import EmbedderSource
-from engram.workers.embedding.model_switch import Embedders, embeds
+from engram.inference.embedder import PROBE_TEXT, EmbedderError, RemoteEmbedder
+from engram.inference.factory import AnyEmbedder, EmbedderRequest, EmbedderSpec, InferenceServer, ReembedProgress
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.workers.embedding.factory import EmbedderFactory
+from engram.workers.embedding.model_switch import EmbedderSwitcher, as_remote_embedder
 
 
-class ReembedRequests:
+class ReembedRequestHandler:
     """Takes requests for the embedders of a node. `widths` are those of models that need no dimension."""
 
     def __init__(
-        self, embedders: Embedders, source: EmbedderSource, server: InferenceServer, widths: Mapping[str, int]
+        self,
+        embedders: EmbedderSwitcher,
+        embedder_factory: EmbedderFactory,
+        server: InferenceServer,
+        default_dimensions: Mapping[str, int],
     ) -> None:
         self._embedders = embedders
-        self._source = source
+        self._factory = embedder_factory
         self._server = server
-        self._widths = widths
+        self._default_dimensions = default_dimensions
 
-    async def status(self) -> Move:
+    async def status(self) -> ReembedProgress:
         """Return the progress of a change."""
-        return await self._embedders.current()
+        return await self._embedders.refresh_status()
 
-    async def begin(self, wanted: EmbedderRequest) -> Move:
+    async def begin(self, request: EmbedderRequest) -> ReembedProgress:
         """Begin a change; the first vectors are in the log when this returns.
 
         Raises:
@@ -36,33 +40,33 @@ class ReembedRequests:
             UnavailableError, TimedOutError: It does not answer, or the log does not take its vectors now.
         """
         try:
-            chosen = await asyncio.to_thread(
-                factory.chosen, wanted, self._server, self._widths, self._source.pretrained
+            spec = await asyncio.to_thread(
+                factory.spec_from_request, request, self._server, self._default_dimensions, self._factory.pretrained
             )
-            await self._embedders.check(Space(chosen.model, chosen.dimension))
-            embedder = await self._probed(chosen)
-            self._source.remember(chosen)
-            return await self._embedders.start(embedder)
+            await self._embedders.check_can_switch(EmbeddingSpace(spec.model, spec.dimension))
+            embedder = await self._create_probed_embedder(spec)
+            self._factory.remember_base_url(spec)
+            return await self._embedders.start_switch(embedder)
         except ConfigError as error:
             raise InvalidError(str(error)) from error
 
-    async def _probed(self, chosen: EmbedderSpec) -> AnyEmbedder:
+    async def _create_probed_embedder(self, spec: EmbedderSpec) -> AnyEmbedder:
         """Return the embedder that was chosen, which has embedded a text."""
-        embedder = await self._source.make_chosen(chosen, tries_max=1)
+        embedder = await self._factory.create_from_spec(spec, tries_max=1)
         try:
-            await _probe(embeds(embedder))
+            await _probe_embedder(as_remote_embedder(embedder))
         except BaseException:
-            await self._source.close(embedder)
+            await self._factory.close(embedder)
             raise
-        if chosen.kind != "openai":
+        if spec.kind != "openai":
             return embedder
-        await self._source.close(embedder)  # it was made without retries; the one in use has them
-        return await self._source.make_chosen(chosen)
+        await self._factory.close(embedder)  # it was made without retries; the one in use has them
+        return await self._factory.create_from_spec(spec)
 
 
-async def _probe(embedder: RemoteEmbedder) -> None:
+async def _probe_embedder(embedder: RemoteEmbedder) -> None:
     try:
-        await embedder.embed([PROBE])
+        await embedder.embed([PROBE_TEXT])
     except EmbedderError as error:
         if error.permanent:
             raise InvalidError(str(error)) from error

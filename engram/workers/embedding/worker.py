@@ -22,16 +22,16 @@ from engram.recorder import Recorder
 from engram.util.backoff import backoff_s
 from engram.util.clock import Clock
 from engram.workers.embedding.batches import (
-    Batches,
-    Embedded,
+    BatchEmbedder,
+    EmbeddedMessage,
     EmbeddingJob,
     MessageIdentity,
     RefusedText,
-    entries,
-    events,
-    identity,
+    build_entry_events,
+    group_into_entries,
+    message_identity,
 )
-from engram.workers.outage_backoff import Outages
+from engram.workers.outage_backoff import OutageBackoff
 
 IDLE_S = 1.0
 """Between passes when nothing wakes the worker. A pass without work costs one query."""
@@ -68,7 +68,7 @@ class EmbeddingWorker:
         max_concurrency: int,
         claim_max: int,
         metrics: Metrics,
-        leads: Callable[[], bool] = lambda: True,
+        is_leader: Callable[[], bool] = lambda: True,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         idle_s: float = IDLE_S,
     ) -> None:
@@ -80,13 +80,13 @@ class EmbeddingWorker:
         self._max_concurrency = max_concurrency
         self._claim_max = claim_max
         self._metrics = metrics
-        self._leads = leads
+        self._is_leader = is_leader
         self._sleep = sleep
         self._idle_s = idle_s
-        self._batches = Batches(embedder, clock, metrics)
+        self._batches = BatchEmbedder(embedder, clock, metrics)
         self._woken = asyncio.Event()
         self._failures: dict[MessageIdentity, _Failure] = {}
-        self._outages = Outages("embedding", rng)
+        self._outages = OutageBackoff("embedding", rng)
 
     def wake(self) -> None:
         """Start a pass soon: a message may wait."""
@@ -100,51 +100,51 @@ class EmbeddingWorker:
             if self._outages.current is not None:
                 await self._sleep(self._outages.wait_s())
             elif not worked:
-                await self._idle()
+                await self._wait_for_work()
 
     async def embed_pending(self) -> bool:
         """Make one pass over the messages that wait and are due; return whether there were any."""
-        self._outages.begin()
-        if not self._leads():
+        self._outages.begin_pass()
+        if not self._is_leader():
             return False
-        claimed = await self._store.next_embeddings(limit=self._claim_max)
-        self._failures = {key: self._failures[key] for key in map(identity, claimed) if key in self._failures}
+        claimed = await self._store.next_embedding_batch(limit=self._claim_max)
+        self._failures = {key: self._failures[key] for key in map(message_identity, claimed) if key in self._failures}
         now_s = self._clock.monotonic_s()
-        due = [message for message in claimed[: self._claim_max] if self._due_s(message) <= now_s]
-        waiting = deque(await self._batches.plan(due))
+        due = [message for message in claimed[: self._claim_max] if self._next_attempt_s(message) <= now_s]
+        waiting = deque(await self._batches.plan_batches(due))
         async with asyncio.TaskGroup() as tasks:
             for _ in range(min(self._max_concurrency, len(waiting))):
-                tasks.create_task(self._work(waiting))
-        self._outages.end()
+                tasks.create_task(self._process_batches(waiting))
+        self._outages.end_pass()
         return bool(due)
 
-    async def _work(self, waiting: deque[list[EmbeddingJob]]) -> None:
+    async def _process_batches(self, waiting: deque[list[EmbeddingJob]]) -> None:
         while waiting and self._outages.current is None:
-            settled = await self._batches.settle(waiting.popleft())
-            if settled.outage is not None:
-                self._outages.note(settled.outage)
+            batch_result = await self._batches.embed_batch(waiting.popleft())
+            if batch_result.outage is not None:
+                self._outages.record_outage(batch_result.outage)
             async with asyncio.TaskGroup() as tasks:
-                for entry in entries(settled.embedded):
-                    tasks.create_task(self._give(entry))
-            for refused in settled.refused:
-                await self._refuse(refused)
+                for entry in group_into_entries(batch_result.embedded):
+                    tasks.create_task(self._record_vectors(entry))
+            for refused in batch_result.refused:
+                await self._retry_later_or_abandon(refused)
 
-    async def _give(self, entry: Sequence[Embedded]) -> None:
+    async def _record_vectors(self, entry: Sequence[EmbeddedMessage]) -> None:
         """Record the vectors of an entry; where the state machine refuses them, the message counts as failed."""
-        verdicts = await self._record(events(entry, self._recorder.stamp_ms()))
+        verdicts = await self._record_entry(build_entry_events(entry, self._recorder.stamp_ms()))
         for embedded, verdict in zip(entry, verdicts, strict=False):
             if verdict.outcome is not Outcome.ACCEPTED:
-                await self._refuse(
+                await self._retry_later_or_abandon(
                     RefusedText(embedded.message, EmbedderError("its vectors do not count", permanent=False))
                 )
 
-    async def _refuse(self, refused: RefusedText) -> None:
+    async def _retry_later_or_abandon(self, refused: RefusedText) -> None:
         """Note that a message failed while the embedder works; abandon it after a permanent error or ATTEMPTS_MAX."""
         message, error = refused
-        attempts = self._failures.get(identity(message), _Failure(0, 0.0)).attempts + 1
+        attempts = self._failures.get(message_identity(message), _Failure(0, 0.0)).attempts + 1
         if not error.permanent and attempts < ATTEMPTS_MAX:
             wait_s = backoff_s(attempts, self._rng, first_s=ATTEMPT_BACKOFF_S)
-            self._failures[identity(message)] = _Failure(attempts, self._clock.monotonic_s() + wait_s)
+            self._failures[message_identity(message)] = _Failure(attempts, self._clock.monotonic_s() + wait_s)
             return
         abandoned = abandon_work(
             tenant=message.tenant,
@@ -155,22 +155,22 @@ class EmbeddingWorker:
             attempts=attempts,
             at_ms=self._recorder.stamp_ms(),
         )
-        if await self._record(abandoned):
-            self._metrics.abandoned("embedding")
+        if await self._record_entry(abandoned):
+            self._metrics.count_abandoned_work("embedding")
 
-    async def _record(self, entry: Sequence[Event]) -> Sequence[Verdict]:
+    async def _record_entry(self, entry: Sequence[Event]) -> Sequence[Verdict]:
         """Record an entry, and return its verdicts; none when the log is unavailable: the messages are retried."""
         try:
             return (await self._recorder.record(entry)).verdicts
         except (UnavailableError, TimedOutError) as error:
-            self._outages.note(error)
+            self._outages.record_outage(error)
             return ()
 
-    def _due_s(self, message: PendingEmbedding) -> float:
-        failure = self._failures.get(identity(message))
+    def _next_attempt_s(self, message: PendingEmbedding) -> float:
+        failure = self._failures.get(message_identity(message))
         return float("-inf") if failure is None else failure.retry_at_s
 
-    async def _idle(self) -> None:
+    async def _wait_for_work(self) -> None:
         try:
             async with asyncio.timeout(self._idle_s):
                 await self._woken.wait()

@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from engram.api.auth.claims import IssuerPolicy, read
+from engram.api.auth.claims import IssuerPolicy, parse_claims
 from engram.errors import UnauthenticatedError
 from tests.api.node import NOW_MS
 
@@ -14,8 +14,8 @@ TERMS = IssuerPolicy(ISSUER, frozenset({"engram"}))
 EXPIRES_S = NOW_MS // 1000 + 600
 
 
-def claims(**said: Any) -> bytes:
-    return msgspec.json.encode({"iss": ISSUER, "exp": EXPIRES_S, **said})
+def encode_claims(**fields: Any) -> bytes:
+    return msgspec.json.encode({"iss": ISSUER, "exp": EXPIRES_S, **fields})
 
 
 OKTA = {"aud": "engram", "scp": ["openid", "engram:read"], "sub": "ann@example.com", "uid": "00u1"}
@@ -26,7 +26,7 @@ GOOGLE = {"aud": "engram", "azp": "engram", "sub": "1072", "email": "ann@example
 
 
 @pytest.mark.parametrize(
-    ("said", "terms", "rights", "user"),
+    ("fields", "terms", "rights", "user"),
     [
         (OKTA, TERMS, {"read"}, None),
         (OKTA, TERMS._replace(user_claim="sub"), {"read"}, "ann@example.com"),
@@ -50,16 +50,16 @@ GOOGLE = {"aud": "engram", "azp": "engram", "sub": "1072", "email": "ann@example
         ({"aud": "engram", "scope": "engram:write"}, TERMS._replace(rights=("read",)), {"write"}, None),
     ],
 )
-def test_rights_and_user_are_found_where_issuers_write_them(
-    said: dict[str, Any], terms: IssuerPolicy, rights: set[str], user: str | None
+def test_rights_and_user_are_read_from_each_issuers_claims(
+    fields: dict[str, Any], terms: IssuerPolicy, rights: set[str], user: str | None
 ) -> None:
-    access = read(claims(**said), terms).access
+    access = parse_claims(encode_claims(**fields), terms).access
 
-    assert (access.rights, access.reach.user_id, access.ends_at_ms) == (rights, user, 1000 * EXPIRES_S)
+    assert (access.rights, access.reach.user_id, access.expires_at_ms) == (rights, user, 1000 * EXPIRES_S)
 
 
 @pytest.mark.parametrize(
-    ("said", "terms", "told"),
+    ("fields", "terms", "expected_detail"),
     [
         (
             COGNITO,
@@ -77,6 +77,8 @@ def test_rights_and_user_are_found_where_issuers_write_them(
         ({**OKTA, "exp": None}, TERMS, r"Expected `float`, got `null` - at `\$.exp`"),
     ],
 )
-def test_what_a_token_lacks_is_said(said: dict[str, Any], terms: IssuerPolicy, told: str) -> None:
-    with pytest.raises(UnauthenticatedError, match=told):
-        read(claims(**said), terms)
+def test_a_missing_claim_is_named_in_the_error(
+    fields: dict[str, Any], terms: IssuerPolicy, expected_detail: str
+) -> None:
+    with pytest.raises(UnauthenticatedError, match=expected_detail):
+        parse_claims(encode_claims(**fields), terms)

@@ -12,9 +12,9 @@ import httpx
 import pytest
 import requests
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.auth.authenticator import Authenticator
-from engram.api.forwarding import LocalHttp
+from engram.api.forwarding import ForwardedRequestHandler
 from engram.api.server import HttpServer
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, running_node
@@ -29,22 +29,24 @@ fetch(url, {method: "POST", headers, body}).then((answer) => console.log(answer.
 LIMIT_S = 60
 
 
-def said(*command: str) -> int:
+def run_for_status(*command: str) -> int:
     done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=True)
     return int(done.stdout)
 
 
 def with_curl(url: str, headers: Headers) -> int:
     options = [option for name, value in headers.items() for option in ("-H", f"{name}: {value}")]
-    return said("curl", "-sL", "-o", "/dev/null", "-w", "%{http_code}", "--noproxy", "*", *options, "-d", BODY, url)
+    return run_for_status(
+        "curl", "-sL", "-o", "/dev/null", "-w", "%{http_code}", "--noproxy", "*", *options, "-d", BODY, url
+    )
 
 
 def with_aiohttp(url: str, headers: Headers) -> int:
-    async def ask() -> int:
-        async with aiohttp.ClientSession() as client, client.post(url, headers=headers, data=BODY) as answer:
-            return answer.status
+    async def post() -> int:
+        async with aiohttp.ClientSession() as client, client.post(url, headers=headers, data=BODY) as response:
+            return response.status
 
-    return asyncio.run(ask())
+    return asyncio.run(post())
 
 
 CLIENTS: Mapping[str, Callable[[str, Headers], int]] = {
@@ -52,7 +54,7 @@ CLIENTS: Mapping[str, Callable[[str, Headers], int]] = {
     "httpx": lambda url, headers: httpx.post(url, headers=headers, content=BODY, follow_redirects=True).status_code,
     "aiohttp": with_aiohttp,
     "curl": with_curl,
-    "fetch": lambda url, headers: said("node", "-e", FETCH, json.dumps([url, dict(headers), BODY])),
+    "fetch": lambda url, headers: run_for_status("node", "-e", FETCH, json.dumps([url, dict(headers), BODY])),
 }
 NEEDED = {"curl": "curl", "fetch": "node"}
 
@@ -63,10 +65,10 @@ async def leader(cluster: FakeCluster, node: Node, tmp_path: Path) -> AsyncItera
     cluster.leader_id = 2
     (tmp_path / "leader").mkdir()
     async with running_node(tmp_path / "leader") as leading:
-        node.entrance = Authenticator(lambda: leading.store.keyring)
-        server = HttpServer(build(leading.services()), host="127.0.0.1", port=0, stop_s=1)
+        node.authenticator = Authenticator(lambda: leading.store.keyring)
+        server = HttpServer(build_application(leading.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
-        cluster.leader = LocalHttp(server.url)
+        cluster.leader = ForwardedRequestHandler(server.url)
         cluster.http[2] = server.url.removeprefix("http://")
         yield leading
         await server.stop()
@@ -78,8 +80,8 @@ async def test_every_client_keeps_its_key(client: str, leader: Node, server: Htt
     if client in NEEDED and shutil.which(NEEDED[client]) is None:
         pytest.skip(f"NOT CHECKED: {client}; needs {NEEDED[client]}")
     async with aiohttp.ClientSession(server.url) as http:
-        made = await http.post("/keys", json={"name": "admin", "rights": ["operator"]})
-        key = (await made.json())["key"]
+        response = await http.post("/keys", json={"name": "admin", "rights": ["operator"]})
+        key = (await response.json())["key"]
     tenant = {"Engram-Tenant": "default", **JSON}
 
     for sent in ({"Authorization": f"Bearer {key}"}, {"X-API-Key": key}):

@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from engram.api.auth.authenticator import Authenticator
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 from tests.api.node import Node, StoppedClock
 
 OWN = {"Sec-Fetch-Site": "same-origin"}
@@ -16,11 +16,11 @@ JSON = {"Content-Type": "application/json"}
 OPERATOR = "k" * 32
 
 
-async def logged_in(http: aiohttp.ClientSession, key: str, **headers: str) -> tuple[str, str]:
+async def log_in(http: aiohttp.ClientSession, key: str, **headers: str) -> tuple[str, str]:
     """Return the name of the cookie, and the cookie as a browser sends it."""
-    async with http.post("/console/login", json={"key": key}, headers=headers) as answer:
-        assert answer.status == 204, await answer.text()
-        [cookie] = SimpleCookie(answer.headers["Set-Cookie"]).values()
+    async with http.post("/console/login", json={"key": key}, headers=headers) as response:
+        assert response.status == 204, await response.text()
+        [cookie] = SimpleCookie(response.headers["Set-Cookie"]).values()
         assert (cookie["httponly"], cookie["samesite"], cookie["path"]) == (True, "Strict", "/")
         assert bool(cookie["secure"]) == cookie.key.startswith("__Host-")
         return cookie.key, f"other=1; {cookie.key}={cookie.value}"
@@ -40,68 +40,68 @@ async def logged_in(http: aiohttp.ClientSession, key: str, **headers: str) -> tu
         ("POST", {**OWN, "Content-Type": "text/plain"}, 401),
     ],
 )
-async def test_a_cookie_counts_where_a_page_of_the_node_asks(
-    keyed: Keyed, method: str, headers: Mapping[str, str], status: int
+async def test_the_cookie_is_accepted_only_from_the_nodes_own_pages(
+    keyed: KeyedClient, method: str, headers: Mapping[str, str], status: int
 ) -> None:
-    _, cookie = await logged_in(keyed.http, keyed.keys["tenant"])
+    _, cookie = await log_in(keyed.http, keyed.keys["tenant"])
     body = b"{}" if method == "POST" else None
 
     async with keyed.http.request(
         method, "/sessions", data=body, headers={"Cookie": cookie, **headers}, skip_auto_headers=["Content-Type"]
-    ) as answer:
-        assert answer.status == status
+    ) as response:
+        assert response.status == status
 
 
-async def test_a_login_ends_with_its_key(keyed: Keyed) -> None:
-    _, made = await keyed.make(keyed.keys["tenant"], rights=["read"])
-    _, cookie = await logged_in(keyed.http, made["key"])
-    assert (await keyed.ask("GET", "/sessions", headers={"Cookie": cookie, **OWN}))[0] == 200
+async def test_a_login_ends_with_its_key(keyed: KeyedClient) -> None:
+    _, created = await keyed.create_key(keyed.keys["tenant"], rights=["read"])
+    _, cookie = await log_in(keyed.http, created["key"])
+    assert (await keyed.request("GET", "/sessions", headers={"Cookie": cookie, **OWN}))[0] == 200
 
-    await keyed.ask("DELETE", f"/keys/{made['id']}", keyed.keys["tenant"])
+    await keyed.request("DELETE", f"/keys/{created['id']}", keyed.keys["tenant"])
 
-    assert (await keyed.ask("GET", "/sessions", headers={"Cookie": cookie, **OWN}))[0] == 401
+    assert (await keyed.request("GET", "/sessions", headers={"Cookie": cookie, **OWN}))[0] == 401
 
 
-async def test_over_tls_the_cookie_is_sent_over_tls_alone(keyed: Keyed) -> None:
+async def test_a_login_over_tls_sets_a_secure_cookie(keyed: KeyedClient) -> None:
     origin = f"https://{keyed.http._base_url.authority}" if keyed.http._base_url else ""  # noqa: SLF001
 
-    assert (await logged_in(keyed.http, keyed.keys["read"]))[0] == "engram-node"
-    assert (await logged_in(keyed.http, keyed.keys["read"], Origin=origin, **OWN))[0] == "__Host-engram-node"
+    assert (await log_in(keyed.http, keyed.keys["read"]))[0] == "engram-node"
+    assert (await log_in(keyed.http, keyed.keys["read"], Origin=origin, **OWN))[0] == "__Host-engram-node"
 
 
-async def test_the_login_of_another_node_on_the_same_host_is_left_alone(keyed: Keyed) -> None:
+async def test_the_login_of_another_node_on_the_same_host_is_left_alone(keyed: KeyedClient) -> None:
     """Browsers send cookies to every port of a host (RFC 6265, 8.5)."""
-    theirs = entrance(OPERATOR).log_in(OPERATOR, "10.0.0.1")
-    _, cookie = await logged_in(keyed.http, keyed.keys["read"])
+    theirs = build_authenticator(OPERATOR).log_in(OPERATOR, "10.0.0.1")
+    _, cookie = await log_in(keyed.http, keyed.keys["read"])
 
-    for said in (f"engram-other={theirs}; {cookie}", f"{cookie}; engram-other={theirs}"):
-        assert (await keyed.ask("GET", "/sessions", headers={"Cookie": said, **OWN}))[0] == 200
+    for cookie_header in (f"engram-other={theirs}; {cookie}", f"{cookie}; engram-other={theirs}"):
+        assert (await keyed.request("GET", "/sessions", headers={"Cookie": cookie_header, **OWN}))[0] == 200
 
 
-async def test_no_other_page_logs_in(keyed: Keyed) -> None:
+async def test_a_foreign_page_cannot_log_in(keyed: KeyedClient) -> None:
     foreign = {"Sec-Fetch-Site": "cross-site"}
-    status, problem = await keyed.ask("POST", "/console/login", json={"key": keyed.keys["read"]}, headers=foreign)
+    status, problem = await keyed.request("POST", "/console/login", json={"key": keyed.keys["read"]}, headers=foreign)
 
     assert (status, problem["code"]) == (403, "foreign_page")
 
 
-async def test_an_address_tries_ten_wrong_keys_a_minute(keyed: Keyed) -> None:
+async def test_failed_logins_are_limited_to_ten_a_minute_per_address(keyed: KeyedClient) -> None:
     async def tried(key: str) -> int:
-        return (await keyed.ask("POST", "/console/login", json={"key": key}))[0]
+        return (await keyed.request("POST", "/console/login", json={"key": key}))[0]
 
     assert [await tried("wrong") for _ in range(10)] == [401] * 10
     assert await tried("wrong") == 429
     assert await tried(keyed.keys["read"]) == 429
 
 
-def entrance(operator_key: str) -> Authenticator:
+def build_authenticator(operator_key: str) -> Authenticator:
     return Authenticator(operator_key=lambda: sha256(operator_key.encode()).digest(), clock=StoppedClock())
 
 
 async def test_every_node_with_the_same_operators_key_takes_the_login(node: Node) -> None:
-    token = entrance(OPERATOR).log_in(OPERATOR, "10.0.0.1")
+    token = build_authenticator(OPERATOR).log_in(OPERATOR, "10.0.0.1")
     headers = {"Cookie": f"engram-node={token}", **OWN}
 
-    assert entrance(OPERATOR).visitor(headers).access is not None
-    assert entrance("another key, which is as long as that").visitor(headers).access is None
+    assert build_authenticator(OPERATOR).authenticate_cached(headers).access is not None
+    assert build_authenticator("another key, which is as long as that").authenticate_cached(headers).access is None
     assert OPERATOR not in token

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 
 
 @pytest.mark.parametrize("field", ["user_id", "agent_id"])
@@ -29,14 +29,14 @@ from tests.api.auth.keyed import Keyed
     ],
 )
 async def test_a_restricted_key_creates_only_namespaces_of_its_own(
-    keyed: Keyed, field: str, existing: dict[str, str | None], namespace: str, status: int
+    keyed: KeyedClient, field: str, existing: dict[str, str | None], namespace: str, status: int
 ) -> None:
     for name, owner in existing.items():
-        await keyed.ask("PUT", f"/documents/{name}/k", keyed.keys["tenant"], json={"value": {}, field: owner})
-    key = (await keyed.make(keyed.keys["tenant"], rights=["read", "write"], **{field: "ann"}))[1]["key"]
+        await keyed.request("PUT", f"/documents/{name}/k", keyed.keys["tenant"], json={"value": {}, field: owner})
+    key = (await keyed.create_key(keyed.keys["tenant"], rights=["read", "write"], **{field: "ann"}))[1]["key"]
     put = {"put": {"namespace": namespace.split("."), "key": "b", "value": {}}}
 
-    _, batch = await keyed.ask("POST", "/documents/batch", key, json={"ops": [put]})
+    _, batch = await keyed.request("POST", "/documents/batch", key, json={"ops": [put]})
 
     assert batch["results"][0].get("problem", {}).get("code") == ("forbidden" if status == 403 else None)
-    assert (await keyed.ask("PUT", f"/documents/{namespace}/a", key, json={"value": {}}))[0] == status
+    assert (await keyed.request("PUT", f"/documents/{namespace}/a", key, json={"value": {}}))[0] == status

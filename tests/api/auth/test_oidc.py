@@ -16,12 +16,12 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from engram.api.auth.authenticator import Authenticator
 from engram.api.auth.claims import IssuerPolicy
-from engram.api.auth.oidc import Issuer
-from engram.api.auth.tokens import signatures
+from engram.api.auth.oidc import OidcIssuer
+from engram.api.auth.tokens import build_jws
 from engram.api.handlers import readiness
 from engram.errors import ConfigError, UnauthenticatedError
 from engram.events import Reach
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Node, StoppedClock
 from tests.certificates import HOST, Pair, issue, new_authority
 
@@ -38,15 +38,15 @@ SIGNERS: Mapping[str, Any] = {
 }
 
 
-def public(algorithm: str, kid: str) -> dict[str, Any]:
+def build_public_jwk(algorithm: str, kid: str) -> dict[str, Any]:
     """Return the public half of a signer as issuers publish it."""
-    said = jwt.get_algorithm_by_name(algorithm).to_jwk(SIGNERS[algorithm].public_key(), as_dict=True)
-    return {**said, "kid": kid, "use": "sig"}
+    jwk = jwt.get_algorithm_by_name(algorithm).to_jwk(SIGNERS[algorithm].public_key(), as_dict=True)
+    return {**jwk, "kid": kid, "use": "sig"}
 
 
-def token(algorithm: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
-    said = {"iss": NAME, "aud": AUDIENCE, "exp": NOW_MS // 1000 + 600, "scope": "openid engram:read", **claims}
-    return jwt.encode(said, SIGNERS[algorithm], algorithm=algorithm, headers={"kid": kid or algorithm})
+def sign_token(algorithm: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
+    payload = {"iss": NAME, "aud": AUDIENCE, "exp": NOW_MS // 1000 + 600, "scope": "openid engram:read", **claims}
+    return jwt.encode(payload, SIGNERS[algorithm], algorithm=algorithm, headers={"kid": kid or algorithm})
 
 
 class Clock(StoppedClock):
@@ -62,13 +62,13 @@ class Publisher:
     """What the server answers."""
 
     def __init__(self) -> None:
-        self.keys = [public(algorithm, algorithm) for algorithm in SIGNERS]
+        self.keys = [build_public_jwk(algorithm, algorithm) for algorithm in SIGNERS]
         self.status = 200
-        self.asked = 0
+        self.request_count = 0
         self.url = ""
 
     async def __call__(self, _: web.BaseRequest) -> web.Response:
-        self.asked += 1
+        self.request_count += 1
         return web.json_response({"keys": self.keys}, status=self.status, headers={"Location": "/elsewhere"})
 
 
@@ -96,50 +96,52 @@ def clock() -> Clock:
 
 
 @pytest.fixture
-def issuer(publisher: Publisher, clock: Clock) -> Issuer:
-    return Issuer(TERMS, publisher.url, clock)
+def issuer(publisher: Publisher, clock: Clock) -> OidcIssuer:
+    return OidcIssuer(TERMS, publisher.url, clock)
 
 
 @pytest.fixture
-def entrance(node: Node, issuer: Issuer, clock: Clock) -> None:
+def authenticator(node: Node, issuer: OidcIssuer, clock: Clock) -> None:
     """Let the node ask for tokens of the issuer; ask for it before `http`."""
     digest = sha256(OPERATOR.encode()).digest()
-    node.entrance = Authenticator(lambda: node.store.keyring, operator_key=lambda: digest, issuer=issuer, clock=clock)
+    node.authenticator = Authenticator(
+        lambda: node.store.keyring, operator_key=lambda: digest, issuer=issuer, clock=clock
+    )
 
 
 @pytest.fixture
-def asking(entrance: None, http: aiohttp.ClientSession) -> Keyed:
-    return Keyed(http, {"operator": OPERATOR})
+def client(authenticator: None, http: aiohttp.ClientSession) -> KeyedClient:
+    return KeyedClient(http, {"operator": OPERATOR})
 
 
 @pytest.mark.parametrize("algorithm", ["RS256", "ES256", "EdDSA"])
-async def test_a_token_may_do_what_its_scope_says(asking: Keyed, algorithm: str) -> None:
-    status, me = await asking.ask("GET", "/me", token(algorithm))
+async def test_a_token_has_the_rights_of_its_scope(client: KeyedClient, algorithm: str) -> None:
+    status, me = await client.request("GET", "/me", sign_token(algorithm))
 
     assert (status, me["rights"], me["tenant"], me["key"]) == (200, ["read"], "default", None)
-    assert (await asking.ask("POST", "/sessions", token(algorithm)))[1]["code"] == "forbidden"
-    assert (await asking.ask("GET", "/sessions"))[0] == 401
+    assert (await client.request("POST", "/sessions", sign_token(algorithm)))[1]["code"] == "forbidden"
+    assert (await client.request("GET", "/sessions"))[0] == 401
 
 
-async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(asking: Keyed, node: Node) -> None:
-    await asking.ask("PUT", "/tenants/acme", OPERATOR)
+async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(client: KeyedClient, node: Node) -> None:
+    await client.request("PUT", "/tenants/acme", OPERATOR)
     claims = {"scope": "engram:read engram:write engram:tenant", "engram_tenant": "acme"}
-    ann, bob = (token(engram_user=user, **claims) for user in ("ann", "bob"))
+    ann, bob = (sign_token(engram_user=user, **claims) for user in ("ann", "bob"))
     message = {"role": "user", "content": "x"}
 
-    assert (await asking.ask("POST", "/sessions/s1/messages", ann, json=message))[0] == 204
+    assert (await client.request("POST", "/sessions/s1/messages", ann, json=message))[0] == 204
     assert node.entries[-1][0].reach == Reach(user_id="ann")
-    assert (await asking.ask("GET", "/sessions/s1", ann))[1]["user_id"] == "ann"
-    assert (await asking.ask("GET", "/sessions/s1", bob))[0] == 404
-    assert (await asking.ask("POST", "/sessions/s1/messages", bob, json=message))[0] == 404
-    assert (await asking.ask("GET", "/export", ann))[1]["code"] == "forbidden"
+    assert (await client.request("GET", "/sessions/s1", ann))[1]["user_id"] == "ann"
+    assert (await client.request("GET", "/sessions/s1", bob))[0] == 404
+    assert (await client.request("POST", "/sessions/s1/messages", bob, json=message))[0] == 404
+    assert (await client.request("GET", "/export", ann))[1]["code"] == "forbidden"
 
-    await asking.ask("DELETE", "/tenants/acme", OPERATOR)
-    assert (await asking.ask("GET", "/sessions/s1", ann))[0] == 401
+    await client.request("DELETE", "/tenants/acme", OPERATOR)
+    assert (await client.request("GET", "/sessions/s1", ann))[0] == 401
 
 
 @pytest.mark.parametrize(
-    ("claims", "told"),
+    ("claims", "expected_detail"),
     [
         ({"iss": "https://else.example"}, "ENGRAM_JWT_ISSUER names another"),
         ({"nbf": NOW_MS // 1000 + 90}, "it begins 90 s after this node's time, and 60 s are allowed"),
@@ -152,29 +154,31 @@ async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(asking
     ],
     ids=json.dumps,
 )
-async def test_what_is_not_for_this_node_is_refused(asking: Keyed, claims: dict[str, Any], told: str) -> None:
-    status, problem = await asking.ask("GET", "/sessions", token(**claims))
+async def test_a_token_that_is_not_for_this_node_is_refused(
+    client: KeyedClient, claims: dict[str, Any], expected_detail: str
+) -> None:
+    status, problem = await client.request("GET", "/sessions", sign_token(**claims))
 
     assert (status, problem["code"]) == (401, "unauthenticated")
-    assert told in problem["detail"]
+    assert expected_detail in problem["detail"]
 
 
-async def test_a_token_without_rights_is_told_where_they_stand(asking: Keyed) -> None:
-    _, problem = await asking.ask("GET", "/sessions", token(scope="openid"))
+async def test_the_error_for_a_token_without_rights_names_the_claim(client: KeyedClient) -> None:
+    _, problem = await client.request("GET", "/sessions", sign_token(scope="openid"))
 
     assert "this token names none in scope, scp, roles" in problem["detail"]
 
 
-async def test_ed25519_may_have_the_name_of_rfc_9864(publisher: Publisher, issuer: Issuer) -> None:
-    publisher.keys = [{**public("EdDSA", "new"), "alg": "Ed25519"}]
-    await issuer.renew()
-    named = signatures().encode(
-        jwt.PyJWS().decode(token(), SIGNERS["EdDSA"].public_key(), algorithms=["EdDSA"]),
+async def test_ed25519_may_have_the_name_of_rfc_9864(publisher: Publisher, issuer: OidcIssuer) -> None:
+    publisher.keys = [{**build_public_jwk("EdDSA", "new"), "alg": "Ed25519"}]
+    await issuer.refresh_keys()
+    named = build_jws().encode(
+        jwt.PyJWS().decode(sign_token(), SIGNERS["EdDSA"].public_key(), algorithms=["EdDSA"]),
         SIGNERS["EdDSA"], algorithm="Ed25519", headers={"kid": "new"},
     )  # fmt: skip
 
-    assert issuer.read(named, "new").rights == {"read"}
-    assert issuer.read(token(kid="new"), "new").rights == {"read"}
+    assert issuer.verify_token(named, "new").rights == {"read"}
+    assert issuer.verify_token(sign_token(kid="new"), "new").rights == {"read"}
 
 
 class Proxy:
@@ -182,10 +186,10 @@ class Proxy:
 
     def __init__(self, port: int) -> None:
         self._port = port
-        self.asked: list[bytes] = []
+        self.requests: list[bytes] = []
 
     async def __call__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.asked.append((await reader.readuntil(b"\r\n\r\n")).split(b"\r\n")[0])
+        self.requests.append((await reader.readuntil(b"\r\n\r\n")).split(b"\r\n")[0])
         if not self._port:
             writer.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
             writer.close()
@@ -204,7 +208,7 @@ async def pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
 
 @pytest.mark.parametrize("leads", [True, False])
-async def test_the_issuer_is_asked_by_the_proxy_of_the_environment(
+async def test_the_issuer_is_reached_through_the_environments_proxy(
     publisher: Publisher, clock: Clock, monkeypatch: pytest.MonkeyPatch, *, leads: bool
 ) -> None:
     """Without a proxy that leads there it is asked directly, as before there were any."""
@@ -213,72 +217,72 @@ async def test_the_issuer_is_asked_by_the_proxy_of_the_environment(
     server = await asyncio.start_server(proxy, "127.0.0.1", 0)
     monkeypatch.setenv("HTTPS_PROXY", f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
     monkeypatch.setenv("NO_PROXY", "")
-    issuer = Issuer(TERMS, publisher.url.replace(f":{port}", ":1") if leads else publisher.url, clock)
+    issuer = OidcIssuer(TERMS, publisher.url.replace(f":{port}", ":1") if leads else publisher.url, clock)
 
-    await issuer.renew()
+    await issuer.refresh_keys()
     server.close()
 
-    assert issuer.trouble == ""
-    assert issuer.read(token(), "EdDSA").rights == {"read"}
-    assert len(proxy.asked) == 1
+    assert issuer.last_error == ""
+    assert issuer.verify_token(sign_token(), "EdDSA").rights == {"read"}
+    assert len(proxy.requests) == 1
 
 
-async def test_why_the_keys_cannot_be_read_is_told_to_operators(publisher: Publisher, issuer: Issuer) -> None:
+async def test_operators_see_why_the_issuers_keys_cannot_be_read(publisher: Publisher, issuer: OidcIssuer) -> None:
     publisher.status = 503
-    await issuer.renew()
+    await issuer.refresh_keys()
 
-    assert "status 503" in readiness.issuer(issuer.trouble).detail
+    assert "status 503" in readiness.issuer_status(issuer.last_error).detail
     with pytest.raises(UnauthenticatedError, match="cannot read from its issuer: /ready says why"):
-        issuer.read(token(), "EdDSA")
+        issuer.verify_token(sign_token(), "EdDSA")
 
 
-async def test_nobody_becomes_an_operator_by_a_token(asking: Keyed) -> None:
-    _, me = await asking.ask("GET", "/me", token(scope="engram:operator engram:tenant"))
+async def test_nobody_becomes_an_operator_by_a_token(client: KeyedClient) -> None:
+    _, me = await client.request("GET", "/me", sign_token(scope="engram:operator engram:tenant"))
 
     assert me["rights"] == ["forget", "read", "tenant", "write"]
 
 
-async def test_a_key_that_is_new_is_fetched_once_a_minute_at_most(
-    asking: Keyed, publisher: Publisher, clock: Clock
+async def test_an_unknown_signing_key_is_fetched_at_most_once_a_minute(
+    client: KeyedClient, publisher: Publisher, clock: Clock
 ) -> None:
     async def status(kid: str) -> int:
-        return (await asking.ask("GET", "/me", token(kid=kid)))[0]
+        return (await client.request("GET", "/me", sign_token(kid=kid)))[0]
 
     assert await status("EdDSA") == 200
-    publisher.keys.append(public("EdDSA", "new"))
+    publisher.keys.append(build_public_jwk("EdDSA", "new"))
     assert [await status("new") for _ in range(3)] == [401] * 3
-    assert publisher.asked == 1
+    assert publisher.request_count == 1
     clock.at_s += 60
     assert await status("new") == 200
-    assert publisher.asked == 2
+    assert publisher.request_count == 2
 
 
-async def test_without_its_issuer_a_node_takes_what_it_knows_for_a_day(
-    issuer: Issuer, publisher: Publisher, clock: Clock
+async def test_cached_signing_keys_work_for_a_day_without_the_issuer(
+    issuer: OidcIssuer, publisher: Publisher, clock: Clock
 ) -> None:
-    await issuer.renew()
+    await issuer.refresh_keys()
     publisher.status = 302
     publisher.keys = []
     clock.at_s += 86_400
-    await issuer.renew()
-    assert issuer.read(token(), "EdDSA").rights == {"read"}
+    await issuer.refresh_keys()
+    assert issuer.verify_token(sign_token(), "EdDSA").rights == {"read"}
 
     clock.at_s += 1
     with pytest.raises(UnauthenticatedError, match="older than a day"):
-        issuer.read(token(), "EdDSA")
+        issuer.verify_token(sign_token(), "EdDSA")
 
 
-async def test_a_file_can_have_the_keys(tmp_path: Path, clock: Clock) -> None:
+async def test_signing_keys_can_be_read_from_a_file(tmp_path: Path, clock: Clock) -> None:
     path = tmp_path / "keys.json"
     odd = [{"kty": "oct", "k": "eA", "kid": "x"}, {"kty": "RSA", "alg": [], "kid": "x"}, {"kid": "x"}]
-    path.write_text(json.dumps({"keys": [*odd, public("RS256", "RS256")]}))
-    issuer = Issuer(TERMS, path, clock)
-    await asyncio.to_thread(issuer.read_file)
-    assert not issuer.knows("x")
+    path.write_text(json.dumps({"keys": [*odd, build_public_jwk("RS256", "RS256")]}))
+    issuer = OidcIssuer(TERMS, path, clock)
+    await asyncio.to_thread(issuer.load_key_file)
+    assert not issuer.has_key("x")
 
     path.write_text('{"keys": 1}')
-    await issuer.renew()
+    await issuer.refresh_keys()
 
-    assert issuer.read(token("RS256"), "RS256").rights == {"read"}
+    assert issuer.verify_token(sign_token("RS256"), "RS256").rights == {"read"}
     with pytest.raises(ConfigError, match="it is not a key set"):
-        await asyncio.to_thread(Issuer(TERMS, path, clock).read_file)
+        await asyncio.to_thread(OidcIssuer(TERMS, path, clock).load_key_file)

@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from engram.api.app import build
-from engram.api.auth.origin_guard import HERE, OriginGuard, is_foreign
+from engram.api.app import build_application
+from engram.api.auth.origin_guard import LOOPBACK_HOSTS, OriginGuard, is_cross_origin
 from engram.api.server import HttpServer
 from engram.errors import InvalidError
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
-from tests.api.wire import Answer, exchange, request
+from tests.api.wire import RawResponse, exchange, request
 from tests.fake_openai import FakeOpenAI
 
 APP = "https://app.example"
@@ -51,22 +51,22 @@ FOREIGN: list[Mapping[str, str]] = [
 ]
 
 hosts = st.text(string.ascii_lowercase, min_size=1)
-places = st.tuples(st.sampled_from(["http", "https"]), hosts, st.integers(1, 65535))
+origin_parts = st.tuples(st.sampled_from(["http", "https"]), hosts, st.integers(1, 65535))
 
 
 @pytest.fixture
 async def guarded(node: Node) -> AsyncIterator[HttpServer]:
     """Return a server whose settings name a host and a page."""
     node.guard = OriginGuard(["memory.example.org"], [APP])
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     yield server
     await server.stop()
 
 
-async def ask(
+async def send_request(
     server: HttpServer, method: str, target: str, body: bytes = b"", *, host: str = "localhost", headers: str = ""
-) -> Answer:
+) -> RawResponse:
     sent = request(method, target, body, headers=headers).replace(b"Host: engram", f"Host: {host}".encode())
     return await exchange(server, sent)
 
@@ -88,12 +88,14 @@ async def ask(
 async def test_neither_a_rebound_name_nor_a_foreign_page_reaches_a_route(
     guarded: HttpServer, node: Node, method: str, target: str
 ) -> None:
-    by_name = await ask(guarded, method, target, host="rebound.example:3000")
-    by_target = await ask(guarded, method, f"http://rebound.example{target}")
-    by_page = await ask(guarded, method, target, headers=FOREIGN_PAGE)
-    by_link = await ask(guarded, method, target, headers="Sec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: no-cors\r\n")
+    by_name = await send_request(guarded, method, target, host="rebound.example:3000")
+    by_target = await send_request(guarded, method, f"http://rebound.example{target}")
+    by_page = await send_request(guarded, method, target, headers=FOREIGN_PAGE)
+    by_link = await send_request(
+        guarded, method, target, headers="Sec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: no-cors\r\n"
+    )
 
-    assert [(answer.status, answer.json()["code"]) for answer in (by_name, by_target, by_page, by_link)] == [
+    assert [(response.status, response.json()["code"]) for response in (by_name, by_target, by_page, by_link)] == [
         (421, "unknown_host"),
         (421, "unknown_host"),
         (403, "foreign_page"),
@@ -107,87 +109,85 @@ async def test_neither_a_rebound_name_nor_a_foreign_page_reaches_a_route(
     assert node.entries == []
 
 
-async def test_the_log_tells_once_of_a_name_that_is_refused(
-    guarded: HttpServer, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_a_refused_host_name_is_logged_once(guarded: HttpServer, caplog: pytest.LogCaptureFixture) -> None:
     for host in ("probe.example", "rebound.example", "rebound.example"):
-        await ask(guarded, "GET", "/ready" if host == "probe.example" else "/sessions", host=host)
+        await send_request(guarded, "GET", "/ready" if host == "probe.example" else "/sessions", host=host)
 
     [line] = [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
     assert "'rebound.example'" in line
     assert "ENGRAM_HOSTS" in line
 
 
-async def test_a_name_that_a_setting_has_is_served(guarded: HttpServer) -> None:
-    assert (await ask(guarded, "GET", "/sessions", host="Memory.Example.org:3000")).status == 200
-    assert (await ask(guarded, "GET", "http://memory.example.org/sessions")).status == 200
+async def test_a_configured_host_name_is_served(guarded: HttpServer) -> None:
+    assert (await send_request(guarded, "GET", "/sessions", host="Memory.Example.org:3000")).status == 200
+    assert (await send_request(guarded, "GET", "http://memory.example.org/sessions")).status == 200
 
 
 async def test_a_member_of_the_cluster_is_known_by_the_name_that_clients_are_sent_to(
     node: Node, cluster: FakeCluster
 ) -> None:
     node.guard = OriginGuard(members=lambda: [member.http_address for member in cluster.status().members])
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     try:
-        assert (await ask(server, "GET", "/cluster", host="n2.example:3000")).status == 421
+        assert (await send_request(server, "GET", "/cluster", host="n2.example:3000")).status == 421
         cluster.http[2] = "n2.example:3000"
-        assert (await ask(server, "GET", "/cluster", host="n2.example:3000")).status == 200
+        assert (await send_request(server, "GET", "/cluster", host="n2.example:3000")).status == 200
     finally:
         await server.stop()
 
 
 @pytest.mark.parametrize("target", ["/health", "/ready", "/swagger-ui/", "/api-docs/openapi.json"])
-async def test_probes_and_links_find_what_says_nothing_of_memory(guarded: HttpServer, target: str) -> None:
+async def test_probes_and_links_reach_routes_that_reveal_no_memory(guarded: HttpServer, target: str) -> None:
     """A load balancer's probe names any host, and a link in a foreign page says that it is foreign."""
     link = "Sec-Fetch-Site: cross-site\r\nSec-Fetch-Mode: navigate\r\n"
 
-    assert (await ask(guarded, "GET", target, host="health-check.example")).status == 200
-    assert (await ask(guarded, "GET", target, headers=link)).status == 200
+    assert (await send_request(guarded, "GET", target, host="health-check.example")).status == 200
+    assert (await send_request(guarded, "GET", target, headers=link)).status == 200
 
 
-async def test_a_stranger_hears_whether_the_node_is_ready_but_not_what_it_stands_on(guarded: HttpServer) -> None:
-    told = await ask(guarded, "GET", "/ready")
-    untold = await ask(guarded, "GET", "/ready", host="rebound.example")
+async def test_an_unknown_host_sees_readiness_without_dependency_details(guarded: HttpServer) -> None:
+    response = await send_request(guarded, "GET", "/ready")
+    untold = await send_request(guarded, "GET", "/ready", host="rebound.example")
 
-    assert [each["detail"] for each in told.json()["dependencies"]] == ["index 0"]
+    assert [each["detail"] for each in response.json()["dependencies"]] == ["index 0"]
     assert [(each["name"], each["ready"]) for each in untold.json()["dependencies"]] == [("log", True)]
     assert "index 0" not in untold.body.decode()
 
 
-async def test_a_page_that_a_setting_has_may_ask_write_and_read_the_answer(guarded: HttpServer, node: Node) -> None:
+async def test_a_configured_origin_may_preflight_write_and_read_responses(guarded: HttpServer, node: Node) -> None:
     page = f"Origin: {APP}\r\nSec-Fetch-Site: cross-site\r\n"
     wants = "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: content-type, prefer\r\n"
 
-    before = await ask(guarded, "OPTIONS", "/sessions/s1/messages", headers=page + wants)
-    written = await ask(guarded, "POST", "/sessions/s1/messages", MESSAGE, headers=page)
-    refused = await ask(guarded, "POST", "/sessions/s1/messages", b"[]", headers=page)
+    before = await send_request(guarded, "OPTIONS", "/sessions/s1/messages", headers=page + wants)
+    written = await send_request(guarded, "POST", "/sessions/s1/messages", MESSAGE, headers=page)
+    refused = await send_request(guarded, "POST", "/sessions/s1/messages", b"[]", headers=page)
 
     assert (before.status, written.status, refused.status) == (204, 204, 400)
     assert before.headers["access-control-allow-headers"] == "content-type, prefer"
     assert "POST" in before.headers["access-control-allow-methods"]
-    assert {answer.headers["access-control-allow-origin"] for answer in (before, written, refused)} == {APP}
+    assert {response.headers["access-control-allow-origin"] for response in (before, written, refused)} == {APP}
     assert "Engram-Index" in written.headers["access-control-expose-headers"]
     assert written.headers["vary"] == "Origin"
     assert len(node.entries) == 1
 
 
-async def test_no_other_page_gets_permission_beforehand(guarded: HttpServer) -> None:
+async def test_other_origins_fail_the_preflight(guarded: HttpServer) -> None:
     wants = FOREIGN_PAGE + "Access-Control-Request-Method: POST\r\n"
 
-    answer = await ask(guarded, "OPTIONS", "/sessions/s1/messages", headers=wants)
+    response = await send_request(guarded, "OPTIONS", "/sessions/s1/messages", headers=wants)
 
-    assert answer.status == 403
-    assert not any(name.startswith("access-control") for name in answer.headers)
+    assert response.status == 403
+    assert not any(name.startswith("access-control") for name in response.headers)
 
 
 async def test_a_page_may_read_a_stream(guarded: HttpServer) -> None:
     async with (
         ClientSession(guarded.url, headers={"Origin": APP, "Accept": "text/event-stream"}) as client,
-        client.get("/events") as answer,
+        client.get("/events") as response,
     ):
-        assert answer.headers["Access-Control-Allow-Origin"] == APP
-        assert answer.headers["Cache-Control"] == "no-store"
+        assert response.headers["Access-Control-Allow-Origin"] == APP
+        assert response.headers["Cache-Control"] == "no-store"
 
 
 MEMORY = {
@@ -206,12 +206,12 @@ MEMORY = {
         ("/swagger-ui/", MEMORY | {"cache-control": "no-cache", "referrer-policy": "no-referrer"}),
     ],
 )
-async def test_browsers_are_told_what_not_to_do_with_an_answer(
+async def test_responses_carry_browser_security_headers(
     guarded: HttpServer, target: str, headers: Mapping[str, str]
 ) -> None:
-    answer = await ask(guarded, "GET", target)
+    response = await send_request(guarded, "GET", target)
 
-    assert {name: answer.headers.get(name) for name in headers} == headers
+    assert {name: response.headers.get(name) for name in headers} == headers
 
 
 @pytest.mark.parametrize(
@@ -225,8 +225,8 @@ async def test_browsers_are_told_what_not_to_do_with_an_answer(
         "http://10.0.0.5:8080/v1",
     ],
 )
-def test_texts_may_go_to_this_machine_and_to_servers_that_a_setting_names(base_url: str) -> None:
-    OriginGuard(embedder_hosts=[*HERE, "models.example", "10.0.0.5:8080"]).check_embedder(base_url)
+def test_embedder_hosts_may_be_local_or_configured(base_url: str) -> None:
+    OriginGuard(embedder_hosts=[*LOOPBACK_HOSTS, "models.example", "10.0.0.5:8080"]).check_embedder(base_url)
 
 
 @pytest.mark.parametrize(
@@ -246,31 +246,31 @@ def test_texts_may_go_to_this_machine_and_to_servers_that_a_setting_names(base_u
         "",
     ],
 )
-def test_texts_may_go_nowhere_else(base_url: str) -> None:
+def test_other_embedder_hosts_are_refused(base_url: str) -> None:
     with pytest.raises(InvalidError, match="base_url"):
-        OriginGuard(embedder_hosts=[*HERE, "models.example", "10.0.0.5:8080"]).check_embedder(base_url)
+        OriginGuard(embedder_hosts=[*LOOPBACK_HOSTS, "models.example", "10.0.0.5:8080"]).check_embedder(base_url)
 
 
-async def test_a_request_that_names_another_server_is_refused_before_that_is_asked(node: Node) -> None:
+async def test_a_request_for_another_embedder_host_is_refused_without_contacting_it(node: Node) -> None:
     node.guard = OriginGuard(embedder_hosts=[])  # not even one on this machine
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     try:
         async with FakeOpenAI() as theirs:
             body = msgspec.json.encode({"embedder": "openai", "model": "m", "dimension": 8, "base_url": theirs.url})
-            answer = await ask(server, "POST", "/admin/reembed", body)
-            asked = theirs.url.removeprefix("http://")
+            response = await send_request(server, "POST", "/admin/reembed", body)
+            target_host = theirs.url.removeprefix("http://")
     finally:
         await server.stop()
 
-    assert answer.status == 400
-    assert f"'{asked}'" in answer.json()["detail"]
-    assert "ENGRAM_EMBEDDER_HOSTS" in answer.json()["detail"]
+    assert response.status == 400
+    assert f"'{target_host}'" in response.json()["detail"]
+    assert "ENGRAM_EMBEDDER_HOSTS" in response.json()["detail"]
     assert theirs.requests == []
 
 
-async def test_no_page_frames_the_nodes_own(guarded: HttpServer) -> None:
-    policy = (await ask(guarded, "GET", "/swagger-ui/")).headers["content-security-policy"]
+async def test_the_nodes_pages_cannot_be_framed(guarded: HttpServer) -> None:
+    policy = (await send_request(guarded, "GET", "/swagger-ui/")).headers["content-security-policy"]
 
     assert {"frame-ancestors 'none'", "base-uri 'none'", "object-src 'none'", "form-action 'self'"} <= {
         *policy.split("; ")
@@ -279,30 +279,32 @@ async def test_no_page_frames_the_nodes_own(guarded: HttpServer) -> None:
 
 @pytest.mark.parametrize("headers", OWN)
 def test_the_nodes_own_pages_and_programs_are_not_foreign(headers: Mapping[str, str]) -> None:
-    assert not is_foreign(CIMultiDict(headers))
+    assert not is_cross_origin(CIMultiDict(headers))
 
 
 @pytest.mark.parametrize("headers", FOREIGN)
-def test_pages_of_anybody_else_are(headers: Mapping[str, str]) -> None:
-    assert is_foreign(CIMultiDict(headers))
+def test_pages_of_other_origins_are_foreign(headers: Mapping[str, str]) -> None:
+    assert is_cross_origin(CIMultiDict(headers))
 
 
-@given(page=places, node=places)
-def test_a_page_is_the_nodes_own_when_host_and_port_are(page: tuple[str, str, int], node: tuple[str, str, int]) -> None:
+@given(page=origin_parts, node=origin_parts)
+def test_an_origin_is_the_nodes_own_if_host_and_port_match(
+    page: tuple[str, str, int], node: tuple[str, str, int]
+) -> None:
     headers = {"Host": f"{node[1]}:{node[2]}", "Origin": f"{page[0]}://{page[1]}:{page[2]}"}
 
-    assert is_foreign(headers) is (page[1:] != node[1:])
+    assert is_cross_origin(headers) is (page[1:] != node[1:])
 
 
 @given(st.text(), st.text(), st.text())
-def test_no_header_is_too_odd(host: str, origin: str, forwarded: str) -> None:
-    is_foreign({"Host": host, "Origin": origin, "X-Forwarded-Host": forwarded})
+def test_the_guard_handles_any_header(host: str, origin: str, forwarded: str) -> None:
+    is_cross_origin({"Host": host, "Origin": origin, "X-Forwarded-Host": forwarded})
 
 
-def test_only_a_page_that_is_named_gets_permission() -> None:
+def test_only_a_configured_origin_gets_cors_headers() -> None:
     guard = OriginGuard(cors_origins=[APP])
 
-    given_to = [guard.permission({"Origin": origin}) for origin in (APP, "http://app.example")]
+    permissions = [guard.cors_headers({"Origin": origin}) for origin in (APP, "http://app.example")]
 
-    assert [headers.get("Access-Control-Allow-Origin") for headers in given_to] == [APP, None]
-    assert guard.permission({}) == {}
+    assert [headers.get("Access-Control-Allow-Origin") for headers in permissions] == [APP, None]
+    assert guard.cors_headers({}) == {}

@@ -6,7 +6,7 @@ from engram.api.auth.authenticator import RateLimiter
 from engram.errors import RateLimitedError
 from engram.events import TenantLimits
 from engram.projections.state_machine.key_state import Tenant
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 
 
 class SetClock:
@@ -19,38 +19,38 @@ class SetClock:
         return self.now_s
 
 
-def taken(rates: RateLimiter, tenant: Tenant) -> int:
+def count_accepted(rates: RateLimiter, tenant: Tenant) -> int:
     """Return how many requests are taken now."""
     for count in range(1_000):
         try:
-            rates.count(tenant)
+            rates.count_request(tenant)
         except RateLimitedError:
             return count
     return 1_000
 
 
 @pytest.mark.parametrize("rate", [1, 3, 7, 50])
-def test_ten_seconds_worth_is_taken_at_once_and_then_as_much_as_time_passes(rate: int) -> None:
+def test_a_burst_of_ten_seconds_is_accepted_and_then_refills_over_time(rate: int) -> None:
     clock = SetClock()
     rates, tenant = RateLimiter(clock), Tenant("a", 1, 0, TenantLimits(requests_per_s=rate))
 
-    assert taken(rates, tenant) == 10 * rate
+    assert count_accepted(rates, tenant) == 10 * rate
     clock.now_s += 1
-    assert taken(rates, tenant) == rate
+    assert count_accepted(rates, tenant) == rate
     clock.now_s += 1_000
-    assert taken(rates, tenant) == 10 * rate
-    assert taken(rates, tenant._replace(tenant="b")) == 10 * rate
+    assert count_accepted(rates, tenant) == 10 * rate
+    assert count_accepted(rates, tenant._replace(tenant="b")) == 10 * rate
 
 
-def test_without_a_limit_all_are_taken() -> None:
-    assert taken(RateLimiter(SetClock()), Tenant("a", 1, 0)) == 1_000
+def test_without_a_limit_all_requests_are_accepted() -> None:
+    assert count_accepted(RateLimiter(SetClock()), Tenant("a", 1, 0)) == 1_000
 
 
-async def test_a_tenant_that_sends_too_many_is_told_to_wait_and_others_are_not(keyed: Keyed) -> None:
+async def test_only_the_tenant_over_its_rate_limit_must_wait(keyed: KeyedClient) -> None:
     operator, headers = keyed.keys["operator"], {"Engram-Tenant": "acme"}
-    await keyed.ask("PUT", "/tenants/acme", operator, json={"requests_per_s": 1})
+    await keyed.request("PUT", "/tenants/acme", operator, json={"requests_per_s": 1})
 
-    statuses = [(await keyed.ask("GET", "/sessions", operator, headers=headers))[0] for _ in range(10)]
+    statuses = [(await keyed.request("GET", "/sessions", operator, headers=headers))[0] for _ in range(10)]
     assert statuses == [200] * 10
     key = {"X-API-Key": operator}
     async with keyed.http.post("/sessions", headers=key | headers) as refused:
@@ -58,4 +58,4 @@ async def test_a_tenant_that_sends_too_many_is_told_to_wait_and_others_are_not(k
         assert (await refused.json())["code"] == "rate_limited"
     async with keyed.http.get("/metrics", headers=key | headers) as metrics:
         assert 'engram_http_turned_away_total{reason="rate"} 1' in await metrics.text()
-    assert await keyed.ask("GET", "/sessions", keyed.keys["tenant"]) == (200, {"sessions": [], "next_cursor": None})
+    assert await keyed.request("GET", "/sessions", keyed.keys["tenant"]) == (200, {"sessions": [], "next_cursor": None})

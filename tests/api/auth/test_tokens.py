@@ -8,14 +8,14 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from engram.events import Reach
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Node
 
 NOW_S = NOW_MS // 1000
 BASE_62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 
-def token(key: str, *, alg: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
+def sign_token(key: str, *, alg: str = "EdDSA", kid: str | None = None, **claims: Any) -> str:
     _, key_id, secret = key.split("_")
     number = 0
     for digit in secret[:43]:
@@ -25,42 +25,42 @@ def token(key: str, *, alg: str = "EdDSA", kid: str | None = None, **claims: Any
     return jwt.encode(payload, signer if alg == "EdDSA" else "x" * 32, algorithm=alg, headers={"kid": kid or key_id})
 
 
-async def test_a_token_may_do_what_its_key_may(keyed: Keyed) -> None:
-    status, me = await keyed.ask("GET", "/me", token(keyed.keys["write"]))
+async def test_a_token_has_the_rights_of_its_key(keyed: KeyedClient) -> None:
+    status, me = await keyed.request("GET", "/me", sign_token(keyed.keys["write"]))
 
     assert (status, me["rights"], me["expires_at"]) == (200, ["write"], "2026-05-01T01:00:00.000Z")
 
 
-async def test_a_token_sees_and_writes_only_what_it_claims(keyed: Keyed, node: Node) -> None:
+async def test_a_token_sees_and_writes_only_what_it_claims(keyed: KeyedClient, node: Node) -> None:
     owner = keyed.keys["tenant"]
     for session_id, user_id in (("s1", "ann"), ("s2", "bob")):
-        await keyed.ask("POST", "/sessions", owner, json={"session_id": session_id, "user_id": user_id})
-    anns = token(owner, user_id="ann", rights=["read", "write"])
+        await keyed.request("POST", "/sessions", owner, json={"session_id": session_id, "user_id": user_id})
+    anns = sign_token(owner, user_id="ann", rights=["read", "write"])
 
-    assert [each["session_id"] for each in (await keyed.ask("GET", "/sessions", anns))[1]["sessions"]] == ["s1"]
+    assert [each["session_id"] for each in (await keyed.request("GET", "/sessions", anns))[1]["sessions"]] == ["s1"]
     message = {"role": "user", "content": "x"}
-    assert (await keyed.ask("POST", "/sessions/s2/messages", anns, json=message))[0] == 404
-    assert (await keyed.ask("DELETE", "/sessions/s1", anns))[1]["code"] == "forbidden"
-    assert (await keyed.ask("POST", "/sessions/s3/messages", anns, json=message))[0] == 204
-    assert (await keyed.ask("GET", "/sessions/s3", owner))[1]["user_id"] == "ann"
+    assert (await keyed.request("POST", "/sessions/s2/messages", anns, json=message))[0] == 404
+    assert (await keyed.request("DELETE", "/sessions/s1", anns))[1]["code"] == "forbidden"
+    assert (await keyed.request("POST", "/sessions/s3/messages", anns, json=message))[0] == 204
+    assert (await keyed.request("GET", "/sessions/s3", owner))[1]["user_id"] == "ann"
     first = node.entries[-1][0]
     assert (first.by, first.reach) == (owner.split("_")[1], Reach(user_id="ann"))
-    assert (await keyed.ask("GET", "/export", token(owner, user_id="ann")))[1]["code"] == "forbidden"
+    assert (await keyed.request("GET", "/export", sign_token(owner, user_id="ann")))[1]["code"] == "forbidden"
 
 
-async def test_a_token_ends_with_its_key(keyed: Keyed) -> None:
-    _, made = await keyed.make(keyed.keys["tenant"], rights=["read"])
-    signed = token(made["key"])
-    assert (await keyed.ask("GET", "/sessions", signed))[0] == 200
+async def test_a_token_ends_with_its_key(keyed: KeyedClient) -> None:
+    _, created = await keyed.create_key(keyed.keys["tenant"], rights=["read"])
+    signed = sign_token(created["key"])
+    assert (await keyed.request("GET", "/sessions", signed))[0] == 200
 
-    await keyed.ask("DELETE", f"/keys/{made['id']}", keyed.keys["tenant"])
+    await keyed.request("DELETE", f"/keys/{created['id']}", keyed.keys["tenant"])
 
-    status, problem = await keyed.ask("GET", "/sessions", signed)
-    assert (status, problem["detail"]) == (401, f"the key {made['id']} was revoked")
+    status, problem = await keyed.request("GET", "/sessions", signed)
+    assert (status, problem["detail"]) == (401, f"the key {created['id']} was revoked")
 
 
 @pytest.mark.parametrize(
-    ("claims", "told"),
+    ("claims", "expected_detail"),
     [
         ({"exp": NOW_S}, "has expired"),
         ({"exp": NOW_S + 90_000}, "longer than 24 hours"),
@@ -78,24 +78,26 @@ async def test_a_token_ends_with_its_key(keyed: Keyed) -> None:
     ],
     ids=lambda value: json.dumps(value) if isinstance(value, dict) else "",
 )
-async def test_what_a_token_may_not_claim(keyed: Keyed, claims: dict[str, Any], told: str) -> None:
-    _, made = await keyed.make(keyed.keys["tenant"], rights=["read"], user_id="ann", session_prefix="chat-")
-    assert (await keyed.ask("GET", "/sessions", token(made["key"], session_prefix="chat-1")))[0] == 200
+async def test_a_token_with_invalid_claims_is_refused(
+    keyed: KeyedClient, claims: dict[str, Any], expected_detail: str
+) -> None:
+    _, created = await keyed.create_key(keyed.keys["tenant"], rights=["read"], user_id="ann", session_prefix="chat-")
+    assert (await keyed.request("GET", "/sessions", sign_token(created["key"], session_prefix="chat-1")))[0] == 200
 
-    status, problem = await keyed.ask("GET", "/sessions", token(made["key"], **claims))
+    status, problem = await keyed.request("GET", "/sessions", sign_token(created["key"], **claims))
 
     assert status == 401
-    assert told in problem["detail"]
+    assert expected_detail in problem["detail"]
 
 
-async def test_another_key_signs_nothing_for_this_one(keyed: Keyed) -> None:
+async def test_a_token_signed_with_another_key_is_refused(keyed: KeyedClient) -> None:
     read, operator = keyed.keys["read"], keyed.keys["operator"]
 
-    assert (await keyed.ask("GET", "/metrics", token(read, kid=operator.split("_")[1])))[0] == 401
+    assert (await keyed.request("GET", "/metrics", sign_token(read, kid=operator.split("_")[1])))[0] == 401
 
 
-async def test_a_key_that_a_token_makes_ends_with_the_token(keyed: Keyed) -> None:
-    admin = token(keyed.keys["tenant"])
+async def test_a_key_that_a_token_makes_ends_with_the_token(keyed: KeyedClient) -> None:
+    admin = sign_token(keyed.keys["tenant"])
 
-    assert (await keyed.make(admin, rights=["read"]))[1]["code"] == "forbidden"
-    assert (await keyed.make(admin, rights=["read"], expires_at="2026-05-01T00:30:00Z"))[0] == 200
+    assert (await keyed.create_key(admin, rights=["read"]))[1]["code"] == "forbidden"
+    assert (await keyed.create_key(admin, rights=["read"], expires_at="2026-05-01T00:30:00Z"))[0] == 200

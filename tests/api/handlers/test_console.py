@@ -5,26 +5,26 @@ import re
 import aiohttp
 
 from engram.api.handlers.console import ASSETS
-from tools.console_types import PATH, rendered
+from tools.console_types import PATH, render_declarations
 
 SIZE_MAX = 238_000
 """The total size of all files. The first page load needs less than half of it."""
 
 
-async def test_each_file_is_served_with_the_policy_that_lets_nothing_else_run(http: aiohttp.ClientSession) -> None:
+async def test_each_file_is_served_with_a_strict_content_security_policy(http: aiohttp.ClientSession) -> None:
     for path in ("/", *(f"/console/{name}" for name in ASSETS)):
-        async with http.get(path, headers={"Accept": "text/html"}) as answer:
-            assert answer.status == 200
-            policy = answer.headers["Content-Security-Policy"]
+        async with http.get(path, headers={"Accept": "text/html"}) as response:
+            assert response.status == 200
+            policy = response.headers["Content-Security-Policy"]
             assert policy.startswith("default-src 'none'; script-src 'self';")
             assert "trusted-types 'none'" in policy
-            assert answer.headers["X-Content-Type-Options"] == "nosniff"
+            assert response.headers["X-Content-Type-Options"] == "nosniff"
 
 
-async def test_nothing_else_of_the_folder_is(http: aiohttp.ClientSession) -> None:
+async def test_other_files_of_the_folder_are_not_served(http: aiohttp.ClientSession) -> None:
     for name in ("deno.json", "answers.d.ts", "index.html", "..%2Findex.html"):
-        async with http.get(f"/console/{name}") as answer:
-            assert answer.status == 404, name
+        async with http.get(f"/console/{name}") as response:
+            assert response.status == 404, name
 
 
 def test_the_page_is_small_and_names_no_other_host() -> None:
@@ -37,5 +37,5 @@ def test_the_page_is_small_and_names_no_other_host() -> None:
         assert "innerHTML" not in text, name
 
 
-def test_the_types_of_the_answers_are_those_of_the_api() -> None:
-    assert PATH.read_text() == rendered(), "run: python -m tools.console_types"
+def test_the_generated_response_types_are_up_to_date() -> None:
+    assert PATH.read_text() == render_declarations(), "run: python -m tools.console_types"

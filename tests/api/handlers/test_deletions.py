@@ -10,7 +10,7 @@ from engram.api.route import Route
 from engram.api.routes import ROUTES
 from engram.events import SessionDeleted, SessionExpired, encode, user_digest
 from tests.api.handlers.test_imports import HEADERS
-from tests.api.handlers.test_users import ask, say, serving
+from tests.api.handlers.test_users import add_message, send_request, serving
 from tests.api.node import NOW_MS, Node, StoppedClock, running_node
 
 DELETES = [route for route in ROUTES if route.method == "DELETE"]
@@ -19,28 +19,28 @@ SECRET = "ann-smith"
 
 
 async def fill(http: ClientSession) -> None:
-    await ask(http, "POST", "/sessions/x/messages", {"id": "x", "role": "user", "content": "Hello."})
+    await send_request(http, "POST", "/sessions/x/messages", {"id": "x", "role": "user", "content": "Hello."})
     for home in ("/sessions/x", "/users/x"):
-        await ask(http, "PUT", f"{home}/core-memory", {"id": "x", "fact": "Likes tea."})
-        await ask(http, "POST", f"{home}/knowledge", STATEMENT)
-    await ask(http, "PUT", "/documents/x/x", {"value": {}})
+        await send_request(http, "PUT", f"{home}/core-memory", {"id": "x", "fact": "Likes tea."})
+        await send_request(http, "POST", f"{home}/knowledge", STATEMENT)
+    await send_request(http, "PUT", "/documents/x/x", {"value": {}})
 
 
-def path_of(route: Route) -> str:
+def build_path(route: Route) -> str:
     return "/".join("x" if segment.startswith("{") else segment for segment in route.path.split("/"))
 
 
 def has_secret(node: Node) -> bool:
-    return any(SECRET.encode() in entry.data for entry in node.log.held)
+    return any(SECRET.encode() in entry.data for entry in node.log.stored_entries)
 
 
 @pytest.mark.parametrize(
-    "route", [each for each in DELETES if each.is_about_memory and each.answer is None], ids=lambda route: route.name
+    "route", [each for each in DELETES if each.is_about_memory and each.response is None], ids=lambda route: route.name
 )
 async def test_a_delete_says_whether_it_found_something(http: ClientSession, route: Route) -> None:
-    before = await http.delete(path_of(route))
+    before = await http.delete(build_path(route))
     await fill(http)
-    first, second = await http.delete(path_of(route)), await http.delete(path_of(route))
+    first, second = await http.delete(build_path(route)), await http.delete(build_path(route))
 
     assert [(each.status, each.headers["Engram-Deleted"]) for each in (before, first, second)] == [
         (204, "false"), (204, "true"), (204, "false"),
@@ -55,7 +55,7 @@ async def test_a_delete_refuses_a_body_or_a_condition(
     await fill(http)
     entries = node.entries
 
-    response = await http.delete(path_of(route), **extra)
+    response = await http.delete(build_path(route), **extra)
 
     assert (response.status, (await response.json())["code"]) == (400, "unknown_parameter")
     assert node.entries == entries
@@ -72,13 +72,13 @@ async def test_a_delete_in_a_batch_refuses_an_unknown_field(http: ClientSession)
 
     body = {"ops": [{"delete": {"namespace": ["x"], "key": "x", "if_version": 1}}]}
 
-    assert await ask(http, "POST", "/documents/batch", body) == (400, "invalid_value")
+    assert await send_request(http, "POST", "/documents/batch", body) == (400, "invalid_value")
     assert (await http.get("/documents/x/x")).status == 200
 
 
 async def test_forgetting_a_user_erases_the_ids_of_sessions_deleted_before(http: ClientSession, node: Node) -> None:
-    await say(http, SECRET, user_id="ann")
-    await say(http, "bob-jones", user_id="bob")
+    await add_message(http, SECRET, user_id="ann")
+    await add_message(http, "bob-jones", user_id="bob")
     for path in (SECRET, SECRET, f"{SECRET}/messages/m", f"{SECRET}/core-memory/f", "bob-jones"):
         await http.delete(f"/sessions/{path}")
     assert has_secret(node)
@@ -95,13 +95,16 @@ async def test_forgetting_a_user_erases_the_ids_of_sessions_deleted_before(http:
 async def test_a_rebuilt_node_knows_whose_sessions_were_deleted_or_expired(
     http: ClientSession, node: Node, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    await say(http, f"{SECRET}-1", user_id="ann")
+    await add_message(http, f"{SECRET}-1", user_id="ann")
     await http.delete(f"/sessions/{SECRET}-1")
     digest = user_digest("default", "ann")
     node.log.propose(encode([SessionExpired(session_id=f"{SECRET}-2", at_ms=NOW_MS, last_index=1, user_digest=digest)]))
 
-    async with running_node(tmp_path_factory.mktemp("rebuilt"), node.log.held) as rebuilt, serving(rebuilt) as client:
-        await rebuilt.projector.wait_applied(len(node.log.held), timeout_s=30)
+    async with (
+        running_node(tmp_path_factory.mktemp("rebuilt"), node.log.stored_entries) as rebuilt,
+        serving(rebuilt) as client,
+    ):
+        await rebuilt.projector.wait_applied(len(node.log.stored_entries), timeout_s=30)
         await client.delete("/users/ann")
 
         assert not has_secret(rebuilt)
@@ -109,9 +112,9 @@ async def test_a_rebuilt_node_knows_whose_sessions_were_deleted_or_expired(
 
 async def test_a_deletion_stays_if_another_user_has_the_id_now(http: ClientSession, node: Node) -> None:
     """A follower that lags has Ann's session still, and would refuse Bob's without the deletion."""
-    await say(http, "monday", user_id="ann")
+    await add_message(http, "monday", user_id="ann")
     await http.delete("/sessions/monday")
-    await say(http, "monday", user_id="bob")
+    await add_message(http, "monday", user_id="bob")
 
     await http.delete("/users/ann")
 
@@ -122,17 +125,17 @@ async def test_a_deletion_stays_if_another_user_has_the_id_now(http: ClientSessi
 async def test_an_old_export_does_not_bring_back_the_id_of_a_deleted_session(
     http: ClientSession, node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, after: int
 ) -> None:
-    await say(http, SECRET, user_id="ann")
-    await say(http, SECRET, "The second message.")
+    await add_message(http, SECRET, user_id="ann")
+    await add_message(http, SECRET, "The second message.")
     export = await (await http.get(f"/export?after={after}")).read()
     monkeypatch.setattr(StoppedClock, "now_ms", lambda _: NOW_MS + 1000)
     await http.delete(f"/sessions/{SECRET}")
     await http.delete("/users/ann")
     (tmp_path / "rebuilt").mkdir()
-    await node.eraser.wait_erased(len(node.log.held))
+    await node.eraser.wait_erased(len(node.log.stored_entries))
 
-    async with running_node(tmp_path / "rebuilt", node.log.held) as rebuilt, serving(rebuilt) as client:
-        await rebuilt.projector.wait_applied(len(node.log.held), timeout_s=30)
+    async with running_node(tmp_path / "rebuilt", node.log.stored_entries) as rebuilt, serving(rebuilt) as client:
+        await rebuilt.projector.wait_applied(len(node.log.stored_entries), timeout_s=30)
         assert (await client.post("/import", data=export, headers=HEADERS)).status == 200
 
         assert not has_secret(rebuilt)
@@ -140,20 +143,20 @@ async def test_an_old_export_does_not_bring_back_the_id_of_a_deleted_session(
 
 @pytest.mark.parametrize(("path", "owner"), [("/sessions/unknown/search", {}), ("/search", {"user_id": "ann"})])
 async def test_forgetting_a_user_drops_queries_that_had_no_session(http: ClientSession, path: str, owner: Any) -> None:
-    await say(http, "of bob", user_id="bob")
-    await ask(http, "POST", "/sessions/of bob/search", {"query": "kept"})
-    await ask(http, "POST", path, {"query": SECRET, **owner})
+    await add_message(http, "of bob", user_id="bob")
+    await send_request(http, "POST", "/sessions/of bob/search", {"query": "kept"})
+    await send_request(http, "POST", path, {"query": SECRET, **owner})
 
     await http.delete("/users/ann")
 
-    assert [recall["query"] for recall in (await ask(http, "GET", "/recalls"))["recalls"]] == ["kept"]
+    assert [recall["query"] for recall in (await send_request(http, "GET", "/recalls"))["recalls"]] == ["kept"]
 
 
 async def test_an_import_writes_no_id_of_a_forgotten_users_session(
     http: ClientSession, node: Node, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with running_node(tmp_path_factory.mktemp("source")) as source, serving(source) as client:
-        await say(client, SECRET, user_id="ann")
+        await add_message(client, SECRET, user_id="ann")
         export = await (await client.get("/export")).read()
     monkeypatch.setattr(StoppedClock, "now_ms", lambda _: NOW_MS + 1000)
     await http.delete("/users/ann")

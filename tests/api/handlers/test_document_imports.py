@@ -7,7 +7,7 @@ from aiohttp import ClientSession
 
 from engram.events import Event, RecordDeleted, RecordPut, record_name
 from engram.session_ids import namespace_id
-from tests.api.handlers.test_imports import THEN_MS, export_of, take
+from tests.api.handlers.test_imports import THEN_MS, build_export, import_export
 from tests.api.node import Node
 
 HOME = "/documents/users.ann/home"
@@ -24,23 +24,23 @@ def deleted(at_ms: int) -> Sequence[Event]:
 
 
 async def city(http: ClientSession, **query: str) -> Any:
-    answer = await http.get(HOME, params=query)
-    return (await answer.json())["value"]["city"] if answer.status == 200 else None
+    response = await http.get(HOME, params=query)
+    return (await response.json())["value"]["city"] if response.status == 200 else None
 
 
-async def test_every_version_moves_with_its_time(http: ClientSession, node: Node) -> None:
-    export = export_of(put("Porto"), put("Rome", THEN_MS + 1000))
+async def test_every_version_is_imported_with_its_time(http: ClientSession, node: Node) -> None:
+    export = build_export(put("Porto"), put("Rome", THEN_MS + 1000))
 
-    await take(http, export)
-    await take(http, export)
+    await import_export(http, export)
+    await import_export(http, export)
 
     assert [await city(http, as_of="1"), await city(http, as_of="2")] == ["Porto", "Rome"]
     assert len(node.entries) == 2
-    there = await (await http.get(HOME)).json()
-    assert (there["created_at"], there["updated_at"]) == ("2026-04-30T00:00:00.000Z", "2026-04-30T00:00:01.000Z")
+    document = await (await http.get(HOME)).json()
+    assert (document["created_at"], document["updated_at"]) == ("2026-04-30T00:00:00.000Z", "2026-04-30T00:00:01.000Z")
 
 
-async def test_what_was_deleted_by_mistake_comes_back_as_it_was(http: ClientSession) -> None:
+async def test_an_import_can_undo_a_deletion(http: ClientSession) -> None:
     """Also where both versions are of one millisecond, as here, where the clock stands."""
     await http.put(HOME, json={"value": {"city": "Porto"}})
     await http.put(HOME, json={"value": {"city": "Rome"}, "index": ["city"], "expires_in_s": 3600})
@@ -48,44 +48,44 @@ async def test_what_was_deleted_by_mistake_comes_back_as_it_was(http: ClientSess
     export = await (await http.get("/export")).read()
     await http.delete(HOME)
 
-    await take(http, export, "?deletions=undo")
-    again = await take(http, export, "?deletions=undo")
+    await import_export(http, export, "?deletions=undo")
+    report = await import_export(http, export, "?deletions=undo")
 
     after = await (await http.get(HOME)).json()
-    assert again["recorded"] == 0
+    assert report["recorded"] == 0
     assert {**after, "index": 0} == {**before, "index": 0}
 
 
-async def test_what_is_newer_here_stays(http: ClientSession) -> None:
+async def test_a_newer_local_document_is_kept(http: ClientSession) -> None:
     await http.put(HOME, json={"value": {"city": "Oslo"}})
 
-    await take(http, export_of(put("Porto"), deleted(THEN_MS + 1), put("Rome", THEN_MS + 2)))
+    await import_export(http, build_export(put("Porto"), deleted(THEN_MS + 1), put("Rome", THEN_MS + 2)))
 
     assert await city(http) == "Oslo"
 
 
-async def test_what_is_newer_there_replaces_what_is_here(http: ClientSession) -> None:
-    await take(http, export_of(put("Oslo")))
+async def test_a_newer_imported_document_replaces_the_local_one(http: ClientSession) -> None:
+    await import_export(http, build_export(put("Oslo")))
 
-    await take(http, export_of(put("Porto", THEN_MS + 1)))
+    await import_export(http, build_export(put("Porto", THEN_MS + 1)))
     replaced = await city(http)
-    await take(http, export_of(deleted(THEN_MS + 2)))
+    await import_export(http, build_export(deleted(THEN_MS + 2)))
 
     assert replaced == "Porto"
     assert await city(http) is None
 
 
-async def test_what_was_deleted_here_since_does_not_come_back(http: ClientSession) -> None:
-    await take(http, export_of(put("Porto")))
+async def test_a_document_deleted_locally_since_the_export_stays_deleted(http: ClientSession) -> None:
+    await import_export(http, build_export(put("Porto")))
     await http.delete(HOME)
 
-    await take(http, export_of(put("Porto")))
+    await import_export(http, build_export(put("Porto")))
 
     assert await city(http) is None
 
 
 async def test_an_old_version_that_is_not_kept_any_more_is_left_out(http: ClientSession) -> None:
-    await take(http, export_of(put(""), put("Rome", THEN_MS + 1)))
+    await import_export(http, build_export(put(""), put("Rome", THEN_MS + 1)))
 
     assert await city(http) == "Rome"
     assert await city(http, as_of="1") == "Rome"

@@ -8,7 +8,7 @@ from aiohttp import ClientSession
 
 from engram.errors import NoLeaderError
 from engram.events import RECORDS_LEVEL
-from tests.api.auth.keyed import Keyed
+from tests.api.auth.keyed import KeyedClient
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import NOW_MS, Node, StoppedClock
 
@@ -16,20 +16,20 @@ HOME = "/documents/users.ann/home"
 PORTO, FARO = {"value": {"city": "Porto", "likes": ["tea"]}}, {"value": {"city": "Faro"}}
 
 
-async def searched(http: ClientSession, **wanted: Any) -> list[tuple[str, str]]:
-    answer = await http.post("/documents/search", json=wanted)
-    assert answer.status == 200, await answer.text()
-    return [(".".join(each["namespace"]), each["key"]) for each in (await answer.json())["results"]]
+async def search_documents(http: ClientSession, **body: Any) -> list[tuple[str, str]]:
+    response = await http.post("/documents/search", json=body)
+    assert response.status == 200, await response.text()
+    return [(".".join(each["namespace"]), each["key"]) for each in (await response.json())["results"]]
 
 
 async def batch(http: ClientSession, *ops: tuple[str, str, dict[str, Any]]) -> list[Any]:
     """Return the results of operations in the namespace `a`, each given by its name, its key and what else it has."""
-    said = [{name: {"namespace": ["a"], "key": key, **more}} for name, key, more in ops]
-    return list((await (await http.post("/documents/batch", json={"ops": said})).json())["results"])
+    operations = [{name: {"namespace": ["a"], "key": key, **more}} for name, key, more in ops]
+    return list((await (await http.post("/documents/batch", json={"ops": operations})).json())["results"])
 
 
-async def code(answer: Any) -> tuple[int, str]:
-    return answer.status, (await answer.json())["code"]
+async def read_error(response: Any) -> tuple[int, str]:
+    return response.status, (await response.json())["code"]
 
 
 async def test_a_document_is_put_and_read(http: ClientSession) -> None:
@@ -49,7 +49,7 @@ async def test_a_document_is_put_and_read(http: ClientSession) -> None:
 
 
 async def test_a_repeated_put_is_one_version(http: ClientSession) -> None:
-    indexes = [(await http.put(HOME, json=wanted)).headers["Engram-Index"] for wanted in (PORTO, PORTO, FARO, PORTO)]
+    indexes = [(await http.put(HOME, json=body)).headers["Engram-Index"] for body in (PORTO, PORTO, FARO, PORTO)]
 
     assert indexes == ["1", "1", "2", "3"]
 
@@ -68,43 +68,43 @@ async def test_a_repeated_put_is_one_version(http: ClientSession) -> None:
 async def test_a_change_may_depend_on_the_version(http: ClientSession, headers: dict[str, str], status: int) -> None:
     await http.put(HOME, json=PORTO)
 
-    answer = await http.put(HOME, json=FARO, headers=headers)
+    response = await http.put(HOME, json=FARO, headers=headers)
 
-    assert answer.status == status
+    assert response.status == status
     city = (await (await http.get(HOME)).json())["value"]["city"]
     assert city == ("Faro" if status == 204 else "Porto")
     if status == 412:
-        assert "version 1" in (await answer.json())["detail"]
+        assert "version 1" in (await response.json())["detail"]
 
 
 async def test_a_conditional_put_whose_answer_was_lost_may_be_repeated(http: ClientSession) -> None:
     await http.put(HOME, json=PORTO)
-    answers = [await http.put(HOME, json=FARO, headers={"If-Match": "1"}) for _ in range(2)]
+    responses = [await http.put(HOME, json=FARO, headers={"If-Match": "1"}) for _ in range(2)]
 
-    assert [(answer.status, answer.headers["Engram-Index"]) for answer in answers] == [(204, "2"), (204, "2")]
+    assert [(response.status, response.headers["Engram-Index"]) for response in responses] == [(204, "2"), (204, "2")]
 
 
 async def test_a_refused_put_leaves_nothing_in_the_log(http: ClientSession, node: Node) -> None:
     await http.put(HOME, json=PORTO)
     await http.put(HOME, json={"value": {"city": "secret"}}, headers={"If-None-Match": "*"})
-    while await node.eraser.clean_log():
+    while await node.eraser.erase_log_batch():
         pass
 
-    assert not any(b"secret" in entry.data for entry in node.log.held)
+    assert not any(b"secret" in entry.data for entry in node.log.stored_entries)
 
 
 async def test_a_deleted_document_is_erased_with_all_versions(http: ClientSession, node: Node) -> None:
-    for wanted in (PORTO, FARO):
-        await http.put(HOME, json=wanted)
+    for body in (PORTO, FARO):
+        await http.put(HOME, json=body)
 
     assert [(await http.delete(HOME)).status for _ in range(2)] == [204, 204]
-    assert await code(await http.get(HOME)) == (404, "document_not_found")
-    assert not any(b"Porto" in entry.data or b"Faro" in entry.data for entry in node.log.held)
+    assert await read_error(await http.get(HOME)) == (404, "document_not_found")
+    assert not any(b"Porto" in entry.data or b"Faro" in entry.data for entry in node.log.stored_entries)
 
 
 async def test_the_past_shows_earlier_versions(http: ClientSession) -> None:
-    for wanted in (PORTO, FARO):
-        await http.put(HOME, json=wanted)
+    for body in (PORTO, FARO):
+        await http.put(HOME, json=body)
 
     cities = [(await (await http.get(f"{HOME}?as_of={index}")).json())["value"]["city"] for index in (1, 2)]
 
@@ -116,20 +116,20 @@ async def test_documents_are_searched_below_a_prefix(http: ClientSession) -> Non
     await http.put("/documents/users.ben/home", json={"value": {"city": "Berlin"}})
     await http.put("/documents/plans/trip", json={"value": {"text": "a train to Porto"}})
 
-    assert await searched(http) == [("plans", "trip"), ("users.ben", "home"), ("users.ann", "home")]
-    assert await searched(http, prefix=["users"], query="tea", limit=1) == [("users.ann", "home")]
-    assert await searched(http, prefix=["user"]) == []
-    assert await searched(http, filter={"eq": {"city": "Berlin"}}) == [("users.ben", "home")]
-    assert await searched(http, filter={"or": [{"contains": {"likes": "tea"}}, {"eq": {"city": "Berlin"}}]}) == [
+    assert await search_documents(http) == [("plans", "trip"), ("users.ben", "home"), ("users.ann", "home")]
+    assert await search_documents(http, prefix=["users"], query="tea", limit=1) == [("users.ann", "home")]
+    assert await search_documents(http, prefix=["user"]) == []
+    assert await search_documents(http, filter={"eq": {"city": "Berlin"}}) == [("users.ben", "home")]
+    assert await search_documents(http, filter={"or": [{"contains": {"likes": "tea"}}, {"eq": {"city": "Berlin"}}]}) == [
         ("users.ben", "home"), ("users.ann", "home"),
     ]  # fmt: skip
-    assert await searched(http, filter={"not": {"contains": {"city": "o"}}}, limit=1) == [("plans", "trip")]
+    assert await search_documents(http, filter={"not": {"contains": {"city": "o"}}}, limit=1) == [("plans", "trip")]
 
 
-async def test_what_is_not_indexed_is_found_without_a_question_only(http: ClientSession) -> None:
+async def test_an_unindexed_document_is_found_only_without_a_query(http: ClientSession) -> None:
     await http.put(HOME, json={**PORTO, "index": False})
 
-    assert (await searched(http), await searched(http, query="Porto")) == ([("users.ann", "home")], [])
+    assert (await search_documents(http), await search_documents(http, query="Porto")) == ([("users.ann", "home")], [])
 
 
 async def test_namespaces_are_listed_in_order(http: ClientSession) -> None:
@@ -172,18 +172,18 @@ async def test_puts_and_deletions_of_one_namespace_are_one_entry(http: ClientSes
 
     results = await batch(http, ("put", "new", FARO), ("delete", "old", {}))
 
-    assert (results, len(node.log.held)) == ([{"index": 2}, {"index": 2}], 2)
-    assert await searched(http) == [("a", "new")]
-    assert not any(b"Porto" in entry.data for entry in node.log.held)
+    assert (results, len(node.log.stored_entries)) == ([{"index": 2}, {"index": 2}], 2)
+    assert await search_documents(http) == [("a", "new")]
+    assert not any(b"Porto" in entry.data for entry in node.log.stored_entries)
 
 
-async def test_each_put_of_a_batch_is_told_the_version_of_its_document(http: ClientSession) -> None:
+async def test_each_put_of_a_batch_returns_its_documents_version(http: ClientSession) -> None:
     await batch(http, ("put", "same", PORTO))
 
     assert await batch(http, ("put", "same", PORTO), ("put", "new", FARO)) == [{"index": 1}, {"index": 2}]
 
 
-async def test_a_touch_does_not_take_the_place_of_a_write_before_it(http: ClientSession) -> None:
+async def test_a_touch_does_not_replace_an_earlier_write_in_its_batch(http: ClientSession) -> None:
     await batch(http, ("put", "gone", {**PORTO, "expires_in_s": 60}))
 
     lasts = {"expires_in_s": 120}
@@ -191,7 +191,7 @@ async def test_a_touch_does_not_take_the_place_of_a_write_before_it(http: Client
         http, ("put", "k", {**FARO, "expires_in_s": 60}), ("touch", "k", lasts), ("delete", "gone", {}), ("touch", "gone", lasts)
     )  # fmt: skip
 
-    assert await searched(http) == [("a", "k")]
+    assert await search_documents(http) == [("a", "k")]
     assert (await (await http.get("/documents/a/k")).json())["expires_at"] == "2026-05-01T00:02:00.000Z"
 
 
@@ -202,15 +202,15 @@ async def test_of_two_batches_that_race_for_the_same_value_both_write_their_othe
         *(batch(http, ("put", "shared", {**PORTO, "if_index": 0}), ("put", f"own{n}", FARO)) for n in range(4))
     )
 
-    assert sorted(key for _, key in await searched(http)) == ["own0", "own1", "own2", "own3", "shared"]
+    assert sorted(key for _, key in await search_documents(http)) == ["own0", "own1", "own2", "own3", "shared"]
 
 
 async def test_a_deletion_may_depend_on_the_version_and_be_repeated(http: ClientSession) -> None:
     old, new = [{"If-Match": (await http.put(HOME, json=value)).headers["ETag"]} for value in (PORTO, FARO)]
 
-    assert await code(await http.delete(HOME, headers=old)) == (412, "document_changed")
+    assert await read_error(await http.delete(HOME, headers=old)) == (412, "document_changed")
     assert [(await http.delete(HOME, headers=new)).status for _ in range(2)] == [204, 204]
-    assert await searched(http) == []
+    assert await search_documents(http) == []
 
 
 async def test_of_moves_that_race_one_takes_effect_and_may_be_repeated(http: ClientSession) -> None:
@@ -220,26 +220,26 @@ async def test_of_moves_that_race_one_takes_effect_and_may_be_repeated(http: Cli
     results = await asyncio.gather(*(batch(http, *move) for move in moves))
 
     [won] = [n for n, (result, _) in enumerate(results) if "problem" not in result]
-    assert await searched(http) == [("a", f"new{won}")]
+    assert await search_documents(http) == [("a", f"new{won}")]
     assert not any("problem" in result for result in await batch(http, *moves[won]))
 
 
 async def test_a_put_over_another_version_is_refused_without_an_entry(http: ClientSession, node: Node) -> None:
     await http.put(HOME, json=PORTO)
 
-    answer = await http.put(HOME, json=FARO, headers={"If-Match": "7"})
+    response = await http.put(HOME, json=FARO, headers={"If-Match": "7"})
 
-    assert (answer.status, len(node.log.held)) == (412, 1)
+    assert (response.status, len(node.log.stored_entries)) == (412, 1)
 
 
-async def test_a_leader_leaves_no_put_out_unless_it_knows_that_it_leads(
+async def test_a_leader_skips_a_put_only_if_its_leadership_is_confirmed(
     cluster: FakeCluster, http: ClientSession
 ) -> None:
     cluster.levels = dict.fromkeys(cluster.levels, RECORDS_LEVEL)
     await http.put(HOME, json=PORTO)
     cluster.refuse_with = NoLeaderError("no majority answers")
 
-    assert await code(await http.put(HOME, json=PORTO)) == (503, "no_leader")
+    assert await read_error(await http.put(HOME, json=PORTO)) == (503, "no_leader")
 
 
 @pytest.mark.usefixtures("impatient")
@@ -247,22 +247,20 @@ async def test_a_deletion_in_a_batch_and_its_retries_wait_for_the_erasure(http: 
     await batch(http, ("put", "k", PORTO))
     ops = {"ops": [{"delete": {"namespace": ["a"], "key": "k"}}]}
 
-    async with node.eraser.rewriting:
-        answers = [await http.post("/documents/batch", json=ops), await http.delete("/documents/a/k")]
+    async with node.eraser.rewrite_lock:
+        responses = [await http.post("/documents/batch", json=ops), await http.delete("/documents/a/k")]
 
-    assert [await code(answer) for answer in answers] == [(504, "outcome_unknown")] * 2
+    assert [await read_error(response) for response in responses] == [(504, "outcome_unknown")] * 2
 
 
-@pytest.mark.parametrize("wanted", [PORTO, FARO])
-async def test_another_owner_is_refused_by_the_name_of_the_namespace(
-    http: ClientSession, wanted: dict[str, Any]
-) -> None:
+@pytest.mark.parametrize("body", [PORTO, FARO])
+async def test_another_owner_is_refused_by_the_name_of_the_namespace(http: ClientSession, body: dict[str, Any]) -> None:
     await http.put(HOME, json={**PORTO, "user_id": "ann"})
 
-    answer = await http.put(HOME, json={**wanted, "user_id": "ben"})
+    response = await http.put(HOME, json={**body, "user_id": "ben"})
 
-    assert await code(answer) == (409, "session_conflict")
-    assert "user_id is 'ben', and namespace users.ann has 'ann'" in (await answer.json())["detail"]
+    assert await read_error(response) == (409, "session_conflict")
+    assert "user_id is 'ben', and namespace users.ann has 'ann'" in (await response.json())["detail"]
 
 
 @pytest.mark.parametrize(
@@ -270,18 +268,18 @@ async def test_another_owner_is_refused_by_the_name_of_the_namespace(
     [{"get": {"namespace": ["b"], "key": "k"}}, {"search": {}}, {"namespaces": {}}, {"delete": {"namespace": ["b"], "key": "k"}}],
 )  # fmt: skip
 async def test_a_key_that_only_writes_neither_reads_nor_deletes_in_a_batch(http: ClientSession, op: Any) -> None:
-    keyed = Keyed(http, {})
-    operator = (await keyed.make(None, rights=["operator"]))[1]["key"]
-    writer, reader = [(await keyed.make(operator, rights=[right]))[1]["key"] for right in ("write", "read")]
+    keyed = KeyedClient(http, {})
+    operator = (await keyed.create_key(None, rights=["operator"]))[1]["key"]
+    writer, reader = [(await keyed.create_key(operator, rights=[right]))[1]["key"] for right in ("write", "read")]
     ops = [{"put": {"namespace": ["a"], "key": "k", **PORTO}}, op]
 
-    status, _ = await keyed.ask("POST", "/documents/batch", writer, json={"ops": ops})
+    status, _ = await keyed.request("POST", "/documents/batch", writer, json={"ops": ops})
 
     assert status == 403
-    assert (await keyed.ask("GET", "/documents/a/k", reader))[0] == 404
+    assert (await keyed.request("GET", "/documents/a/k", reader))[0] == 404
 
 
-async def test_a_document_that_expires_can_be_made_to_last(http: ClientSession) -> None:
+async def test_a_documents_expiry_can_be_removed(http: ClientSession) -> None:
     name = {"namespace": ["a"], "key": "k"}
     await http.put("/documents/a/k", json={"value": {"n": 1}, "expires_in_s": 60})
     before = (await (await http.get("/documents/a/k")).json())["expires_at"]
@@ -294,7 +292,7 @@ async def test_a_document_that_expires_can_be_made_to_last(http: ClientSession) 
 
 
 @pytest.mark.parametrize(
-    ("path", "body", "told"),
+    ("path", "body", "expected_detail"),
     [
         ("/documents/a..b/k", FARO, "a label of the namespace"),
         (f"/documents/{'.'.join('a' * 17)}/k", FARO, "17 labels"),
@@ -306,15 +304,17 @@ async def test_a_document_that_expires_can_be_made_to_last(http: ClientSession) 
         ("/documents/a/k", {"value": {"text": "x" * 262_144}}, "the limit is 262144 bytes"),
     ],
 )
-async def test_bad_input_names_the_value_and_the_limit(http: ClientSession, path: str, body: Any, told: str) -> None:
-    answer = await http.put(path, json=body)
+async def test_bad_input_names_the_value_and_the_limit(
+    http: ClientSession, path: str, body: Any, expected_detail: str
+) -> None:
+    response = await http.put(path, json=body)
 
-    assert answer.status in {400, 413}
-    assert told in (await answer.json())["detail"]
+    assert response.status in {400, 413}
+    assert expected_detail in (await response.json())["detail"]
 
 
 @pytest.mark.parametrize(
-    ("op", "told"),
+    ("op", "expected_detail"),
     [
         ({"search": {"query": " "}}, "query must not be blank"),
         ({"search": {"query": "x" * 262_145}}, "the limit is 262144 bytes"),
@@ -323,11 +323,13 @@ async def test_bad_input_names_the_value_and_the_limit(http: ClientSession, path
     ],
     ids=["blank", "long", "offset", "get", "delete"],
 )
-async def test_a_bad_operation_names_the_value_and_the_limit(http: ClientSession, op: Any, told: str) -> None:
-    answer = await http.post("/documents/batch", json={"ops": [op]})
+async def test_a_bad_operation_names_the_value_and_the_limit(
+    http: ClientSession, op: Any, expected_detail: str
+) -> None:
+    response = await http.post("/documents/batch", json={"ops": [op]})
 
-    assert answer.status in {400, 413}
-    assert told in (await answer.json())["detail"]
+    assert response.status in {400, 413}
+    assert expected_detail in (await response.json())["detail"]
 
 
 @pytest.mark.parametrize("name", ["search", "batch", "namespaces"])
@@ -350,10 +352,10 @@ async def test_a_touch_moves_only_the_expiry(http: ClientSession, node: Node, mo
     assert results == [[{"index": 1}]] * 2
     assert await (await http.get("/documents/a/old")).json() == expected
     assert await (await http.get("/documents/a/old?as_of=2")).json() == expected
-    assert await searched(http) == [("a", "new"), ("a", "old")]
+    assert await search_documents(http) == [("a", "new"), ("a", "old")]
     assert (await (await http.get("/namespaces/a/diff?from=1")).json())["changed"] == []
     assert (await http.put("/documents/a/old", json=PORTO, headers={"If-Match": '"1"'})).status == 204
-    assert await searched(http) == [("a", "old"), ("a", "new")]
+    assert await search_documents(http) == [("a", "old"), ("a", "new")]
 
 
 async def test_a_word_with_attached_prefixes_finds_its_document(http: ClientSession) -> None:

@@ -25,72 +25,72 @@ async def test_a_fact_is_pinned_and_listed(http: ClientSession) -> None:
     }
 
 
-async def test_the_same_fact_again_answers_with_the_one_that_is_there(http: ClientSession) -> None:
+async def test_pinning_the_same_fact_again_returns_the_existing_one(http: ClientSession) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
     await http.put(URL, json={"fact": "Ann has a cat", "id": "f2"})
 
-    again = await http.put(URL, json={"fact": "Ann lives in Oslo"})
+    repeated = await http.put(URL, json={"fact": "Ann lives in Oslo"})
 
-    assert (again.status, again.headers["Engram-Fact-Id"], again.headers["Engram-Index"]) == (204, "f1", "1")
+    assert (repeated.status, repeated.headers["Engram-Fact-Id"], repeated.headers["Engram-Index"]) == (204, "f1", "1")
 
 
 async def test_a_fact_id_taken_by_another_fact_is_a_conflict(http: ClientSession) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
 
-    answer = await http.put(URL, json={"fact": "Ann lives in Bergen", "id": "f1"})
+    response = await http.put(URL, json={"fact": "Ann lives in Bergen", "id": "f1"})
 
-    problem = await answer.json()
-    assert (answer.status, problem["code"]) == (409, "fact_conflict")
+    problem = await response.json()
+    assert (response.status, problem["code"]) == (409, "fact_conflict")
     assert "`replaces`" in problem["detail"]
 
 
-async def listed(http: ClientSession) -> dict[str, str]:
+async def list_facts(http: ClientSession) -> dict[str, str]:
     return {fact["id"]: fact["fact"] for fact in (await (await http.get(URL)).json())["facts"]}
 
 
 @pytest.mark.parametrize("new_id", ["f1", "f2"])
-async def test_a_fact_takes_the_place_of_another_in_one_step(http: ClientSession, new_id: str) -> None:
+async def test_a_fact_replaces_another_atomically(http: ClientSession, new_id: str) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
 
-    wanted = {"fact": "Ann lives in Bergen", "id": new_id, "replaces": "f1"}
-    first, again = [await http.put(URL, json=wanted) for _ in range(2)]
+    body = {"fact": "Ann lives in Bergen", "id": new_id, "replaces": "f1"}
+    first, repeated = [await http.put(URL, json=body) for _ in range(2)]
 
     assert (first.status, first.headers["Engram-Fact-Id"], first.headers["Engram-Index"]) == (204, new_id, "2")
-    assert (again.status, again.headers["Engram-Fact-Id"]) == (204, new_id)
-    assert await listed(http) == {new_id: "Ann lives in Bergen"}
+    assert (repeated.status, repeated.headers["Engram-Fact-Id"]) == (204, new_id)
+    assert await list_facts(http) == {new_id: "Ann lives in Bergen"}
     [event] = (await (await http.get("/sessions/s1/history?types=FactPinned")).json())["events"]
     assert (event["text"], event["index"]) == ("Ann lives in Bergen", 2)
 
 
-async def test_a_fact_that_is_there_already_takes_the_place_of_another(http: ClientSession) -> None:
+async def test_an_existing_fact_can_replace_another(http: ClientSession) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
     await http.put(URL, json={"fact": "Ann lives in Bergen", "id": "f2"})
 
-    answer = await http.put(URL, json={"fact": "Ann lives in Bergen", "replaces": "f1"})
+    response = await http.put(URL, json={"fact": "Ann lives in Bergen", "replaces": "f1"})
 
-    assert (answer.status, answer.headers["Engram-Fact-Id"], answer.headers["Engram-Index"]) == (204, "f2", "3")
-    assert await listed(http) == {"f2": "Ann lives in Bergen"}
+    assert (response.status, response.headers["Engram-Fact-Id"], response.headers["Engram-Index"]) == (204, "f2", "3")
+    assert await list_facts(http) == {"f2": "Ann lives in Bergen"}
 
 
 async def test_nothing_is_replaced_where_the_new_fact_is_refused(http: ClientSession) -> None:
     for fact_id, fact in (("f1", "Ann lives in Oslo"), ("f2", "Ann has a cat")):
         await http.put(URL, json={"fact": fact, "id": fact_id})
 
-    taken = await http.put(URL, json={"fact": "Ann lives in Bergen", "id": "f2", "replaces": "f1"})
+    conflict = await http.put(URL, json={"fact": "Ann lives in Bergen", "id": "f2", "replaces": "f1"})
     unknown = await http.put(URL, json={"fact": "Ann lives in Bergen", "replaces": "f3"})
 
-    assert (taken.status, (await taken.json())["code"]) == (409, "fact_conflict")
+    assert (conflict.status, (await conflict.json())["code"]) == (409, "fact_conflict")
     assert (unknown.status, (await unknown.json())["code"]) == (404, "fact_not_found")
-    assert await listed(http) == {"f1": "Ann lives in Oslo", "f2": "Ann has a cat"}
+    assert await list_facts(http) == {"f1": "Ann lives in Oslo", "f2": "Ann has a cat"}
 
 
-async def test_a_representation_is_the_fact(http: ClientSession) -> None:
-    answer = await http.put(URL, json={"fact": "Ann lives in Oslo"}, headers={"Prefer": "return=representation"})
+async def test_prefer_representation_returns_the_fact(http: ClientSession) -> None:
+    response = await http.put(URL, json={"fact": "Ann lives in Oslo"}, headers={"Prefer": "return=representation"})
 
-    assert (answer.status, (await answer.json())["fact"]) == (200, "Ann lives in Oslo")
+    assert (response.status, (await response.json())["fact"]) == (200, "Ann lives in Oslo")
 
 
-async def test_a_fact_is_unpinned_once_or_twice(http: ClientSession) -> None:
+async def test_unpinning_is_idempotent(http: ClientSession) -> None:
     await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f1"})
 
     assert (await http.delete(f"{URL}/f1")).status == 204
@@ -105,42 +105,42 @@ async def test_a_fact_that_is_unpinned_while_it_is_pinned_again_is_pinned(
     look = facts.find_fact
     looks: list[int] = []
 
-    async def unpin_and_look(call: RequestContext, session_id: str, log_index: int) -> FactRow | None:
+    async def unpin_and_look(context: RequestContext, session_id: str, log_index: int) -> FactRow | None:
         looks.append(log_index)
         if len(looks) == 1:  # between the ledger's verdict and the look at the fact that it names
             assert (await http.delete(f"{URL}/f1")).status == 204
-        return await look(call, session_id, log_index)
+        return await look(context, session_id, log_index)
 
     monkeypatch.setattr(facts, "find_fact", unpin_and_look)
-    answer = await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f2"})
+    response = await http.put(URL, json={"fact": "Ann lives in Oslo", "id": "f2"})
 
-    assert (answer.status, answer.headers["Engram-Fact-Id"]) == (204, "f2")
+    assert (response.status, response.headers["Engram-Fact-Id"]) == (204, "f2")
     assert [fact["id"] for fact in (await (await http.get(URL)).json())["facts"]] == ["f2"]
 
 
 async def test_a_fact_that_is_unpinned_at_once_was_pinned(http: ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def is_gone(call: RequestContext, session_id: str, log_index: int) -> FactRow | None:
+    async def find_nothing(context: RequestContext, session_id: str, log_index: int) -> FactRow | None:
         return None
 
-    monkeypatch.setattr(facts, "find_fact", is_gone)
-    answer = await http.put(
+    monkeypatch.setattr(facts, "find_fact", find_nothing)
+    response = await http.put(
         URL, json={"fact": "Ann lives in Oslo", "id": "f1"}, headers={"Prefer": "return=representation"}
     )
 
-    assert (answer.status, answer.headers["Engram-Fact-Id"]) == (204, "f1")
+    assert (response.status, response.headers["Engram-Fact-Id"]) == (204, "f1")
 
 
-async def test_a_key_that_can_be_no_id_is_refused_though_the_fact_has_its_own(http: ClientSession) -> None:
-    answer = await http.put(URL, json={"fact": "likes tea", "id": "f1"}, headers={"Idempotency-Key": "x" * 201})
+async def test_an_invalid_idempotency_key_is_refused_even_if_the_fact_has_an_id(http: ClientSession) -> None:
+    response = await http.put(URL, json={"fact": "likes tea", "id": "f1"}, headers={"Idempotency-Key": "x" * 201})
 
-    assert (answer.status, (await answer.json())["code"]) == (400, "invalid_id")
+    assert (response.status, (await response.json())["code"]) == (400, "invalid_id")
 
 
-async def test_a_key_makes_a_fact_count_once(http: ClientSession) -> None:
+async def test_an_idempotency_key_deduplicates_a_fact(http: ClientSession) -> None:
     key = {"Idempotency-Key": "fact-1"}
 
-    first, again = [await http.put(URL, json={"fact": "likes tea"}, headers=key) for _ in range(2)]
+    first, repeated = [await http.put(URL, json={"fact": "likes tea"}, headers=key) for _ in range(2)]
     other = await http.put(URL, json={"fact": "likes coffee"}, headers=key)
 
-    assert first.headers["Engram-Fact-Id"] == again.headers["Engram-Fact-Id"]
+    assert first.headers["Engram-Fact-Id"] == repeated.headers["Engram-Fact-Id"]
     assert (other.status, (await other.json())["code"]) == (409, "fact_conflict")

@@ -6,14 +6,14 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.node import Node
 
 WORK = ("Alice works at OpenAI", "Bob works at OpenAI", "Alice knows Bob")
 
 
-async def tell(
+async def add_messages(
     http: ClientSession, session_id: str, *texts: str, user_id: str | None = None, shared: bool = False
 ) -> None:
     for text in texts:
@@ -22,22 +22,22 @@ async def tell(
             body["session"] = {"user_id": user_id}
         assert (await http.post(f"/sessions/{session_id}/messages", json=body)).status == 204
     if shared:
-        answer = await http.put(f"/sessions/{session_id}/visibility", json={"visibility": "Shared"})
-        assert answer.status == 204
+        response = await http.put(f"/sessions/{session_id}/visibility", json={"visibility": "Shared"})
+        assert response.status == 204
 
 
 async def get(http: ClientSession, path: str) -> Any:
-    answer = await http.get(path)
-    assert answer.status == 200, await answer.text()
-    return await answer.json()
+    response = await http.get(path)
+    assert response.status == 200, await response.text()
+    return await response.json()
 
 
 def names(entities: list[dict[str, str]]) -> list[str]:
     return [each["name"] for each in entities]
 
 
-async def test_what_messages_say_is_a_graph(http: ClientSession) -> None:
-    await tell(http, "s1", *WORK)
+async def test_a_graph_is_extracted_from_messages(http: ClientSession) -> None:
+    await add_messages(http, "s1", *WORK)
 
     graph = await get(http, "/sessions/s1/knowledge")
     openai = await get(http, "/sessions/s1/knowledge/entities/OpenAI")
@@ -60,19 +60,19 @@ async def test_what_messages_say_is_a_graph(http: ClientSession) -> None:
 
 
 async def test_rules_can_be_turned_off(node: Node) -> None:
-    services = replace(node.services(), finds_knowledge=False)
-    server = HttpServer(build(services), host="127.0.0.1", port=0, stop_s=1)
+    services = replace(node.services(), extracts_knowledge=False)
+    server = HttpServer(build_application(services), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     async with ClientSession(server.url) as http:
-        await tell(http, "s1", *WORK)
+        await add_messages(http, "s1", *WORK)
 
         assert (await get(http, "/sessions/s1/knowledge"))["edges"] == []
     await server.stop()
 
 
-async def test_a_deleted_message_says_nothing_any_more(http: ClientSession) -> None:
+async def test_a_deleted_message_leaves_the_graph(http: ClientSession) -> None:
     await http.post("/sessions/s1/messages", json={"role": "user", "content": WORK[0], "id": "m1"})
-    await tell(http, "s1", WORK[1])
+    await add_messages(http, "s1", WORK[1])
     assert len((await get(http, "/sessions/s1/knowledge"))["edges"]) == 2
 
     await http.delete("/sessions/s1/messages/m1")
@@ -82,15 +82,15 @@ async def test_a_deleted_message_says_nothing_any_more(http: ClientSession) -> N
     assert (await get(http, "/sessions/s1/knowledge"))["edges"] == []
 
 
-async def test_an_earlier_moment_has_what_was_said_until_then(http: ClientSession) -> None:
-    await tell(http, "s1", *WORK)
+async def test_a_past_graph_has_only_earlier_messages(http: ClientSession) -> None:
+    await add_messages(http, "s1", *WORK)
     await get(http, "/sessions/s1/knowledge")
 
     assert len((await get(http, "/sessions/s1/knowledge?as_of=2"))["edges"]) == 2
 
 
-async def test_what_a_client_states_overrules_what_was_found(http: ClientSession) -> None:
-    await tell(http, "s1", "Ann works at Acme")
+async def test_a_clients_statement_overrides_an_extracted_one(http: ClientSession) -> None:
+    await add_messages(http, "s1", "Ann works at Acme")
     statement = {"subject": "Ann", "relation": "works_at", "object": "Initech"}
     await http.post("/sessions/s1/knowledge", json={"statements": [statement]})
 
@@ -98,8 +98,8 @@ async def test_what_a_client_states_overrules_what_was_found(http: ClientSession
     assert (edge["to"], edge["by"]) == ("Initech", "client")
 
 
-async def test_a_drawing_and_an_export_have_all_of_it(http: ClientSession) -> None:
-    await tell(http, "s1", WORK[0])
+async def test_a_drawing_and_an_export_have_the_whole_graph(http: ClientSession) -> None:
+    await add_messages(http, "s1", WORK[0])
 
     drawing = await http.get("/sessions/s1/knowledge/export?format=dot")
     export = await get(http, "/sessions/s1/knowledge/export")
@@ -119,18 +119,20 @@ async def test_a_drawing_and_an_export_have_all_of_it(http: ClientSession) -> No
         ("/sessions/s1/knowledge/path?from=Alice", 400, "invalid_value"),
     ],
 )
-async def test_what_cannot_be_answered_is_told(http: ClientSession, path: str, status: int, code: str) -> None:
-    await tell(http, "s1", *WORK)
+async def test_an_invalid_graph_request_gets_its_error_code(
+    http: ClientSession, path: str, status: int, code: str
+) -> None:
+    await add_messages(http, "s1", *WORK)
 
-    answer = await http.get(path)
+    response = await http.get(path)
 
-    assert (answer.status, (await answer.json())["code"]) == (status, code)
+    assert (response.status, (await response.json())["code"]) == (status, code)
 
 
-async def test_shared_sessions_know_together_and_private_ones_keep_to_themselves(http: ClientSession) -> None:
-    await tell(http, "a", WORK[0], WORK[2], shared=True)
-    await tell(http, "b", WORK[1], shared=True)
-    await tell(http, "c", "TopSecret works at HiddenCorp")
+async def test_the_shared_graph_has_shared_sessions_and_no_private_ones(http: ClientSession) -> None:
+    await add_messages(http, "a", WORK[0], WORK[2], shared=True)
+    await add_messages(http, "b", WORK[1], shared=True)
+    await add_messages(http, "c", "TopSecret works at HiddenCorp")
 
     graph = await get(http, "/knowledge/global")
     openai = await get(http, "/knowledge/global/entities/OpenAI")
@@ -150,8 +152,8 @@ async def test_shared_sessions_know_together_and_private_ones_keep_to_themselves
 
 
 async def test_what_a_user_says_of_themselves_has_a_name_for_others(http: ClientSession) -> None:
-    await tell(http, "a", "I live in Porto", user_id="ann", shared=True)
-    await tell(http, "b", "I live in Oslo", shared=True)
+    await add_messages(http, "a", "I live in Porto", user_id="ann", shared=True)
+    await add_messages(http, "b", "I live in Oslo", shared=True)
 
     edges = (await get(http, "/knowledge/global"))["edges"]
 
@@ -168,13 +170,13 @@ async def test_two_users_who_disagree_are_a_conflict_and_one_who_changed_is_none
         ],
         start=1,
     ):
-        said = {
+        message = {
             "role": "user",
             "content": text,
             "timestamp": f"2026-04-0{day}T10:00:00Z",
             "session": {"user_id": user_id},
         }
-        assert (await http.post(f"/sessions/{session_id}/messages", json=said)).status == 204
+        assert (await http.post(f"/sessions/{session_id}/messages", json=message)).status == 204
         await http.put(f"/sessions/{session_id}/visibility", json={"visibility": "Shared"})
 
     [conflict] = (await get(http, "/knowledge/global/conflicts"))["conflicts"]

@@ -10,10 +10,10 @@ import aiohttp
 import msgspec
 import pytest
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.cli import import_online
-from engram.cli.progress import ShownProgress
+from engram.cli.progress import ProgressReporter
 from engram.errors import NoLeaderError, OverloadedError
 from engram.events import (
     Chunk,
@@ -30,7 +30,7 @@ from engram.events import (
 )
 from engram.import_export import export_splitting
 from engram.import_export import import_online as intake
-from engram.import_export.export_format import FOREIGN, ExportHead, ExportWriter
+from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import NOW_MS, Node, running_node
 
@@ -65,19 +65,21 @@ def pinned(fact_id: str, text: str, at_ms: int = THEN_MS) -> Event:
     return FactPinned(session_id="s", at_ms=at_ms, fact_id=fact_id, text=text, tokens=1)
 
 
-def export_of(*entries: Entry, end: bool = True, store_id: str = "other", formerly: str = "") -> bytes:
+def build_export(*entries: Entry, end: bool = True, store_id: str = "other", formerly: str = "") -> bytes:
     writer = ExportWriter()
-    head = ExportHead(engram="0", created_at_ms=NOW_MS, store_id=store_id, cluster_id="", after=0, session_id=None)
-    lines = writer.begin(head) + b"".join(writer.add(10 * (n + 1), entry, formerly) for n, entry in enumerate(entries))
-    return lines + writer.end(10 * len(entries)) if end else lines
+    head = ExportHeader(engram="0", created_at_ms=NOW_MS, store_id=store_id, cluster_id="", after=0, session_id=None)
+    lines = writer.encode_header(head) + b"".join(
+        writer.encode_entry(10 * (n + 1), entry, formerly) for n, entry in enumerate(entries)
+    )
+    return lines + writer.encode_trailer(10 * len(entries)) if end else lines
 
 
 async def send(http: aiohttp.ClientSession, content: bytes, query: str = "") -> tuple[int, Any]:
-    async with http.post(f"/import{query}", data=content, headers=HEADERS) as answer:
-        return answer.status, await answer.json()
+    async with http.post(f"/import{query}", data=content, headers=HEADERS) as response:
+        return response.status, await response.json()
 
 
-async def take(http: aiohttp.ClientSession, content: bytes, query: str = "") -> Any:
+async def import_export(http: aiohttp.ClientSession, content: bytes, query: str = "") -> Any:
     status, body = await send(http, content, query)
     assert status == 200, body
     return body
@@ -98,15 +100,15 @@ async def other(tmp_path: Path) -> AsyncIterator[aiohttp.ClientSession]:
     """Return a client of another node, with nothing in it."""
     (tmp_path / "other").mkdir()
     async with running_node(tmp_path / "other") as node:
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         async with aiohttp.ClientSession(server.url) as http:
             yield http
         await server.stop()
 
 
-async def test_what_is_imported_is_there_with_its_ids_and_times(http: aiohttp.ClientSession) -> None:
-    done = await take(http, export_of(*CONVERSATION))
+async def test_an_import_keeps_ids_and_times(http: aiohttp.ClientSession) -> None:
+    done = await import_export(http, build_export(*CONVERSATION))
 
     messages = (await (await http.get("/sessions/s/messages")).json())["messages"]
     assert [each["id"] for each in messages] == ["m1", "m2", "m3"]
@@ -116,18 +118,18 @@ async def test_what_is_imported_is_there_with_its_ids_and_times(http: aiohttp.Cl
     assert (done["entries"], done["recorded"], done["last_line"]) == (6, 8, 8)
 
 
-async def test_what_was_made_of_another_programs_file_may_be_read_otherwise_later(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of([message("m1", "as it was read first")], store_id=FOREIGN))
+async def test_a_foreign_message_converted_differently_counts_as_existing(http: aiohttp.ClientSession) -> None:
+    await import_export(http, build_export([message("m1", "as it was read first")], store_id=FOREIGN_STORE_ID))
 
-    again = await take(http, export_of([message("m1", "as it is read now")], store_id=FOREIGN))
+    repeated = await import_export(http, build_export([message("m1", "as it is read now")], store_id=FOREIGN_STORE_ID))
 
-    assert (again["recorded"], again["there"]) == (0, 1)
-    assert (await send(http, export_of([message("m1", "as it is read now")])))[0] == 409
+    assert (repeated["recorded"], repeated["there"]) == (0, 1)
+    assert (await send(http, build_export([message("m1", "as it is read now")])))[0] == 409
 
 
-async def test_what_is_there_under_the_name_that_a_session_had_is_not_taken_again(http: aiohttp.ClientSession) -> None:
-    await take(
-        http, export_of([message("m1"), message("m2")], [pinned("f1", "likes tea")], [pinned("f2", "likes gin")])
+async def test_items_under_a_sessions_former_id_are_not_imported_again(http: aiohttp.ClientSession) -> None:
+    await import_export(
+        http, build_export([message("m1"), message("m2")], [pinned("f1", "likes tea")], [pinned("f2", "likes gin")])
     )
     for path in ("/sessions/s/messages/m2", "/sessions/s/core-memory/f2"):
         assert (await http.delete(path)).ok
@@ -136,10 +138,10 @@ async def test_what_is_there_under_the_name_that_a_session_had_is_not_taken_agai
     def renamed(*events: Event) -> list[Event]:
         return [msgspec.structs.replace(event, session_id="new") for event in (created, *events)]
 
-    known = [renamed(message("m1", "read otherwise")), renamed(message("m2")), renamed(pinned("f3", "likes tea"))]
-    gone = [renamed(pinned("f2", "likes gin"))]
-    nothing = await take(http, export_of(*known, *gone, store_id=FOREIGN, formerly="s"))
-    one = await take(http, export_of(renamed(message("m3")), store_id=FOREIGN, formerly="s"))
+    existing = [renamed(message("m1", "read otherwise")), renamed(message("m2")), renamed(pinned("f3", "likes tea"))]
+    deleted = [renamed(pinned("f2", "likes gin"))]
+    nothing = await import_export(http, build_export(*existing, *deleted, store_id=FOREIGN_STORE_ID, formerly="s"))
+    one = await import_export(http, build_export(renamed(message("m3")), store_id=FOREIGN_STORE_ID, formerly="s"))
 
     assert (nothing["recorded"], nothing["there"], nothing["forgotten"]) == (0, 2, 2)
     assert one["recorded"] == 2
@@ -147,13 +149,15 @@ async def test_what_is_there_under_the_name_that_a_session_had_is_not_taken_agai
     assert [(each["session_id"], each["counts"]["messages"]) for each in sessions] == [("s", 1), ("new", 1)]
 
 
-async def test_what_was_deleted_under_the_name_that_a_session_had_stays_deleted(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of([message("m1")]))
+async def test_items_deleted_under_a_sessions_former_id_stay_deleted(http: aiohttp.ClientSession) -> None:
+    await import_export(http, build_export([message("m1")]))
     assert (await http.delete("/sessions/s")).ok
 
-    again = await take(http, export_of([message("m1", session_id="new")], store_id=FOREIGN, formerly="s"))
+    repeated = await import_export(
+        http, build_export([message("m1", session_id="new")], store_id=FOREIGN_STORE_ID, formerly="s")
+    )
 
-    assert (again["recorded"], again["forgotten"]) == (0, 1)
+    assert (repeated["recorded"], repeated["forgotten"]) == (0, 1)
 
 
 async def test_the_same_export_twice_changes_nothing(http: aiohttp.ClientSession, node: Node) -> None:
@@ -161,24 +165,24 @@ async def test_the_same_export_twice_changes_nothing(http: aiohttp.ClientSession
         SessionDeleted(session_id="s", at_ms=THEN_MS - 9),
         FactUnpinned(session_id="s", at_ms=1, fact_id="f1"),
     ]
-    content = export_of(
+    content = build_export(
         [deleted[0]], *CONVERSATION, [deleted[1]], [MessageDeleted(session_id="s", at_ms=THEN_MS + 3, message_id="m9")]
     )
-    await take(http, content)
-    before, digest = len(node.log.held), await node.store.digest()
+    await import_export(http, content)
+    before, digest = len(node.log.stored_entries), await node.store.digest()
 
-    again = await take(http, content)
+    repeated = await import_export(http, content)
 
-    assert again["recorded"] == 0
-    assert again["index"] is None
-    assert len(node.log.held) == before
+    assert repeated["recorded"] == 0
+    assert repeated["index"] is None
+    assert len(node.log.stored_entries) == before
     assert await node.store.digest() == digest
 
 
 async def test_an_export_of_a_node_makes_the_same_read_models_elsewhere(
     http: aiohttp.ClientSession, other: aiohttp.ClientSession, node: Node
 ) -> None:
-    await take(http, export_of(*CONVERSATION))
+    await import_export(http, build_export(*CONVERSATION))
     for content in (
         {"role": "user", "content": "hello there", "id": "m4"},
         {"role": "tool", "content": "ok", "id": "m5", "tool_call_id": "c1", "timestamp": "2026-04-01T23:00:00-05:00"},
@@ -189,7 +193,7 @@ async def test_an_export_of_a_node_makes_the_same_read_models_elsewhere(
     await http.delete("/sessions/s/messages/m2")
     exported = await (await http.get("/export")).read()
 
-    await take(other, exported)
+    await import_export(other, exported)
 
     for path in ("/sessions/s/messages", "/sessions/s/core-memory", "/sessions/s/context?max_tokens=500"):
         ours, theirs = [await (await client.get(path)).json() for client in (http, other)]
@@ -205,12 +209,12 @@ def strip(value: Any) -> Any:
     return {name: strip(each) for name, each in value.items() if "index" not in name}
 
 
-async def test_what_is_interrupted_goes_on_when_it_is_sent_again(http: aiohttp.ClientSession, node: Node) -> None:
-    status, problem = await send(http, export_of(*CONVERSATION, end=False))
+async def test_an_interrupted_import_resumes_when_sent_again(http: aiohttp.ClientSession, node: Node) -> None:
+    status, problem = await send(http, build_export(*CONVERSATION, end=False))
 
     assert status == 400
     assert "the export ends too early, after line 7: it was cut off" in problem["detail"]
-    assert (await take(http, export_of(*CONVERSATION, [message("m4")])))["recorded"] == 1
+    assert (await import_export(http, build_export(*CONVERSATION, [message("m4")])))["recorded"] == 1
 
 
 @pytest.mark.parametrize(
@@ -224,8 +228,8 @@ async def test_what_is_interrupted_goes_on_when_it_is_sent_again(http: aiohttp.C
 async def test_a_conflict_stops_the_import_and_names_its_line(
     http: aiohttp.ClientSession, node: Node, mine: Entry, code: str, named: str
 ) -> None:
-    await take(http, export_of(*CONVERSATION))
-    content = export_of([message("m7")], mine, [message("m8")])
+    await import_export(http, build_export(*CONVERSATION))
+    content = build_export([message("m7")], mine, [message("m8")])
 
     status, problem = await send(http, content)
 
@@ -236,11 +240,11 @@ async def test_a_conflict_stops_the_import_and_names_its_line(
     assert node.entries[-1][0].message_id == "m7"
 
 
-async def test_a_conflict_can_be_left_out(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of(*CONVERSATION))
-    content = export_of([message("m1", "something else"), message("m6")], [message("m8")])
+async def test_a_conflict_can_be_skipped(http: aiohttp.ClientSession) -> None:
+    await import_export(http, build_export(*CONVERSATION))
+    content = build_export([message("m1", "something else"), message("m6")], [message("m8")])
 
-    done = await take(http, content, "?on_conflict=skip&first_line=100")
+    done = await import_export(http, content, "?on_conflict=skip&first_line=100")
 
     assert [(each["line"], each["code"]) for each in done["refusals"]] == [(100, "message_conflict")]
     assert (done["refused"], done["recorded"]) == (1, 1)
@@ -248,7 +252,7 @@ async def test_a_conflict_can_be_left_out(http: aiohttp.ClientSession) -> None:
 
 
 @pytest.mark.parametrize(
-    ("event", "said"),
+    ("event", "expected_detail"),
     [
         (message("m1", " "), "content must not be blank"),
         (message("m\n"), "control character"),
@@ -256,87 +260,93 @@ async def test_a_conflict_can_be_left_out(http: aiohttp.ClientSession) -> None:
         (vectors("m1", value=b"\0"), "a vector has 15 bytes"),
     ],
 )
-async def test_what_no_command_would_have_written_is_refused(
-    http: aiohttp.ClientSession, node: Node, event: Event, said: str
+async def test_an_event_that_no_command_would_write_is_refused(
+    http: aiohttp.ClientSession, node: Node, event: Event, expected_detail: str
 ) -> None:
-    status, problem = await send(http, export_of([message("m0")], [event]))
+    status, problem = await send(http, build_export([message("m0")], [event]))
 
     assert status == 400
     assert "line 3: " in problem["detail"]
-    assert said in problem["detail"]
+    assert expected_detail in problem["detail"]
     assert len(node.entries) == 1
 
 
-async def test_what_a_clock_stamped_that_was_ahead_comes_right_after_what_was_before_it(
+async def test_a_future_timestamp_is_moved_to_just_after_the_previous_event(
     http: aiohttp.ClientSession, node: Node
 ) -> None:
-    later_ms, made_ms = NOW_MS + 3_600_000, THEN_MS + 500
-    made_id = str(UUID(int=made_ms << 80 | 7 << 76 | 2 << 62))
+    later_ms, generated_ms = NOW_MS + 3_600_000, THEN_MS + 500
+    generated_id = str(UUID(int=generated_ms << 80 | 7 << 76 | 2 << 62))
     spoiled = [
         message("m1"),
         message("m2", at_ms=later_ms),
-        message(made_id, at_ms=later_ms),
+        message(generated_id, at_ms=later_ms),
         message("m4", at_ms=later_ms),
     ]
 
-    await take(http, export_of(*([event] for event in spoiled)))
-    again = await take(http, export_of(*([event] for event in spoiled)))
+    await import_export(http, build_export(*([event] for event in spoiled)))
+    repeated = await import_export(http, build_export(*([event] for event in spoiled)))
 
     assert [event.at_ms - THEN_MS for entry in node.entries for event in entry[:1]] == [0, 1, 500, 501]
-    assert again["recorded"] == 0
+    assert repeated["recorded"] == 0
 
 
 async def test_tokens_are_counted_anew(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of([message("m1", "three words here")]))
+    await import_export(http, build_export([message("m1", "three words here")]))
 
     assert (await (await http.get("/sessions/s/messages/m1")).json())["tokens"] == 3
 
 
-async def test_vectors_of_this_model_are_taken_and_others_made_anew(http: aiohttp.ClientSession, node: Node) -> None:
+async def test_vectors_of_this_model_are_imported_and_others_recomputed(
+    http: aiohttp.ClientSession, node: Node
+) -> None:
     unsound = vectors("m3", value=b"\0\x7c")  # infinite
 
-    done = await take(
+    done = await import_export(
         http,
-        export_of([message("m1"), vectors("m1")], [message("m2"), vectors("m2", model="x")], [message("m3"), unsound]),
+        build_export(
+            [message("m1"), vectors("m1")], [message("m2"), vectors("m2", model="x")], [message("m3"), unsound]
+        ),
     )
 
-    found = [
+    stored_vectors = [
         event.chunks[0].vector[:2] for entry in node.entries for event in entry if isinstance(event, MessageEmbedded)
     ]
-    assert len(found) == 3
-    assert found[0] == b"\0<"
-    assert found[1] == found[2] != b"\0<"
+    assert len(stored_vectors) == 3
+    assert stored_vectors[0] == b"\0<"
+    assert stored_vectors[1] == stored_vectors[2] != b"\0<"
     assert done["left_out"] == 2
 
 
 async def test_vectors_that_came_later_find_their_message(http: aiohttp.ClientSession, node: Node) -> None:
     """A message whose vectors are lacking gets those of a later line, which names another node's log index."""
     services = node.services()
-    assert services.intake is not None
+    assert services.importer is not None
     services.ingest._embedder = None  # noqa: SLF001 - as where a remote model embeds later
-    server = HttpServer(build(services), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(services), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
     async with aiohttp.ClientSession(server.url) as client:
         failed = WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m0", error="away", attempts=5)
-        await take(client, export_of([message("m0")], [failed], [message("m1")], [vectors("m1", source_index=30)]))
+        await import_export(
+            client, build_export([message("m0")], [failed], [message("m1")], [vectors("m1", source_index=30)])
+        )
         status = (await (await client.get("/sessions/s/messages/m1")).json())["embedding"]
     await server.stop()
 
     assert status == "done"
 
 
-async def test_a_deletion_forgets_what_is_older_than_it(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of(*CONVERSATION, [message("n1", session_id="t")]))
-    later = export_of(
+async def test_an_imported_deletion_erases_older_data(http: aiohttp.ClientSession) -> None:
+    await import_export(http, build_export(*CONVERSATION, [message("n1", session_id="t")]))
+    later = build_export(
         [MessageDeleted(session_id="s", at_ms=THEN_MS + 5, message_id="m1")],
         [FactUnpinned(session_id="s", at_ms=THEN_MS + 5, fact_id="f1")],
         [SessionDeleted(session_id="t", at_ms=THEN_MS + 5)],
     )
 
-    kept = await take(http, later, "?deletions=skip")
-    done = await take(http, later)
+    skipped = await import_export(http, later, "?deletions=skip")
+    done = await import_export(http, later)
 
-    assert (kept["unwanted"], kept["recorded"], done["recorded"]) == (3, 0, 3)
+    assert (skipped["unwanted"], skipped["recorded"], done["recorded"]) == (3, 0, 3)
     assert (await http.get("/sessions/s/messages/m1")).status == 404
     assert (await http.get("/sessions/t")).status == 404
     assert (await (await http.get("/sessions/s/core-memory")).json())["facts"] == []
@@ -344,21 +354,21 @@ async def test_a_deletion_forgets_what_is_older_than_it(http: aiohttp.ClientSess
 
 async def test_a_message_outlives_a_deletion_that_came_before_it(http: aiohttp.ClientSession, node: Node) -> None:
     """Deleting what is unknown is no error, so a message may come behind a deletion of its id."""
-    content = export_of([MessageDeleted(session_id="s", at_ms=THEN_MS - 1, message_id="m1")], *CONVERSATION)
-    await take(http, content)
-    before = len(node.log.held)
+    content = build_export([MessageDeleted(session_id="s", at_ms=THEN_MS - 1, message_id="m1")], *CONVERSATION)
+    await import_export(http, content)
+    before = len(node.log.stored_entries)
 
-    again = await take(http, content)
+    repeated = await import_export(http, content)
 
-    assert (again["recorded"], again["left_out"], len(node.log.held)) == (0, 1, before)
+    assert (repeated["recorded"], repeated["left_out"], len(node.log.stored_entries)) == (0, 1, before)
     assert (await http.get("/sessions/s/messages/m1")).status == 200
 
 
-async def test_what_is_older_than_a_sessions_last_change_does_not_take_it_back(http: aiohttp.ClientSession) -> None:
+async def test_an_older_event_does_not_revert_a_sessions_last_change(http: aiohttp.ClientSession) -> None:
     await http.post("/sessions/s/messages", json={"role": "user", "content": "hello", "id": "m0"})
     before = await (await http.get("/sessions/s")).json()
 
-    await take(http, export_of([message("m1"), vectors("m1")], [pinned("f1", "likes animals")]))
+    await import_export(http, build_export([message("m1"), vectors("m1")], [pinned("f1", "likes animals")]))
 
     after = await (await http.get("/sessions/s")).json()
     assert after["counts"]["messages"] == 2
@@ -368,35 +378,35 @@ async def test_what_is_older_than_a_sessions_last_change_does_not_take_it_back(h
 
 
 async def test_a_session_that_was_made_again_outlives_an_older_deletion(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of([message("m1", at_ms=THEN_MS + 9)]))
+    await import_export(http, build_export([message("m1", at_ms=THEN_MS + 9)]))
 
-    await take(http, export_of([SessionDeleted(session_id="s", at_ms=THEN_MS)]))
+    await import_export(http, build_export([SessionDeleted(session_id="s", at_ms=THEN_MS)]))
 
     assert (await http.get("/sessions/s/messages/m1")).status == 200
 
 
-async def test_what_was_deleted_here_stays_deleted(http: aiohttp.ClientSession) -> None:
-    await take(http, export_of(*CONVERSATION))
+async def test_locally_deleted_data_stays_deleted(http: aiohttp.ClientSession) -> None:
+    await import_export(http, build_export(*CONVERSATION))
     await http.delete("/sessions/s/messages/m2")
 
-    done = await take(http, export_of(*CONVERSATION))
+    done = await import_export(http, build_export(*CONVERSATION))
 
     assert (done["forgotten"], done["recorded"]) == (1, 0)
     assert (await http.get("/sessions/s/messages/m2")).status == 404
 
 
-async def test_a_workers_failure_is_not_taken_over(http: aiohttp.ClientSession, node: Node) -> None:
+async def test_a_workers_failure_is_not_imported(http: aiohttp.ClientSession, node: Node) -> None:
     failed = WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m1", error="away", attempts=5)
 
-    done = await take(http, export_of([message("m1")], [failed]))
+    done = await import_export(http, build_export([message("m1")], [failed]))
 
     assert (done["left_out"], len(node.entries)) == (1, 1)
 
 
-async def test_many_lines_are_taken_in_their_order(http: aiohttp.ClientSession, node: Node) -> None:
+async def test_many_lines_are_imported_in_order(http: aiohttp.ClientSession, node: Node) -> None:
     entries = [[message(f"m{number}", f"number {number}", session_id=f"s{number % 3}")] for number in range(500)]
 
-    done = await take(http, export_of(*entries))
+    done = await import_export(http, build_export(*entries))
 
     assert done["recorded"] == 500
     appended = [entry[0] for entry in node.entries if isinstance(entry[0], MessageAppended)]
@@ -404,13 +414,13 @@ async def test_many_lines_are_taken_in_their_order(http: aiohttp.ClientSession, 
 
 
 async def test_another_media_type_is_refused(http: aiohttp.ClientSession) -> None:
-    async with http.post("/import", data=b"{}", headers={"Content-Type": "text/plain"}) as answer:
-        assert answer.status == 415
-        assert "it takes application/x-ndjson" in (await answer.json())["detail"]
+    async with http.post("/import", data=b"{}", headers={"Content-Type": "text/plain"}) as response:
+        assert response.status == 415
+        assert "it takes application/x-ndjson" in (await response.json())["detail"]
 
 
 @pytest.mark.parametrize("content", [b"", b"\n", b"{}\n", b'{"format":"other"}\n', gzip.compress(b"{}", mtime=0)])
-async def test_what_is_no_export_is_refused(http: aiohttp.ClientSession, content: bytes) -> None:
+async def test_a_body_that_is_not_an_export_is_refused(http: aiohttp.ClientSession, content: bytes) -> None:
     status, problem = await send(http, content)
 
     assert status == 400
@@ -418,42 +428,42 @@ async def test_what_is_no_export_is_refused(http: aiohttp.ClientSession, content
     assert "imported" not in problem["detail"]
 
 
-async def test_a_log_that_takes_no_more_is_waited_for(
+async def test_an_import_into_an_overloaded_log_fails_and_can_be_retried(
     http: aiohttp.ClientSession, node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(intake, "BUSY_S", 0.1)
+    monkeypatch.setattr(intake, "OVERLOAD_WAIT_MAX_S", 0.1)
     node.log.refuse_with = OverloadedError("full")
-    status, problem = await send(http, export_of(*CONVERSATION))
+    status, problem = await send(http, build_export(*CONVERSATION))
     node.log.refuse_with = None
 
     assert (status, problem["code"]) == (503, "overloaded")
     assert problem["detail"].startswith("line 2: full")
-    assert (await take(http, export_of(*CONVERSATION)))["recorded"] == 8
+    assert (await import_export(http, build_export(*CONVERSATION)))["recorded"] == 8
 
 
 async def test_a_log_without_a_leader_says_where_the_import_stopped(http: aiohttp.ClientSession, node: Node) -> None:
     node.log.refuse_with = NoLeaderError("no leader is known")
 
-    status, problem = await send(http, export_of(*CONVERSATION))
+    status, problem = await send(http, build_export(*CONVERSATION))
 
     assert (status, problem["code"]) == (503, "no_leader")
     assert "line 2: " in problem["detail"]
 
 
-async def test_imports_are_few_at_a_time(http: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_concurrent_imports_are_limited(http: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(intake, "IMPORTS_MAX", 0)
 
-    assert (await send(http, export_of(*CONVERSATION)))[0] == 503
+    assert (await send(http, build_export(*CONVERSATION)))[0] == 503
 
 
-async def test_the_leader_takes_imports(node: Node, cluster: FakeCluster, server: HttpServer) -> None:
+async def test_an_import_is_redirected_to_the_leader(node: Node, cluster: FakeCluster, server: HttpServer) -> None:
     cluster.leader_id = 2
     async with (
         aiohttp.ClientSession(server.url) as http,
-        http.post("/import", data=export_of(*CONVERSATION), headers=HEADERS, allow_redirects=False) as answer,
+        http.post("/import", data=build_export(*CONVERSATION), headers=HEADERS, allow_redirects=False) as response,
     ):
-        assert answer.status == 307
-        assert answer.headers["Location"].endswith("/import")
+        assert response.status == 307
+        assert response.headers["Location"].endswith("/import")
 
 
 async def test_the_command_corrects_times_over_all_parts_of_a_file(
@@ -463,13 +473,13 @@ async def test_the_command_corrects_times_over_all_parts_of_a_file(
     year_2100_ms = 4_102_444_800_000
     spoiled = [message("m1"), *(message(name, at_ms=year_2100_ms) for name in ("m2", "m3"))]
     path = tmp_path / "spoiled.jsonl"
-    path.write_bytes(export_of(*([event] for event in spoiled)))
+    path.write_bytes(build_export(*([event] for event in spoiled)))
 
-    await import_online.import_into(
+    await import_online.import_into_node(
         server.url,
         [str(path)],
         import_online.ImportPolicy(on_conflict="stop", deletions="apply", from_line=2),
-        ShownProgress(),
+        ProgressReporter(),
     )
 
     assert [entry[0].at_ms - THEN_MS for entry in node.entries] == [0, 1, 2]

@@ -2,32 +2,32 @@
 
 import pytest
 
-from engram.api.handlers.readiness import certificate, long_term, plain_text, wall_clock
+from engram.api.handlers.readiness import certificate_status, clock_status, lancedb_status, raft_plain_text_status
 from engram.projections.lance.feed import LanceStatus
 
 
-def test_a_clock_that_is_behind_the_log_is_told_with_by_how_much() -> None:
-    ahead = wall_clock(3 * 86_400_000 + 60_000)
+def test_a_clock_behind_the_log_is_reported_with_the_difference() -> None:
+    dependency = clock_status(3 * 86_400_000 + 60_000)
 
-    assert (ahead.ready, ahead.required) == (True, False)
-    assert "3 days, 0:01:00 ahead of it" in ahead.detail
-    assert wall_clock(0).detail == "not behind the log"
+    assert (dependency.ready, dependency.required) == (True, False)
+    assert "3 days, 0:01:00 ahead of it" in dependency.detail
+    assert clock_status(0).detail == "not behind the log"
 
 
-def test_what_lancedb_says_of_its_servers_stays_in_the_log() -> None:
+def test_lancedb_error_details_appear_only_in_the_log() -> None:
     error = "write: RuntimeError: Generic S3 error: http://10.0.0.9:9000/team-bucket: Connection refused"
 
-    shown = long_term(LanceStatus(cursor=7, lag_rows=2, waiting_erasures=0, last_error=error, ready=False))
+    dependency = lancedb_status(LanceStatus(cursor=7, lag_rows=2, waiting_erasures=0, last_error=error, ready=False))
 
-    assert (shown.ready, shown.required) == (False, False)
-    assert shown.detail == "failed to write, trying again: the log has the reason"
+    assert (dependency.ready, dependency.required) == (False, False)
+    assert dependency.detail == "failed to write, trying again: the log has the reason"
 
 
 DAY_S = 86_400
 
 
 @pytest.mark.parametrize(
-    ("left_s", "trouble", "ready", "detail"),
+    ("left_s", "reload_error", "ready", "detail"),
     [
         (20 * DAY_S, "", True, "the certificate expires in 20 days"),
         (DAY_S / 2, "", True, "the certificate expires in 12.0 hours"),
@@ -41,13 +41,18 @@ DAY_S = 86_400
     ],
 )
 def test_a_certificate_is_ready_while_it_is_valid_and_the_newest(
-    left_s: float, trouble: str, detail: str, *, ready: bool
+    left_s: float, reload_error: str, detail: str, *, ready: bool
 ) -> None:
-    shown = certificate("raft", left_s, trouble)
+    dependency = certificate_status("raft", left_s, reload_error)
 
-    assert (shown.name, shown.ready, shown.required, shown.detail) == ("raft_tls", ready, False, detail)
+    assert (dependency.name, dependency.ready, dependency.required, dependency.detail) == (
+        "raft_tls",
+        ready,
+        False,
+        detail,
+    )
 
 
-def test_who_still_talks_in_plain_text_is_named_until_nobody_does() -> None:
-    assert plain_text({3, 1}).detail.endswith("nodes 1, 3 do so")
-    assert plain_text(()).detail.endswith("no node does so any more, and it can be set to required")
+def test_plain_text_peers_are_reported_until_there_are_none() -> None:
+    assert raft_plain_text_status({3, 1}).detail.endswith("nodes 1, 3 do so")
+    assert raft_plain_text_status(()).detail.endswith("no node does so any more, and it can be set to required")

@@ -7,7 +7,7 @@ SEARCH = "/sessions/s1/search"
 
 
 @pytest.fixture(autouse=True)
-async def told(http: ClientSession) -> None:
+async def seeded_sessions(http: ClientSession) -> None:
     """Ann's two sessions, and one of somebody else."""
     for session, user in (("s1", "ann"), ("s2", "ann"), ("s3", "bob")):
         await http.post("/sessions", json={"session_id": session, "user_id": user})
@@ -21,14 +21,14 @@ async def told(http: ClientSession) -> None:
         await http.post(f"/sessions/{session}/messages", json=message)
 
 
-async def found(http: ClientSession, **asked: Any) -> list[Any]:
-    answer = await http.post(SEARCH, json={"query": "cat", "top_k": 10} | asked)
-    assert answer.status == 200
-    return list((await answer.json())["results"])
+async def search_hits(http: ClientSession, **options: Any) -> list[Any]:
+    response = await http.post(SEARCH, json={"query": "cat", "top_k": 10} | options)
+    assert response.status == 200
+    return list((await response.json())["results"])
 
 
-async def test_hits_say_what_they_are_and_where_they_come_from(http: ClientSession) -> None:
-    [hit, _] = await found(http, query="called cat")
+async def test_hits_have_their_fields_and_source(http: ClientSession) -> None:
+    [hit, _] = await search_hits(http, query="called cat")
 
     assert hit == {
         "text": "my cat is called Tom",
@@ -47,19 +47,19 @@ async def test_a_search_needs_no_more_than_a_query(http: ClientSession, rest: di
     for number in range(12):
         await http.post("/sessions/s1/messages", json={"role": "user", "content": f"cat {number}"})
 
-    answer = await http.post(SEARCH, json={"query": "cat"} | rest)
+    response = await http.post(SEARCH, json={"query": "cat"} | rest)
 
-    assert (answer.status, len((await answer.json())["results"])) == (200, 10)
+    assert (response.status, len((await response.json())["results"])) == (200, 10)
 
 
 async def test_an_unknown_session_has_no_hits(http: ClientSession) -> None:
-    answer = await http.post("/sessions/nobody/search", json={"query": "cat", "top_k": 10})
+    response = await http.post("/sessions/nobody/search", json={"query": "cat", "top_k": 10})
 
-    assert (answer.status, await answer.json()) == (200, {"results": []})
+    assert (response.status, await response.json()) == (200, {"results": []})
 
 
 @pytest.mark.parametrize(
-    ("asked", "sessions"),
+    ("options", "sessions"),
     [
         ({}, ["s1", "s1"]),
         ({"scope": "session"}, ["s1", "s1"]),
@@ -90,13 +90,13 @@ async def test_an_unknown_session_has_no_hits(http: ClientSession) -> None:
     ],
 )
 async def test_scope_and_filter_say_which_hits_count(
-    http: ClientSession, asked: dict[str, Any], sessions: list[str]
+    http: ClientSession, options: dict[str, Any], sessions: list[str]
 ) -> None:
-    assert sorted(hit["session_id"] for hit in await found(http, **asked)) == sessions
+    assert sorted(hit["session_id"] for hit in await search_hits(http, **options)) == sessions
 
 
 async def test_hits_are_explained_when_asked_for(http: ClientSession) -> None:
-    hits = await found(http, explain=True)
+    hits = await search_hits(http, explain=True)
 
     assert [hit["explain"]["rank"] for hit in hits] == [1, 2]
     for explained in (hit["explain"] for hit in hits):
@@ -104,48 +104,48 @@ async def test_hits_are_explained_when_asked_for(http: ClientSession) -> None:
         assert {"row", "reply", "episode"} <= explained["evidence"].keys()
         assert {"lexical", "dense"} <= explained["lifts"].keys()
         assert explained["total"] == pytest.approx(sum(explained["lifts"].values()), abs=1e-4)
-    assert not any("explain" in hit for hit in await found(http))
+    assert not any("explain" in hit for hit in await search_hits(http))
 
 
-async def test_an_explained_search_says_what_became_of_the_rest_of_the_scope(http: ClientSession) -> None:
-    asked = {"query": "cat", "top_k": 1, "scope": "user", "filter": {"roles": ["user"]}, "explain": True}
+async def test_an_explained_search_counts_the_excluded_messages(http: ClientSession) -> None:
+    options = {"query": "cat", "top_k": 1, "scope": "user", "filter": {"roles": ["user"]}, "explain": True}
 
-    told = (await (await http.post(SEARCH, json=asked)).json())["explain"]
+    explanation = (await (await http.post(SEARCH, json=options)).json())["explain"]
 
-    assert told.pop("took_ms").keys() == {"load", "filter", "rank", "fetch"}
-    assert told == {"sessions": 2, "messages": 3, "filtered_out": 1, "beyond_top_k": 1, "below_min_score": 0}
+    assert explanation.pop("took_ms").keys() == {"load", "filter", "rank", "fetch"}
+    assert explanation == {"sessions": 2, "messages": 3, "filtered_out": 1, "beyond_top_k": 1, "below_min_score": 0}
 
 
 async def test_a_context_is_within_its_budget_and_says_what_it_holds(http: ClientSession) -> None:
     await http.put("/sessions/s1/core-memory", json={"fact": "likes animals"})
 
-    answer = await http.get("/sessions/s1/context", params={"max_tokens": "100", "query": "cat", "explain": "true"})
+    response = await http.get("/sessions/s1/context", params={"max_tokens": "100", "query": "cat", "explain": "true"})
 
-    context = await answer.json()
-    assert answer.status == 200
+    context = await response.json()
+    assert response.status == 200
     assert context["context"].startswith("Core memories:\n- likes animals\n\nConversation:\nuser: my cat")
     assert context["tokens"] <= context["max_tokens"] == 100
-    assert answer.headers["Engram-Index"] == str(context["index"]) == "8"
+    assert response.headers["Engram-Index"] == str(context["index"]) == "8"
     assert {section["name"] for section in context["sections"]} >= {"core", "memories", "conversation"}
 
 
-async def test_a_budget_of_nothing_gives_nothing(http: ClientSession) -> None:
-    answer = await http.get("/sessions/s1/context", params={"max_tokens": "0"})
+async def test_a_zero_budget_gives_an_empty_context(http: ClientSession) -> None:
+    response = await http.get("/sessions/s1/context", params={"max_tokens": "0"})
 
-    assert (await answer.json())["context"] == ""
+    assert (await response.json())["context"] == ""
 
 
 @pytest.mark.parametrize("form", ["openai", "anthropic"])
 async def test_a_context_comes_ready_to_send(http: ClientSession, form: str) -> None:
-    answer = await http.get("/sessions/s1/context", params={"format": form})
+    response = await http.get("/sessions/s1/context", params={"format": form})
 
-    assert [turn["role"] for turn in (await answer.json())["messages"]][-2:] == ["user", "assistant"]
+    assert [turn["role"] for turn in (await response.json())["messages"]][-2:] == ["user", "assistant"]
 
 
 async def test_memories_carry_their_numbers_only_when_asked(http: ClientSession) -> None:
     async def memories(**query: str) -> list[Any]:
-        answer = await http.get("/sessions/s1/context", params={"scope": "user", "query": "ill", **query})
-        [items] = [part["items"] for part in (await answer.json())["sections"] if part["name"] == "memories"]
+        response = await http.get("/sessions/s1/context", params={"scope": "user", "query": "ill", **query})
+        [items] = [part["items"] for part in (await response.json())["sections"] if part["name"] == "memories"]
         return list(items)
 
     [plain], [explained] = await memories(), await memories(explain="true")
@@ -155,37 +155,37 @@ async def test_memories_carry_their_numbers_only_when_asked(http: ClientSession)
 async def test_a_context_is_explained_when_asked_for(http: ClientSession) -> None:
     query = {"scope": "user", "query": "ill", "long_term_top_k": "1", "max_tokens": "60"}
 
-    told = (await (await http.get("/sessions/s1/context", params=query | {"explain": "true"})).json())["explain"]
+    explanation = (await (await http.get("/sessions/s1/context", params=query | {"explain": "true"})).json())["explain"]
 
-    outcomes = [each["outcome"] for each in told["candidates"]]
+    outcomes = [each["outcome"] for each in explanation["candidates"]]
     assert outcomes[0] == "memory"
     assert set(outcomes[1:]) <= {"conversation"}
-    assert told["query"] == "ill"
-    assert told["candidates"][0]["search"]["rank"] == 1
-    assert told["search"]["messages"] == 3
+    assert explanation["query"] == "ill"
+    assert explanation["candidates"][0]["search"]["rank"] == 1
+    assert explanation["search"]["messages"] == 3
     assert "explain" not in await (await http.get("/sessions/s1/context", params=query)).json()
 
 
 async def test_the_context_of_an_unknown_session_is_404(http: ClientSession) -> None:
-    answer = await http.get("/sessions/nobody/context")
+    response = await http.get("/sessions/nobody/context")
 
-    assert (answer.status, (await answer.json())["code"]) == (404, "session_not_found")
+    assert (response.status, (await response.json())["code"]) == (404, "session_not_found")
 
 
 async def test_contexts_are_counted(http: ClientSession) -> None:
     await http.get("/sessions/s1/context")
 
-    shown = await (await http.get("/metrics")).text()
-    assert "engram_memory_context_requests_total 1" in shown
-    assert "engram_context_duration_seconds_count 1" in shown
+    metrics = await (await http.get("/metrics")).text()
+    assert "engram_memory_context_requests_total 1" in metrics
+    assert "engram_context_duration_seconds_count 1" in metrics
 
 
-async def test_a_list_among_the_labels_has_what_is_asked_for(http: ClientSession) -> None:
+async def test_a_filter_matches_an_element_of_a_list_label(http: ClientSession) -> None:
     for message_id, tags in (("both", ["red", "blue"]), ("one", ["red"]), ("text", "red-blue"), ("numbers", [1, True])):
         message = {"id": message_id, "role": "user", "content": f"a cat, {message_id}", "metadata": {"tags": tags}}
         assert (await http.post("/sessions/s1/messages", json=message)).status == 204
 
-    for asked, expected in (
+    for search_filter, expected in (
         ({"contains": {"metadata.tags": "red"}}, {"both", "one", "text"}),
         ({"contains": {"metadata.tags": "re"}}, {"text"}),
         ({"contains": {"metadata.tags": 1}}, {"numbers"}),
@@ -194,20 +194,20 @@ async def test_a_list_among_the_labels_has_what_is_asked_for(http: ClientSession
         ({"in": {"metadata.tags": ["blue", True]}}, {"both", "numbers"}),
         ({"gt": {"metadata.tags": 0}}, set()),
     ):
-        assert {hit["id"] for hit in await found(http, filter=asked)} == expected, asked
+        assert {hit["id"] for hit in await search_hits(http, filter=search_filter)} == expected, search_filter
     [both] = [
         each for each in (await (await http.get("/sessions/s1/messages")).json())["messages"] if each["id"] == "both"
     ]
     assert both["metadata"] == {"tags": ["red", "blue"]}
 
 
-async def test_a_filter_tells_a_label_that_is_true_from_one_that_is_one(http: ClientSession) -> None:
+async def test_a_filter_distinguishes_true_from_one(http: ClientSession) -> None:
     for message_id, label in (("yes", True), ("no", False), ("one", 1), ("one-point", 1.0), ("zero", 0), ("text", "1")):
         message = {"id": message_id, "role": "user", "content": f"a cat, {message_id}", "metadata": {"label": label}}
         await http.post("/sessions/s1/messages", json=message)
 
     for label, expected in ((True, {"yes"}), (False, {"no"}), (1, {"one", "one-point"}), (0, {"zero"})):
-        hits = await found(http, filter={"metadata": {"label": label}})
+        hits = await search_hits(http, filter={"metadata": {"label": label}})
         assert {hit["id"] for hit in hits} == expected, label
 
 
@@ -224,12 +224,12 @@ async def _tokyo(http: ClientSession) -> None:
 
 @pytest.mark.usefixtures("_tokyo")
 @pytest.mark.parametrize("now", ["2026-05-02T09:00:00+09:00", "2026-05-02T00:00:00Z"])
-async def test_yesterday_is_the_users(http: ClientSession, now: str) -> None:
-    asked = {"query": "What did I do yesterday?", "now": now, "top_k": 1}
+async def test_yesterday_is_in_the_users_time_zone(http: ClientSession, now: str) -> None:
+    options = {"query": "What did I do yesterday?", "now": now, "top_k": 1}
 
-    answer = await http.post("/sessions/tokyo/search", json=asked)
+    response = await http.post("/sessions/tokyo/search", json=options)
 
-    [hit] = (await answer.json())["results"]
+    [hit] = (await response.json())["results"]
     assert hit["text"] == "I swam in the cold lake."
 
 
@@ -243,7 +243,7 @@ async def test_yesterday_is_the_users(http: ClientSession, now: str) -> None:
         ("2026-05-01T20:00:00-04:00", "2026-04-30"),
     ],
 )
-async def test_a_context_has_the_days_of_who_asks(http: ClientSession, now: str, day: str) -> None:
+async def test_a_context_has_dates_in_the_callers_time_zone(http: ClientSession, now: str, day: str) -> None:
     query = {"query": "When did I swim in the lake?", "now": now, "scope": "session", "long_term_top_k": "1"}
     for number in range(20):
         await http.post("/sessions/tokyo/messages", json={"role": "user", "content": f"It rains {number}."})
@@ -305,35 +305,35 @@ def nested(depth: int) -> Any:
     return inner
 
 
-async def refusal(http: ClientSession, wanted: Any) -> tuple[int, str, str]:
-    answer = await http.post("/sessions/s1/search", json={"query": "cat", "top_k": 10, "filter": wanted})
-    said = await answer.json()
-    return answer.status, said.get("code", ""), said.get("detail", "")
+async def search_for_error(http: ClientSession, search_filter: Any) -> tuple[int, str, str]:
+    response = await http.post("/sessions/s1/search", json={"query": "cat", "top_k": 10, "filter": search_filter})
+    problem = await response.json()
+    return response.status, problem.get("code", ""), problem.get("detail", "")
 
 
-@pytest.mark.parametrize(("wanted", "detail"), WRONG)
-async def test_a_wrong_filter_is_an_error_that_points_at_the_place(
-    http: ClientSession, wanted: Any, detail: str
+@pytest.mark.parametrize(("search_filter", "detail"), WRONG)
+async def test_an_invalid_filter_error_names_the_field_path(
+    http: ClientSession, search_filter: Any, detail: str
 ) -> None:
-    status, code, said = await refusal(http, wanted)
+    status, code, actual_detail = await search_for_error(http, search_filter)
 
     assert (status, code) == (400, "invalid_value")
-    assert said.startswith(detail)
+    assert actual_detail.startswith(detail)
 
 
-async def test_filters_inside_one_another_have_a_limit(http: ClientSession) -> None:
-    assert (await refusal(http, nested(8)))[0] == 200
-    status, _, said = await refusal(http, nested(9))
+async def test_filter_nesting_is_limited(http: ClientSession) -> None:
+    assert (await search_for_error(http, nested(8)))[0] == 200
+    status, _, actual_detail = await search_for_error(http, nested(9))
 
     assert status == 400
-    assert said == f"filter{'.not' * 8} is 9 filters deep; the limit is 8"
+    assert actual_detail == f"filter{'.not' * 8} is 9 filters deep; the limit is 8"
 
 
 @pytest.mark.parametrize("depth", [200, 400, 100_000])
 async def test_a_filter_of_any_depth_is_refused(http: ClientSession, depth: int) -> None:
     body = b'{"query": "cat", "top_k": 1, "filter": ' + b'{"not": ' * depth + b'{"x": 1}' + b"}" * depth + b"}"
 
-    answer = await http.post("/sessions/s1/search", data=body, headers={"Content-Type": "application/json"})
+    response = await http.post("/sessions/s1/search", data=body, headers={"Content-Type": "application/json"})
 
-    assert answer.status == 400
-    assert (await answer.json())["code"] in {"invalid_value", "malformed_json"}
+    assert response.status == 400
+    assert (await response.json())["code"] in {"invalid_value", "malformed_json"}

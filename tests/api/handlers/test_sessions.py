@@ -4,17 +4,17 @@ from aiohttp import ClientSession
 from tests.api.node import Node
 
 
-async def test_a_session_can_be_made_of_nothing(http: ClientSession) -> None:
-    answer = await http.post("/sessions")
+async def test_a_session_can_be_created_without_a_body(http: ClientSession) -> None:
+    response = await http.post("/sessions")
 
-    assert answer.status == 200
-    assert list(await answer.json()) == ["session_id"]
+    assert response.status == 200
+    assert list(await response.json()) == ["session_id"]
 
 
-async def test_a_session_is_there_at_once(http: ClientSession) -> None:
-    wanted = {"session_id": "s1", "agent_id": "a1", "user_id": None, "metadata": {"team": "red"}}
+async def test_a_new_session_is_readable_at_once(http: ClientSession) -> None:
+    body = {"session_id": "s1", "agent_id": "a1", "user_id": None, "metadata": {"team": "red"}}
 
-    assert await (await http.post("/sessions", json=wanted)).json() == {"session_id": "s1"}
+    assert await (await http.post("/sessions", json=body)).json() == {"session_id": "s1"}
 
     assert await (await http.get("/sessions/s1")).json() == {
         "session_id": "s1",
@@ -32,37 +32,37 @@ async def test_a_session_is_there_at_once(http: ClientSession) -> None:
 
 
 async def test_the_labels_of_a_session_may_be_lists(http: ClientSession) -> None:
-    wanted = {"session_id": "s1", "metadata": {"teams": ["red", "blue"], "plan": "pro"}}
+    body = {"session_id": "s1", "metadata": {"teams": ["red", "blue"], "plan": "pro"}}
 
-    assert [(await http.post("/sessions", json=wanted)).status for _ in range(2)] == [200, 200]
-    other = await http.post("/sessions", json=wanted | {"metadata": {"teams": ["red"], "plan": "pro"}})
+    assert [(await http.post("/sessions", json=body)).status for _ in range(2)] == [200, 200]
+    other = await http.post("/sessions", json=body | {"metadata": {"teams": ["red"], "plan": "pro"}})
 
     assert (other.status, (await other.json())["code"]) == (409, "session_conflict")
-    assert (await (await http.get("/sessions/s1")).json())["metadata"] == wanted["metadata"]
+    assert (await (await http.get("/sessions/s1")).json())["metadata"] == body["metadata"]
     [event] = (await (await http.get("/sessions/s1/history")).json())["events"]
-    assert event["metadata"] == wanted["metadata"]
+    assert event["metadata"] == body["metadata"]
 
 
 async def test_the_same_idempotency_key_leads_to_the_same_session(http: ClientSession, node: Node) -> None:
-    answers = [await http.post("/sessions", headers={"Idempotency-Key": key}) for key in ("k1", "k1", "k2")]
+    responses = [await http.post("/sessions", headers={"Idempotency-Key": key}) for key in ("k1", "k1", "k2")]
 
-    first, again, other = [(await answer.json())["session_id"] for answer in answers]
-    assert first == again != other
-    assert [answer.headers["Engram-Index"] for answer in answers] == ["1", "1", "3"]
+    first, repeated, other = [(await response.json())["session_id"] for response in responses]
+    assert first == repeated != other
+    assert [response.headers["Engram-Index"] for response in responses] == ["1", "1", "3"]
 
 
 async def test_a_name_wins_over_an_idempotency_key(http: ClientSession) -> None:
-    answer = await http.post("/sessions", headers={"Idempotency-Key": "k1"}, json={"session_id": "s1"})
+    response = await http.post("/sessions", headers={"Idempotency-Key": "k1"}, json={"session_id": "s1"})
 
-    assert await answer.json() == {"session_id": "s1"}
+    assert await response.json() == {"session_id": "s1"}
 
 
 async def test_the_same_key_for_another_session_is_a_conflict(http: ClientSession) -> None:
     await http.post("/sessions", headers={"Idempotency-Key": "k1"}, json={"agent_id": "a1"})
 
-    answer = await http.post("/sessions", headers={"Idempotency-Key": "k1"}, json={"agent_id": "a2"})
+    response = await http.post("/sessions", headers={"Idempotency-Key": "k1"}, json={"agent_id": "a2"})
 
-    assert (answer.status, (await answer.json())["code"]) == (409, "session_conflict")
+    assert (response.status, (await response.json())["code"]) == (409, "session_conflict")
 
 
 @pytest.mark.parametrize("body", [{}, {"session_id": "s1"}])
@@ -70,13 +70,13 @@ async def test_the_same_key_for_another_session_is_a_conflict(http: ClientSessio
 async def test_an_idempotency_key_has_the_limits_of_an_id(
     http: ClientSession, node: Node, key: str, body: dict[str, str]
 ) -> None:
-    answer = await http.post("/sessions", headers={"Idempotency-Key": key}, json=body)
+    response = await http.post("/sessions", headers={"Idempotency-Key": key}, json=body)
 
-    assert (answer.status, (await answer.json())["code"]) == (400, "invalid_id")
+    assert (response.status, (await response.json())["code"]) == (400, "invalid_id")
     assert node.entries == []
 
 
-async def test_sessions_are_listed_page_by_page_in_order_of_their_making(http: ClientSession) -> None:
+async def test_sessions_are_paged_in_creation_order(http: ClientSession) -> None:
     for number in range(5):
         await http.post("/sessions", json={"session_id": f"s{number}", "agent_id": "ab"[number % 2]})
 
@@ -94,9 +94,9 @@ async def test_a_cursor_of_another_agents_list_is_refused(http: ClientSession) -
         await http.post("/sessions", json={"session_id": f"s{number}"})
     cursor = (await (await http.get("/sessions", params={"limit": "1"})).json())["next_cursor"]
 
-    answer = await http.get("/sessions", params={"cursor": cursor, "agent_id": "a"})
+    response = await http.get("/sessions", params={"cursor": cursor, "agent_id": "a"})
 
-    assert (answer.status, (await answer.json())["code"]) == (400, "invalid_cursor")
+    assert (response.status, (await response.json())["code"]) == (400, "invalid_cursor")
 
 
 async def test_a_deleted_session_is_unknown_and_its_deletion_can_be_repeated(http: ClientSession) -> None:
@@ -114,9 +114,9 @@ async def test_a_deletion_is_not_acknowledged_before_the_text_is_gone_from_disk(
     await http.post("/sessions", json={"session_id": "s1"})
     node.may_erase.clear()
 
-    answer = await http.delete("/sessions/s1")
+    response = await http.delete("/sessions/s1")
 
-    assert (answer.status, (await answer.json())["code"]) == (504, "outcome_unknown")
+    assert (response.status, (await response.json())["code"]) == (504, "outcome_unknown")
     node.may_erase.set()
     assert (await http.delete("/sessions/s1")).status == 204
 
@@ -127,13 +127,13 @@ async def test_a_session_is_opened_in_any_case(http: ClientSession, word: str) -
     assert (await (await http.get("/sessions/s1")).json())["visibility"] == "Shared"
 
 
-async def test_a_representation_is_the_session(http: ClientSession) -> None:
+async def test_prefer_representation_returns_the_session(http: ClientSession) -> None:
     prefer = {"Prefer": "return=representation"}
 
-    made = await http.post("/sessions", json={"session_id": "s1"}, headers=prefer)
+    response = await http.post("/sessions", json={"session_id": "s1"}, headers=prefer)
     opened = await http.put("/sessions/s1/visibility", json={"visibility": "Shared"}, headers=prefer)
 
-    assert (await made.json())["visibility"] == "Private"
+    assert (await response.json())["visibility"] == "Private"
     assert (opened.status, (await opened.json())["visibility"]) == (200, "Shared")
 
 
@@ -141,25 +141,25 @@ class TestPrefix:
     """Sessions whose ids begin alike."""
 
     @pytest.fixture(autouse=True)
-    async def made(self, http: ClientSession) -> None:
+    async def sessions(self, http: ClientSession) -> None:
         for session_id, user_id in (
             ("chat/1", "ann"), ("draft", "ann"), ("chat/", "bob"), ("chat/\U0010ffff", "ann"), ("chat0", "ann"), ("Chat/2", "ann"),
         ):  # fmt: skip
             assert (await http.post("/sessions", json={"session_id": session_id, "user_id": user_id})).status == 200
 
-    async def listed(self, http: ClientSession, **asked: str) -> tuple[list[str], str | None]:
-        answer = await (await http.get("/sessions", params=asked)).json()
-        return [session["session_id"] for session in answer["sessions"]], answer["next_cursor"]
+    async def list_sessions(self, http: ClientSession, **params: str) -> tuple[list[str], str | None]:
+        page = await (await http.get("/sessions", params=params)).json()
+        return [session["session_id"] for session in page["sessions"]], page["next_cursor"]
 
-    async def test_they_are_listed_in_order_of_their_making(self, http: ClientSession) -> None:
-        assert await self.listed(http, prefix="chat/") == (["chat/1", "chat/", "chat/\U0010ffff"], None)
-        assert await self.listed(http, prefix="chat/", user_id="ann") == (["chat/1", "chat/\U0010ffff"], None)
-        assert await self.listed(http, prefix="chat%") == ([], None)
+    async def test_sessions_with_a_prefix_are_listed_in_creation_order(self, http: ClientSession) -> None:
+        assert await self.list_sessions(http, prefix="chat/") == (["chat/1", "chat/", "chat/\U0010ffff"], None)
+        assert await self.list_sessions(http, prefix="chat/", user_id="ann") == (["chat/1", "chat/\U0010ffff"], None)
+        assert await self.list_sessions(http, prefix="chat%") == ([], None)
 
-    async def test_they_come_page_by_page(self, http: ClientSession) -> None:
-        first, cursor = await self.listed(http, prefix="chat/", user_id="ann", limit="1")
+    async def test_sessions_with_a_prefix_are_paged(self, http: ClientSession) -> None:
+        first, cursor = await self.list_sessions(http, prefix="chat/", user_id="ann", limit="1")
         assert cursor is not None
-        rest, end = await self.listed(http, prefix="chat/", user_id="ann", limit="1", cursor=cursor)
+        rest, end = await self.list_sessions(http, prefix="chat/", user_id="ann", limit="1", cursor=cursor)
 
         assert (first, rest, end) == (["chat/1"], ["chat/\U0010ffff"], None)
         assert (await http.get("/sessions", params={"prefix": "chat", "cursor": cursor})).status == 400
@@ -175,8 +175,8 @@ async def test_an_outline_marks_facts_summaries_and_deletions(http: ClientSessio
     await http.post("/sessions/s1/messages", json={"messages": messages[2:]})
     await http.delete("/sessions/s1/messages/m0")
 
-    async with http.get("/sessions/s1/outline") as answer:
-        marks = (await answer.json())["marks"]
+    async with http.get("/sessions/s1/outline") as response:
+        marks = (await response.json())["marks"]
 
     assert marks == [{"kind": "fact", "position": 2, "index": 2}, {"kind": "deletion", "position": 4, "index": 4}]
 
@@ -186,30 +186,30 @@ async def test_sessions_are_listed_the_newest_first_if_asked_for(http: ClientSes
         await http.post("/sessions", json={"session_id": name})
 
     async def listed(**query: str) -> list[str]:
-        found: list[str] = []
+        session_ids: list[str] = []
         cursor: dict[str, str] = {}
         while True:
-            async with http.get("/sessions", params={"limit": "2", "order": "desc", **query, **cursor}) as answer:
-                page = await answer.json()
-            found += [session["session_id"] for session in page["sessions"]]
+            async with http.get("/sessions", params={"limit": "2", "order": "desc", **query, **cursor}) as response:
+                page = await response.json()
+            session_ids += [session["session_id"] for session in page["sessions"]]
             if page["next_cursor"] is None:
-                return found
+                return session_ids
             cursor = {"cursor": page["next_cursor"]}
 
     assert await listed() == ["a3", "a2", "b", "a1"]
     assert await listed(prefix="a") == ["a3", "a2", "a1"]
 
 
-async def test_an_outline_has_the_ends_and_what_is_between_them_evenly(http: ClientSession) -> None:
+async def test_an_outline_has_both_ends_and_evenly_spaced_points(http: ClientSession) -> None:
     batch = [{"role": "user", "content": f"text {number}", "id": str(number)} for number in range(100)]
-    async with http.post("/sessions/long/messages", json={"messages": batch}) as answer:
-        assert answer.status == 200
+    async with http.post("/sessions/long/messages", json={"messages": batch}) as response:
+        assert response.status == 200
     for number in (0, 50):
-        async with http.delete(f"/sessions/long/messages/{number}") as answer:
-            assert answer.status == 204
+        async with http.delete(f"/sessions/long/messages/{number}") as response:
+            assert response.status == 204
 
-    async with http.get("/sessions/long/outline?parts=5") as answer:
-        outline = await answer.json()
+    async with http.get("/sessions/long/outline?parts=5") as response:
+        outline = await response.json()
 
     assert outline["messages"] == 98
     assert [point["position"] for point in outline["points"]] == [1, 24, 49, 74, 99]

@@ -6,45 +6,45 @@ import pytest
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 
-MADE = "2026-05-01T00:00:00.000Z"
+CREATED_AT = "2026-05-01T00:00:00.000Z"
 
 
-async def say(http: aiohttp.ClientSession, count: int, first: int = 0) -> None:
+async def add_messages(http: aiohttp.ClientSession, count: int, first: int = 0) -> None:
     messages = [
         {"id": f"m{number}", "role": "user", "content": f"Hello {number}"} for number in range(first, first + count)
     ]
-    async with http.post("/sessions/s1/messages", json={"messages": messages}) as answer:
-        assert answer.status == 200
+    async with http.post("/sessions/s1/messages", json={"messages": messages}) as response:
+        assert response.status == 200
 
 
 async def consolidate(http: aiohttp.ClientSession, node: Node) -> None:
-    async with http.post("/sessions/s1/consolidate") as answer:
-        assert answer.status == 202
+    async with http.post("/sessions/s1/consolidate") as response:
+        assert response.status == 202
     assert node.consolidation is not None
     await node.consolidation.consolidate()
 
 
-async def test_a_summary_says_what_it_stands_for(node: Node, http: aiohttp.ClientSession) -> None:
-    await say(http, 4)
+async def test_a_summary_names_the_messages_that_it_covers(node: Node, http: aiohttp.ClientSession) -> None:
+    await add_messages(http, 4)
 
-    async with http.post("/sessions/s1/consolidate") as answer:
-        assert (answer.status, await answer.json()) == (202, {"status": "consolidation enqueued", "messages": 2})
+    async with http.post("/sessions/s1/consolidate") as response:
+        assert (response.status, await response.json()) == (202, {"status": "consolidation enqueued", "messages": 2})
     assert node.consolidation is not None
     await node.consolidation.consolidate()
 
-    async with http.get("/sessions/s1/summaries") as answer:
-        assert await answer.json() == {
+    async with http.get("/sessions/s1/summaries") as response:
+        assert await response.json() == {
             "summaries": [
                 {
                     "id": "summary-1",
                     "text": "Summary of 2 messages: user: Hello 0; user: Hello 1",
                     "tokens": 10,
-                    "created_at": MADE,
+                    "created_at": CREATED_AT,
                     "created_at_index": 2,
                     "consumed_message_ids": ["m0", "m1"],
                     "consumed_count": 2,
-                    "first_timestamp": MADE,
-                    "last_timestamp": MADE,
+                    "first_timestamp": CREATED_AT,
+                    "last_timestamp": CREATED_AT,
                     "model": "mock",
                     "prompt_version": "summarize_v1",
                 }
@@ -53,33 +53,31 @@ async def test_a_summary_says_what_it_stands_for(node: Node, http: aiohttp.Clien
         }
 
 
-async def test_what_is_summarized_is_summarized_again_when_that_is_asked_for(
-    node: Node, http: aiohttp.ClientSession
-) -> None:
-    await say(http, 4)
+async def test_messages_are_summarized_again_on_request(node: Node, http: aiohttp.ClientSession) -> None:
+    await add_messages(http, 4)
     await consolidate(http, node)
 
-    async with http.post("/sessions/s1/consolidate", json={"again": False}) as answer:
-        assert (answer.status, (await answer.json())["code"]) == (409, "nothing_to_summarize")
-    async with http.post("/sessions/s1/consolidate", json={"again": True}) as answer:
-        assert (answer.status, (await answer.json())["messages"]) == (202, 2)
+    async with http.post("/sessions/s1/consolidate", json={"again": False}) as response:
+        assert (response.status, (await response.json())["code"]) == (409, "nothing_to_summarize")
+    async with http.post("/sessions/s1/consolidate", json={"again": True}) as response:
+        assert (response.status, (await response.json())["messages"]) == (202, 2)
     assert node.consolidation is not None
     await node.consolidation.consolidate()
 
-    async with http.get("/sessions/s1/summaries") as answer:
-        [summary] = (await answer.json())["summaries"]
+    async with http.get("/sessions/s1/summaries") as response:
+        [summary] = (await response.json())["summaries"]
     assert (summary["id"], summary["consumed_count"]) == ("summary-2", 2)
 
 
 async def test_summaries_come_in_pages_either_way(node: Node, http: aiohttp.ClientSession) -> None:
     for first in range(0, 9, 3):
-        await say(http, 3, first)
+        await add_messages(http, 3, first)
         await consolidate(http, node)
 
     seen, cursors = [], [""]
     for _ in range(3):
-        async with http.get(f"/sessions/s1/summaries?order=desc&limit=1{cursors[-1]}") as answer:
-            page = await answer.json()
+        async with http.get(f"/sessions/s1/summaries?order=desc&limit=1{cursors[-1]}") as response:
+            page = await response.json()
         seen += [summary["consumed_message_ids"] for summary in page["summaries"]]
         cursors.append(f"&cursor={page['next_cursor']}")
 
@@ -87,33 +85,33 @@ async def test_summaries_come_in_pages_either_way(node: Node, http: aiohttp.Clie
     assert cursors[-1] == "&cursor=None"
 
 
-async def test_before_it_was_made_there_was_none(node: Node, http: aiohttp.ClientSession) -> None:
-    await say(http, 4)
+async def test_a_past_read_omits_later_summaries(node: Node, http: aiohttp.ClientSession) -> None:
+    await add_messages(http, 4)
     await consolidate(http, node)
 
-    async with http.get("/sessions/s1/summaries?as_of=1") as answer:
-        assert await answer.json() == {"summaries": [], "next_cursor": None}
-    async with http.get("/sessions/s1/summaries?as_of=2") as answer:
-        assert [summary["id"] for summary in (await answer.json())["summaries"]] == ["summary-1"]
+    async with http.get("/sessions/s1/summaries?as_of=1") as response:
+        assert await response.json() == {"summaries": [], "next_cursor": None}
+    async with http.get("/sessions/s1/summaries?as_of=2") as response:
+        assert [summary["id"] for summary in (await response.json())["summaries"]] == ["summary-1"]
 
 
 async def test_a_session_tells_how_much_of_it_is_summarized(node: Node, http: aiohttp.ClientSession) -> None:
-    await say(http, 4)
+    await add_messages(http, 4)
     await consolidate(http, node)
 
-    async with http.get("/sessions/s1") as answer:
-        session = await answer.json()
+    async with http.get("/sessions/s1") as response:
+        session = await response.json()
 
     assert session["counts"] == {"messages": 4, "facts": 0, "tokens": 8, "summaries": 1, "summarized_messages": 2}
     assert session["abandoned"] == {"embedding": 0, "summary": 0}
 
 
 async def test_a_summary_is_in_the_history(node: Node, http: aiohttp.ClientSession) -> None:
-    await say(http, 4)
+    await add_messages(http, 4)
     await consolidate(http, node)
 
-    async with http.get("/sessions/s1/history") as answer:
-        event = (await answer.json())["events"][-1]
+    async with http.get("/sessions/s1/history") as response:
+        event = (await response.json())["events"][-1]
 
     assert (event["type"], event["summary_id"], event["message_ids"]) == (
         "MessagesSummarized",
@@ -129,26 +127,28 @@ async def test_a_summary_is_in_the_history(node: Node, http: aiohttp.ClientSessi
         ("/sessions/nobody/consolidate", 404, "session_not_found"),
     ],
 )
-async def test_what_cannot_be_summarized_is_refused(
+async def test_an_impossible_summarization_is_refused(
     http: aiohttp.ClientSession, path: str, status: int, code: str
 ) -> None:
-    await say(http, 2)
+    await add_messages(http, 2)
 
-    async with http.post(path) as answer:
-        assert (answer.status, (await answer.json())["code"]) == (status, code)
+    async with http.post(path) as response:
+        assert (response.status, (await response.json())["code"]) == (status, code)
 
 
 async def test_an_unknown_session_has_no_summaries(http: aiohttp.ClientSession) -> None:
-    async with http.get("/sessions/nobody/summaries") as answer:
-        assert (answer.status, (await answer.json())["code"]) == (404, "session_not_found")
+    async with http.get("/sessions/nobody/summaries") as response:
+        assert (response.status, (await response.json())["code"]) == (404, "session_not_found")
 
 
-async def test_a_follower_sends_whoever_asks_to_the_leader(cluster: FakeCluster, http: aiohttp.ClientSession) -> None:
+async def test_a_follower_redirects_summarization_to_the_leader(
+    cluster: FakeCluster, http: aiohttp.ClientSession
+) -> None:
     cluster.leader_id = 2
 
-    async with http.post("/sessions/s1/consolidate", allow_redirects=False) as answer:
-        assert answer.status == 307
-        assert answer.headers["Location"].endswith("/sessions/s1/consolidate")
+    async with http.post("/sessions/s1/consolidate", allow_redirects=False) as response:
+        assert response.status == 307
+        assert response.headers["Location"].endswith("/sessions/s1/consolidate")
 
 
 class TestWithoutSummarizer:
@@ -157,8 +157,8 @@ class TestWithoutSummarizer:
         node.has_summarizer = False
         return node
 
-    async def test_nothing_is_summarized(self, http: aiohttp.ClientSession) -> None:
-        await say(http, 4)
+    async def test_nothing_is_summarized_if_the_summarizer_is_off(self, http: aiohttp.ClientSession) -> None:
+        await add_messages(http, 4)
 
-        async with http.post("/sessions/s1/consolidate") as answer:
-            assert (answer.status, (await answer.json())["code"]) == (409, "summarizer_off")
+        async with http.post("/sessions/s1/consolidate") as response:
+            assert (response.status, (await response.json())["code"]) == (409, "summarizer_off")

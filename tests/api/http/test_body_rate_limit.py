@@ -6,9 +6,9 @@ import random
 import msgspec
 import pytest
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.http import body_rate_limit
-from engram.api.http.body_rate_limit import AHEAD_S, PACE_BYTES_S, BodyRateLimiter
+from engram.api.http.body_rate_limit import BURST_S, RATE_BYTES_PER_S, BodyRateLimiter
 from engram.api.server import HttpServer
 from tests.api.node import Node
 from tests.api.wire import exchange, request
@@ -18,34 +18,34 @@ MEGABYTE = 1_000_000
 LONG = "All work and no play. " * 10_000
 
 
-def test_a_batch_is_not_held_up_and_many_wait_until_the_pace_allows_the_next() -> None:
+def test_one_batch_is_not_delayed_and_many_are_rate_limited() -> None:
     coming = BodyRateLimiter()
 
-    assert coming.take(MEGABYTE, 100.0) == 0
-    waits = [coming.take(MEGABYTE, 100.0) for _ in range(100)]
+    assert coming.consume(MEGABYTE, 100.0) == 0
+    waits = [coming.consume(MEGABYTE, 100.0) for _ in range(100)]
 
     assert waits == sorted(waits)
-    assert round(waits[-1] + AHEAD_S, 3) == 101 * MEGABYTE / PACE_BYTES_S
+    assert round(waits[-1] + BURST_S, 3) == 101 * MEGABYTE / RATE_BYTES_PER_S
 
 
-def test_who_sends_slower_than_that_never_waits() -> None:
+def test_a_sender_below_the_rate_never_waits() -> None:
     coming, rng, now_s = BodyRateLimiter(), random.Random(1), 0.0
 
     for _ in range(1000):
         now_s += 0.02
-        assert coming.take(rng.randrange(MEGABYTE), now_s) == 0
+        assert coming.consume(rng.randrange(MEGABYTE), now_s) == 0
 
 
 async def test_long_bodies_arrive_whole_and_a_short_request_is_answered_meanwhile(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(body_rate_limit, "PACE_BYTES_S", 2 * MEGABYTE)
+    monkeypatch.setattr(body_rate_limit, "RATE_BYTES_PER_S", 2 * MEGABYTE)
     batch = msgspec.json.encode({"messages": [{"role": "user", "content": LONG}] * 5})
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
     await server.start()
 
     async def are_coming() -> bool:
-        return server.connections == len(long)
+        return server.connection_count == len(long)
 
     try:
         async with asyncio.TaskGroup() as tasks:

@@ -10,22 +10,22 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engram.api.app import build
-from engram.api.http.connection_limits import ConnectionLimits, StallTimer, limits_of_process
+from engram.api.app import build_application
+from engram.api.http.connection_limits import ConnectionLimits, StallTimer, default_connection_limits
 from engram.api.server import HttpServer
-from tests.api.hanging_up import HANG_UPS, HangUp, connected_to_nobody, hang_up, run_uncollected, tell
+from tests.api.hanging_up import HANG_UPS, HangUp, connected_to_nobody, hang_up, run_uncollected, write_large_session
 from tests.api.node import Node, running_node
-from tests.api.wire import exchange, read_answer, request
+from tests.api.wire import exchange, read_response, request
 from tests.cluster.waiting import wait_until
 
-QUICK = ConnectionLimits(stalled_s=0.1, head_s=0.1, look_s=0.02)
+QUICK = ConnectionLimits(stalled_s=0.1, head_s=0.1, check_interval_s=0.02)
 STORY = msgspec.json.encode({"role": "user", "content": "All work and no play. " * 1500})
 """More than a small buffer of the system holds, and less than a large one of asyncio."""
 
 
 @asynccontextmanager
 async def serving(node: Node, limits: ConnectionLimits) -> AsyncIterator[HttpServer]:
-    server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1, limits=limits)
+    server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1, limits=limits)
     await server.start()
     try:
         yield server
@@ -33,7 +33,7 @@ async def serving(node: Node, limits: ConnectionLimits) -> AsyncIterator[HttpSer
         await server.stop()
 
 
-async def ends(reader: asyncio.StreamReader) -> bytes:
+async def read_until_closed(reader: asyncio.StreamReader) -> bytes:
     """Return what comes until the connection is closed, or cut."""
     data = bytearray()
     async with asyncio.timeout(30):
@@ -46,57 +46,57 @@ async def ends(reader: asyncio.StreamReader) -> bytes:
 
 
 @pytest.fixture
-async def told(node: Node) -> Node:
+async def filled_node(node: Node) -> Node:
     """Return a node with 4 MB in one session."""
     async with serving(node, ConnectionLimits()) as server:
-        await tell(server)
+        await write_large_session(server)
     return node
 
 
 def test_a_standstill_lasts_until_something_changes() -> None:
     standstill = StallTimer()
 
-    assert [standstill.seconds(mark, now_s) for now_s, mark in enumerate("aabbb")] == [0, 1, 0, 1, 2]
-    assert [standstill.seconds(None, now_s) for now_s in (5, 9)] == [0, 0]
-    assert standstill.seconds("b", 10) == 0
+    assert [standstill.stalled_seconds(mark, now_s) for now_s, mark in enumerate("aabbb")] == [0, 1, 0, 1, 2]
+    assert [standstill.stalled_seconds(None, now_s) for now_s in (5, 9)] == [0, 0]
+    assert standstill.stalled_seconds("b", 10) == 0
 
 
 @pytest.mark.parametrize("target", ["/sessions/s1/messages", "/export"])
-async def test_who_takes_nothing_of_an_answer_is_cut_off(told: Node, target: str) -> None:
-    async with serving(told, QUICK) as server:
+async def test_a_client_that_reads_nothing_is_disconnected(filled_node: Node, target: str) -> None:
+    async with serving(filled_node, QUICK) as server:
         reader, writer = await connected_to_nobody(server)
         writer.write(request("GET", target))
         assert (await exchange(server, request("GET", "/health"))).status == 200  # by now it has the connection
 
         async def is_cut() -> bool:
-            return server.connections == 0
+            return server.connection_count == 0
 
         await wait_until(is_cut, "the connection is cut", within_s=30)
 
-        taken = await ends(reader)
+        received = await read_until_closed(reader)
 
-    assert len(taken) < 3_000_000
+    assert len(received) < 3_000_000
     writer.close()
 
 
 @pytest.mark.parametrize("how", HANG_UPS, ids=[each.name for each in HANG_UPS])
-def test_a_request_that_breaks_off_is_let_go_of_at_once(tmp_path: Path, how: HangUp) -> None:
+def test_an_aborted_request_is_released_at_once(tmp_path: Path, how: HangUp) -> None:
     async def claim() -> None:
         async with running_node(tmp_path) as node, serving(node, ConnectionLimits()) as server:
-            await tell(server)
+            await write_large_session(server)
             await hang_up(server, how)
 
     run_uncollected(claim())
 
 
-async def test_who_goes_on_taking_gets_all_of_it(told: Node) -> None:
-    async with serving(told, QUICK._replace(stalled_s=5)) as server:
+async def test_a_client_that_keeps_reading_gets_the_whole_response(filled_node: Node) -> None:
+    async with serving(filled_node, QUICK._replace(stalled_s=5)) as server:
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port, limit=1000)
         writer.write(request("GET", "/sessions/s1/messages"))
 
-        answer = await read_answer(reader)
+        response = await read_response(reader)
 
-    assert len(answer.json()["messages"]) == 16
+    assert len(response.json()["messages"]) == 16
     writer.close()
 
 
@@ -106,7 +106,7 @@ async def test_a_request_that_does_not_end_ends_the_connection(node: Node, sent:
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
         writer.write(sent)
 
-        assert await ends(reader) == b""
+        assert await read_until_closed(reader) == b""
 
         writer.close()
 
@@ -116,37 +116,37 @@ async def test_an_idle_connection_outlasts_a_request_that_does_not_end(node: Nod
         idle_reader, idle = await used(server)
         reader, writer = await used(server)
         writer.write(b"GET /health")
-        assert await ends(reader) == b""
+        assert await read_until_closed(reader) == b""
 
         idle.write(request("GET", "/health"))
 
-        assert (await read_answer(idle_reader)).status == 200
+        assert (await read_response(idle_reader)).status == 200
         for each in (idle, writer):
             each.close()
 
 
-async def test_where_there_are_too_many_the_longest_idle_connection_makes_room(node: Node) -> None:
+async def test_the_longest_idle_connection_is_evicted_at_the_limit(node: Node) -> None:
     async with serving(node, ConnectionLimits(connections=2, idle_s=0)) as server:
         (oldest, first), (newer, second), (newest, third) = [await used(server) for _ in range(3)]
 
-        assert await ends(oldest) == b""
+        assert await read_until_closed(oldest) == b""
 
         for reader, writer in ((newer, second), (newest, third)):
             writer.write(request("GET", "/health"))
-            assert (await read_answer(reader)).status == 200
+            assert (await read_response(reader)).status == 200
         for each in (first, second, third):
             each.close()
 
 
-async def test_a_connection_that_made_room_is_cut_off_when_its_client_takes_nothing(node: Node) -> None:
+async def test_an_evicted_connection_is_cut_off_if_its_client_reads_nothing(node: Node) -> None:
     """What closes it waits for that client to take its answer."""
-    async with serving(node, ConnectionLimits(stalled_s=0.5, look_s=0.02, connections=1, idle_s=0)) as server:
+    async with serving(node, ConnectionLimits(stalled_s=0.5, check_interval_s=0.02, connections=1, idle_s=0)) as server:
 
-        async def makes_room() -> bool:
+        async def can_evict() -> bool:
             return (await exchange(server, request("GET", "/health"))).status == 200
 
         async def are_none() -> bool:
-            return server.connections == 0
+            return server.connection_count == 0
 
         await exchange(server, request("POST", "/sessions/s1/messages", STORY))
         await wait_until(are_none, "the client has gone", within_s=30)
@@ -154,15 +154,15 @@ async def test_a_connection_that_made_room_is_cut_off_when_its_client_takes_noth
         for end, option in ((client, socket.SO_RCVBUF), (ours, socket.SO_SNDBUF)):
             end.setsockopt(socket.SOL_SOCKET, option, 4096)
             end.settimeout(0)
-        await server.take(ours)
+        await server.serve_socket(ours)
         client.send(request("GET", "/sessions/s1/messages"))
 
-        await wait_until(makes_room, "its answer is made", within_s=30)
+        await wait_until(can_evict, "its answer is made", within_s=30)
         await wait_until(are_none, "the connection is cut", within_s=30)
         client.close()
 
 
-async def test_where_all_connections_are_in_use_another_is_told_so(node: Node) -> None:
+async def test_a_new_connection_is_refused_if_all_are_busy(node: Node) -> None:
     async with serving(node, ConnectionLimits(connections=1, idle_s=0)) as server:
         node.may_erase.clear()
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
@@ -174,20 +174,20 @@ async def test_where_all_connections_are_in_use_another_is_told_so(node: Node) -
 
         assert (refused.status, refused.json()["code"], refused.headers["connection"]) == (503, "overloaded", "close")
         assert refused.headers["retry-after"] == "1"
-        assert (await read_answer(reader)).status == 204
+        assert (await read_response(reader)).status == 204
         writer.close()
 
 
-def test_connections_leave_files_to_the_stores() -> None:
+def test_the_connection_limit_leaves_file_descriptors_for_the_stores() -> None:
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
 
-    assert 0 < limits_of_process().connections <= 1000
-    assert limits_of_process().connections < files
+    assert 0 < default_connection_limits().connections <= 1000
+    assert default_connection_limits().connections < files
 
 
 async def used(server: HttpServer) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Return a connection that has had an answer."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request("GET", "/health"))
-    assert (await read_answer(reader)).status == 200
+    assert (await read_response(reader)).status == 200
     return reader, writer

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from msgspec import Meta, Struct, defstruct
 from msgspec.structs import astuple
 
-from engram.api.http.errors import MalformedError
-from engram.api.http.parameters import QueryReader, Words
+from engram.api.http.errors import MalformedRequestError
+from engram.api.http.parameters import QueryReader, TextParam
 from engram.errors import InvalidError
 
 
@@ -42,7 +42,7 @@ GOOD: list[tuple[Any, str, object]] = [
     (Cosine, "5e-1", 0.5),
     (Flag, "true", True),
     (Flag, "0", False),
-    (Words, " a ", " a "),
+    (TextParam, " a ", " a "),
 ]
 BAD: list[tuple[Any, str]] = [
     (Digit, "10"),
@@ -62,7 +62,7 @@ BAD: list[tuple[Any, str]] = [
     (Cosine, "0x1"),
     (Cosine, "9" * 5000),
     (Flag, "yes"),
-    (Words, "  "),
+    (TextParam, "  "),
     (Letter, "A"),
 ]
 
@@ -88,11 +88,11 @@ def test_every_number_in_range_is_understood(value: float) -> None:
     assert math.isclose(parsed, value)
 
 
-def test_what_is_not_sent_has_its_default() -> None:
+def test_an_omitted_parameter_has_its_default() -> None:
     assert LIST.read("", {}) == ListQuery(limit=50, order="asc")
 
 
-def test_a_header_can_say_it_and_the_query_wins() -> None:
+def test_a_parameter_can_be_a_header_and_the_query_wins() -> None:
     headers = {"Engram-Order": "desc"}
 
     assert LIST.read("", headers).order == "desc"
@@ -121,7 +121,7 @@ def test_names_and_values_are_percent_decoded() -> None:
     ],
 )
 def test_a_query_that_says_too_much_is_refused(query: str, code: str) -> None:
-    with pytest.raises(MalformedError) as caught:
+    with pytest.raises(MalformedRequestError) as caught:
         LIST.read(query, {})
 
     assert caught.value.code == code

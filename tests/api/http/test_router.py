@@ -2,14 +2,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.api.http.errors import MalformedError, MethodError, UnknownPathError
-from engram.api.http.router import Paths, decode_percent, encode_header, split_target
+from engram.api.http.errors import MalformedRequestError, MethodNotAllowedError, UnknownPathError
+from engram.api.http.router import Router, decode_percent, encode_header, split_target
 from tests.api.wire import encode_segment
 
 
 @pytest.fixture
-def paths() -> Paths[str]:
-    paths: Paths[str] = Paths()
+def paths() -> Router[str]:
+    paths: Router[str] = Router()
     paths.add("GET", "/sessions", "list")
     paths.add("POST", "/sessions", "create")
     paths.add("GET", "/sessions/{session_id}", "get")
@@ -19,7 +19,7 @@ def paths() -> Paths[str]:
     return paths
 
 
-FOUND = [
+MATCHING_PATHS = [
     ("GET", "/sessions", "list", []),
     ("HEAD", "/sessions", "list", []),
     ("GET", "/sessions/s1", "get", ["s1"]),
@@ -33,37 +33,37 @@ FOUND = [
 ]
 
 
-@pytest.mark.parametrize(("method", "path", "route", "segments"), FOUND)
-def test_a_path_leads_to_its_route(paths: Paths[str], method: str, path: str, route: str, segments: list[str]) -> None:
-    branch, found = paths.locate(path)
+@pytest.mark.parametrize(("method", "path", "route", "segments"), MATCHING_PATHS)
+def test_a_path_leads_to_its_route(paths: Router[str], method: str, path: str, route: str, segments: list[str]) -> None:
+    branch, actual_segments = paths.resolve(path)
 
-    assert (branch.route(method), found) == (route, segments)
+    assert (branch.route_for_method(method), actual_segments) == (route, segments)
 
 
 @pytest.mark.parametrize("path", ["/", "", "/session", "/sessions/s1/", "/sessions/s1/messages/x", "/swagger-ui"])
-def test_another_path_leads_nowhere(paths: Paths[str], path: str) -> None:
+def test_an_unknown_path_has_no_route(paths: Router[str], path: str) -> None:
     with pytest.raises(UnknownPathError):
-        paths.locate(path)
+        paths.resolve(path)
 
 
 @pytest.mark.parametrize("path", ["/%73essions", "/sessions/s1/%6Dessages", "/sessions%2Fs1"])
-def test_only_ids_may_be_spelt_in_more_than_one_way(paths: Paths[str], path: str) -> None:
+def test_only_ids_may_be_spelt_in_more_than_one_way(paths: Router[str], path: str) -> None:
     with pytest.raises(UnknownPathError):
-        paths.locate(path)
+        paths.resolve(path)
 
 
-def test_another_method_is_told_which_ones_there_are(paths: Paths[str]) -> None:
-    branch, _ = paths.locate("/sessions")
+def test_a_wrong_method_gets_the_allowed_methods(paths: Router[str]) -> None:
+    branch, _ = paths.resolve("/sessions")
 
-    with pytest.raises(MethodError) as caught:
-        branch.route("PUT")
+    with pytest.raises(MethodNotAllowedError) as caught:
+        branch.route_for_method("PUT")
 
     assert list(caught.value.allowed) == ["GET", "HEAD", "POST"]
 
 
 @pytest.mark.parametrize("text", ["%", "%4", "%zz", "a%f", "%ff", "%C3", "%ED%A0%80", "%-1"])
 def test_wrong_percent_encoding_is_refused(text: str) -> None:
-    with pytest.raises(MalformedError) as caught:
+    with pytest.raises(MalformedRequestError) as caught:
         decode_percent("the path", text)
 
     assert caught.value.code == "invalid_encoding"

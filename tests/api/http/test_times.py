@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.api.http.times import format_time, parse_offset, parse_time, with_plus
+from engram.api.http.times import format_time, parse_time, parse_utc_offset, restore_offset_plus
 from engram.errors import InvalidError
 from engram.limits import TIME_MS_MAX, TIME_MS_MIN
 
@@ -44,7 +44,7 @@ REFUSED = [
 
 @pytest.mark.parametrize(("text", "offset_min"), OFFSETS)
 def test_the_offset_of_a_time_is_known_unless_it_says_that_it_is_not(text: str, offset_min: int | None) -> None:
-    assert parse_offset(text) == offset_min
+    assert parse_utc_offset(text) == offset_min
 
 
 @pytest.mark.parametrize(("text", "at_ms"), ACCEPTED)
@@ -53,13 +53,13 @@ def test_rfc_3339_is_understood(text: str, at_ms: int) -> None:
 
 
 @pytest.mark.parametrize("text", REFUSED)
-def test_anything_else_is_refused_by_name(text: str) -> None:
+def test_other_time_formats_are_refused_by_parameter_name(text: str) -> None:
     with pytest.raises(InvalidError, match=r"^timestamp is "):
         parse_time("timestamp", text)
 
 
 @given(st.integers(TIME_MS_MIN, TIME_MS_MAX))
-def test_what_is_written_reads_back(at_ms: int) -> None:
+def test_a_formatted_time_parses_back(at_ms: int) -> None:
     assert parse_time("now", format_time(at_ms)) == at_ms
 
 
@@ -72,5 +72,5 @@ def test_what_is_written_reads_back(at_ms: int) -> None:
         ("2026-05-01 09:30", "2026-05-01 09:30"),
     ],
 )
-def test_a_plus_that_was_not_encoded_is_one_all_the_same(text: str, time: str) -> None:
-    assert with_plus(text) == time
+def test_an_unencoded_plus_in_an_offset_is_accepted(text: str, time: str) -> None:
+    assert restore_offset_plus(text) == time

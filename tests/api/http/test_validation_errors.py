@@ -40,10 +40,10 @@ REASONS: list[tuple[type, object, str]] = [
 
 @pytest.mark.parametrize(("schema", "value", "reason"), REASONS)
 def test_the_reason_names_the_field_its_value_and_what_it_takes(schema: type, value: object, reason: str) -> None:
-    said = describe_mismatch(value, schema)
+    description = describe_mismatch(value, schema)
 
-    assert said is not None
-    assert said.startswith(reason)
+    assert description is not None
+    assert description.startswith(reason)
 
 
 json_values = st.recursive(

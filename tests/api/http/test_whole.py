@@ -3,14 +3,14 @@
 import msgspec
 import pytest
 
-from engram.api.http.bodies import decode_json, whole
+from engram.api.http.bodies import coerce_integers, decode_json
 from engram.api.schemas.cluster import Membership
 from engram.api.schemas.resources import NewMessage, SearchQuery
 from engram.errors import InvalidError
 
 
 @pytest.mark.parametrize("written", [b"7", b"7.0", b"7e0", b"0.7e1"])
-def test_a_whole_number_is_taken_as_any_program_writes_it(written: bytes) -> None:
+def test_a_whole_number_is_accepted_in_any_notation(written: bytes) -> None:
     query = decode_json(b'{"query": "a", "top_k": %b}' % written, msgspec.json.Decoder(SearchQuery))
     members = decode_json(b'{"members": [%b, 2]}' % written, msgspec.json.Decoder(Membership))
 
@@ -19,7 +19,7 @@ def test_a_whole_number_is_taken_as_any_program_writes_it(written: bytes) -> Non
 
 
 @pytest.mark.parametrize(
-    ("written", "said"),
+    ("written", "expected_detail"),
     [
         (b"7.5", "top_k is 7.5; it takes a whole number from 1 to 200"),
         (b"700.0", "top_k is 700; it takes a whole number from 1 to 200"),
@@ -27,12 +27,12 @@ def test_a_whole_number_is_taken_as_any_program_writes_it(written: bytes) -> Non
         (b'"7"', "top_k is '7'; it takes a whole number from 1 to 200"),
     ],
 )
-def test_another_value_is_refused_as_ever(written: bytes, said: str) -> None:
-    with pytest.raises(InvalidError, match="^" + said.replace("+", r"\+")):
+def test_a_value_that_is_not_a_whole_number_is_refused(written: bytes, expected_detail: str) -> None:
+    with pytest.raises(InvalidError, match="^" + expected_detail.replace("+", r"\+")):
         decode_json(b'{"query": "a", "top_k": %b}' % written, msgspec.json.Decoder(SearchQuery))
 
 
-def test_what_may_have_a_fraction_stays_as_it_was_sent() -> None:
+def test_a_float_field_stays_as_it_was_sent() -> None:
     message = {"role": "user", "content": "hi", "metadata": {"whole": 7, "not": 7.0, "several": [7.0]}}
 
-    assert repr(whole(message, NewMessage)) == repr(message)
+    assert repr(coerce_integers(message, NewMessage)) == repr(message)

@@ -10,7 +10,7 @@ from aiohttp import ClientSession
 
 from engram.api.http.common_schemas import NOT_BLANK
 from engram.api.http.responses import PROBLEMS
-from engram.api.openapi.document import describe, problem_codes
+from engram.api.openapi.document import build_openapi_document, problem_codes
 from engram.api.route import Route
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
@@ -58,9 +58,9 @@ async def test_every_route_the_document_names_is_served(http: ClientSession, doc
         asset = "main.js" if path.startswith("/console/") else "engram.js"
         target = targets.target(path, asset=asset)
         for method in methods:
-            answer = await http.request(method, target)
-            text = await answer.text(errors="replace")  # a backup is no text
-            assert answer.status != 405
+            response = await http.request(method, target)
+            text = await response.text(errors="replace")  # a backup is no text
+            assert response.status != 405
             assert '"code":"not_found"' not in text
 
 
@@ -73,8 +73,8 @@ async def test_every_file_the_document_names_is_served(http: ClientSession, docu
 
     assert named
     for target in named:
-        async with http.get(target) as answer:
-            assert answer.status == 200, target
+        async with http.get(target) as response:
+            assert response.status == 200, target
 
 
 async def test_an_entity_may_have_a_name_that_no_tenant_may(document: Any) -> None:
@@ -94,9 +94,9 @@ async def test_every_schema_is_valid_and_every_reference_leads_somewhere(documen
         jsonschema_rs.meta.validate({**schema, "$schema": "https://json-schema.org/draft/2020-12/schema"})
 
     for reference in references(document):
-        found = document
+        referenced = document
         for part in reference.removeprefix("#/").split("/"):
-            found = found[part]
+            referenced = referenced[part]
 
 
 def references(value: Any) -> list[str]:
@@ -109,10 +109,10 @@ def references(value: Any) -> list[str]:
 
 
 def test_the_pattern_for_blank_text_and_the_check_agree() -> None:
-    shown = re.compile(NOT_BLANK)
+    pattern = re.compile(NOT_BLANK)
 
     for code in range(0x3100):
-        assert bool(shown.search(chr(code))) == bool(chr(code).strip()), hex(code)
+        assert bool(pattern.search(chr(code))) == bool(chr(code).strip()), hex(code)
 
 
 async def test_operation_ids_are_unique_and_every_operation_is_explained(document: Any) -> None:
@@ -124,7 +124,7 @@ async def test_operation_ids_are_unique_and_every_operation_is_explained(documen
 
 
 async def test_every_problem_code_is_described_where_it_can_happen(document: Any) -> None:
-    said = {code for route in ROUTES for code in problem_codes(route)}
+    documented = {code for route in ROUTES for code in problem_codes(route)}
 
     for route in ROUTES:
         responses = operation(document, route)["responses"]
@@ -132,7 +132,7 @@ async def test_every_problem_code_is_described_where_it_can_happen(document: Any
             response = responses[str(PROBLEMS[code].status)]
             assert f"`{code}`" in response["description"]
             assert "application/problem+json" in response["content"]
-    assert set(PROBLEMS) - said == {
+    assert set(PROBLEMS) - documented == {
         "forbidden",
         "foreign_page",
         "headers_too_large",
@@ -156,11 +156,13 @@ async def test_an_example_fits_its_schema_and_works(
     cluster.levels.clear()  # all members are new
 
     assert jsonschema_rs.is_valid(schema, media["example"])
-    answer = await http.request(route.method, targets.target(route.path), json=media["example"])
-    assert answer.status in {200, 204}
+    response = await http.request(route.method, targets.target(route.path), json=media["example"])
+    assert response.status in {200, 204}
 
 
-async def test_answers_fit_their_schemas(node: Node, cluster: FakeCluster, http: ClientSession, document: Any) -> None:
+async def test_responses_fit_their_schemas(
+    node: Node, cluster: FakeCluster, http: ClientSession, document: Any
+) -> None:
     for number in range(3):
         await http.post("/sessions/s1/messages", json={"role": "user", "content": "my cat Tom", "id": f"m{number}"})
     await http.post("/sessions/s1/consolidate")
@@ -169,27 +171,27 @@ async def test_answers_fit_their_schemas(node: Node, cluster: FakeCluster, http:
     await http.put("/sessions/s1/core-memory", json={"fact": "likes cats", "id": "f1"})
     cluster.levels.clear()  # all members are new
     await http.put("/documents/notes/k", json={"value": {"n": 1}, "user_id": "ann"})
-    said = {"subject": "default", "relation": "likes", "object": "cats"}
-    await http.post("/sessions/s1/knowledge", json={"statements": [said]})
+    statement = {"subject": "default", "relation": "likes", "object": "cats"}
+    await http.post("/sessions/s1/knowledge", json={"statements": [statement]})
     search = await http.post("/sessions/s1/search", json={"query": "cat", "top_k": 5, "explain": True})
-    answers = {("POST", "/sessions/{session_id}/search"): await search.json()}
+    bodies = {("POST", "/sessions/{session_id}/search"): await search.json()}
     cluster.refusals = {9: "it has another cluster id"}
     for route in ROUTES:
         if route.tag == "cluster" and route.method == "POST":
-            answers["POST", route.path] = await (await http.post(route.path, json=route.example or {})).json()
+            bodies["POST", route.path] = await (await http.post(route.path, json=route.example or {})).json()
     for route in ROUTES:
-        if route.method == "GET" and route.answer is not None:
+        if route.method == "GET" and route.response is not None:
             target = targets.target(route.path, name="default")
             if "/keys/" in target:  # there is none here
                 continue
             target += "?user_id=ann" if target == "/context" else "?from=default&to=cats" if "/path" in target else ""
-            answers[route.method, route.path] = await (await http.get(target)).json()
+            bodies[route.method, route.path] = await (await http.get(target)).json()
 
-    assert len(answers) == 48
-    assert len(answers["GET", "/sessions/{session_id}/summaries"]["summaries"]) == 1
-    for (method, path), answer in answers.items():
+    assert len(bodies) == 48
+    assert len(bodies["GET", "/sessions/{session_id}/summaries"]["summaries"]) == 1
+    for (method, path), body in bodies.items():
         good = document["paths"][path][method.lower()]["responses"]["200"]["content"]["application/json"]["schema"]
-        jsonschema_rs.validate({**good, "components": document["components"]}, answer)
+        jsonschema_rs.validate({**good, "components": document["components"]}, body)
 
 
 async def test_a_problem_fits_its_schema(cluster: FakeCluster, http: ClientSession, document: Any) -> None:
@@ -198,26 +200,28 @@ async def test_a_problem_fits_its_schema(cluster: FakeCluster, http: ClientSessi
     elsewhere = await http.delete("/sessions/s1", allow_redirects=False)
 
     schema = {"$ref": "#/components/schemas/Problem", "components": document["components"]}
-    for answer, status in ((unknown, 404), (elsewhere, 307)):
-        assert answer.status == status
-        jsonschema_rs.validate(schema, await answer.json())
+    for response, status in ((unknown, 404), (elsewhere, 307)):
+        assert response.status == status
+        jsonschema_rs.validate(schema, await response.json())
 
 
 @pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.name)
-def test_what_only_the_leader_answers_is_told_to_be_sent_on(route: Route) -> None:
-    told = msgspec.json.decode(describe([route], version="0"))["paths"][route.path][route.method.lower()]["responses"]
+def test_leader_only_routes_document_their_redirect(route: Route) -> None:
+    responses = msgspec.json.decode(build_openapi_document([route], version="0"))["paths"][route.path][
+        route.method.lower()
+    ]["responses"]
 
-    assert ("307" in told) == route.writes
+    assert ("307" in responses) == route.writes
     if route.writes:
-        assert {"Location", "Engram-Leader", "Engram-Index", "X-Request-ID"} <= told["307"]["headers"].keys()
-        assert "`no_leader`" in told["503"]["description"]
+        assert {"Location", "Engram-Leader", "Engram-Index", "X-Request-ID"} <= responses["307"]["headers"].keys()
+        assert "`no_leader`" in responses["503"]["description"]
 
 
 async def test_the_document_is_readable_json_of_moderate_size(http: ClientSession) -> None:
-    answer = await http.get("/api-docs/openapi.json")
-    body = await answer.read()
+    response = await http.get("/api-docs/openapi.json")
+    body = await response.read()
 
-    assert answer.headers["Content-Type"] == "application/json"
+    assert response.headers["Content-Type"] == "application/json"
     assert len(body) < 7 * 1024 * len(ROUTES)  # generators want each answer in its place, not by reference
     assert msgspec.json.decode(body)["info"]["title"] == "engram"
 
@@ -255,7 +259,7 @@ async def test_every_route_takes_json_in_utf_8_however_it_is_announced(
 
 
 async def test_a_browser_that_opens_the_address_gets_the_console(http: ClientSession) -> None:
-    answer = await http.get("/", headers={"Accept": "text/html,*/*;q=0.8"})
+    response = await http.get("/", headers={"Accept": "text/html,*/*;q=0.8"})
 
-    assert (answer.status, answer.content_type) == (200, "text/html")
-    assert "<title>engram</title>" in await answer.text()
+    assert (response.status, response.content_type) == (200, "text/html")
+    assert "<title>engram</title>" in await response.text()

@@ -10,8 +10,8 @@ from typing import Any
 import jsonschema_rs
 import pytest
 
-from engram.api.openapi.document import describe
-from engram.api.openapi.unions import for_generators
+from engram.api.openapi.document import build_openapi_document
+from engram.api.openapi.unions import rewrite_unions
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 
@@ -27,7 +27,7 @@ ANY = {"not": {"type": ["boolean", "null", "array", "object"]}}
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return where the document lies."""
     folder = tmp_path_factory.mktemp("generated")
-    (folder / "openapi.json").write_bytes(describe(ROUTES, version="0"))
+    (folder / "openapi.json").write_bytes(build_openapi_document(ROUTES, version="0"))
     (folder / "config.json").write_text('{"post_hooks": []}')
     return folder
 
@@ -40,12 +40,12 @@ def run(folder: Path, *command: str) -> str:
 
 
 @pytest.fixture(scope="module")
-def said(folder: Path) -> Iterator[str]:
+def generator_output(folder: Path) -> Iterator[str]:
     """Generate a client that can be imported, and return what the generator said."""
     options = ["--meta", "none", "--config", "config.json", "--path", "openapi.json", "--output-path", PACKAGE]
-    said = run(folder, "openapi_python_client", "generate", *options)
+    output = run(folder, "openapi_python_client", "generate", *options)
     sys.path.insert(0, str(folder))
-    yield said
+    yield output
     sys.path.remove(str(folder))
 
 
@@ -75,58 +75,60 @@ VALUES: Any = ("a", 1, None, ["a", 1], [], [None], [["a"]], [{}], {}, 1.5, True)
 )
 def test_unions_are_written_as_openapi_generator_can_read_them(schema: Any, written: Any) -> None:
     """It has no class for null, and cannot read an array of several types."""
-    assert for_generators(schema) == written
+    assert rewrite_unions(schema) == written
     before, after = (jsonschema_rs.validator_for(each) for each in (schema, written))
     assert [after.is_valid(value) for value in VALUES] == [before.is_valid(value) for value in VALUES]
 
 
-def test_every_endpoint_is_generated(said: str) -> None:
+def test_every_endpoint_is_generated(generator_output: str) -> None:
     package = Path(str(importlib.import_module(PACKAGE).__file__)).parent
 
-    assert "will not be generated" not in said
-    assert {path.stem for path in package.glob("api/*/*.py")} - {"__init__"} == {route.name for route in ROUTES}
+    assert "will not be generated" not in generator_output
+    assert {path.stem for path in package.glob("api/*/*.py")} - {"__init__"} == {route.operation_id for route in ROUTES}
 
 
 class TestTheGeneratedClient:
     """It talks to a node."""
 
     @pytest.fixture
-    async def client(self, said: str, server: HttpServer) -> AsyncIterator[Any]:
+    async def client(self, generator_output: str, server: HttpServer) -> AsyncIterator[Any]:
         async with importlib.import_module(PACKAGE).Client(base_url=server.url) as client:
             yield client
 
-    async def ask(self, client: Any, operation: str, *arguments: Any, **fields: Any) -> Any:
-        answer = await importlib.import_module(f"{PACKAGE}.api.{operation}").asyncio_detailed(
+    async def call_operation(self, client: Any, operation: str, *arguments: Any, **fields: Any) -> Any:
+        response = await importlib.import_module(f"{PACKAGE}.api.{operation}").asyncio_detailed(
             *arguments, client=client, **fields
         )
-        assert answer.status_code < 300, answer.content
-        return answer.parsed
+        assert response.status_code < 300, response.content
+        return response.parsed
 
-    async def test_it_writes_finds_and_looks_back(self, client: Any) -> None:
+    async def test_the_client_writes_searches_and_reads_the_past(self, client: Any) -> None:
         models = importlib.import_module(f"{PACKAGE}.models")
         owner = models.SessionIfNew.from_dict(
             {"user_id": "ann", "metadata": {"plan": "pro", "tags": ["a", 1], "none": None}}
         )
         message = models.NewMessage(role=models.NewMessageRole.USER, content="my cat is Tom", id="m1", session=owner)
 
-        await self.ask(client, "messages.add_messages", "s/1", body=message)
-        await self.ask(client, "core_memory.pin_fact", "s/1", body=models.NewFact(fact="likes cats"))
-        found = await self.ask(client, "memory.search", "s/1", body=models.SearchQuery(query="cat"), min_index=2)
-        context = await self.ask(client, "memory.get_context", "s/1", query="cat")
-        before = await self.ask(client, "core_memory.list_facts", "s/1", engram_as_of="1")
-        session = await self.ask(client, "sessions.get_session", "s/1", as_of="2026-05-01T00:00:00Z")
+        await self.call_operation(client, "messages.add_messages", "s/1", body=message)
+        await self.call_operation(client, "core_memory.pin_fact", "s/1", body=models.NewFact(fact="likes cats"))
+        results = await self.call_operation(
+            client, "memory.search", "s/1", body=models.SearchQuery(query="cat"), min_index=2
+        )
+        context = await self.call_operation(client, "memory.get_context", "s/1", query="cat")
+        before = await self.call_operation(client, "core_memory.list_facts", "s/1", engram_as_of="1")
+        session = await self.call_operation(client, "sessions.get_session", "s/1", as_of="2026-05-01T00:00:00Z")
 
-        assert [hit.id for hit in found.results] == ["m1"]
+        assert [hit.id for hit in results.results] == ["m1"]
         assert context.context == "Core memories:\n- likes cats\n\nConversation:\nuser: my cat is Tom"
         assert before.facts == []
         assert session.metadata.to_dict() == {"plan": "pro", "tags": ["a", 1], "none": None}
 
-    async def test_it_moves_an_export(self, client: Any) -> None:
+    async def test_the_client_exports_and_imports(self, client: Any) -> None:
         models = importlib.import_module(f"{PACKAGE}.models")
         File = importlib.import_module(f"{PACKAGE}.types").File  # noqa: N806 - a class
-        await self.ask(client, "core_memory.pin_fact", "s1", body=models.NewFact(fact="likes cats"))
+        await self.call_operation(client, "core_memory.pin_fact", "s1", body=models.NewFact(fact="likes cats"))
         export = await importlib.import_module(f"{PACKAGE}.api.service.get_export").asyncio_detailed(client=client)
 
-        imported = await self.ask(client, "service.import_events", body=File(payload=export.content))
+        imported = await self.call_operation(client, "service.import_events", body=File(payload=export.content))
 
         assert (imported.there, imported.recorded) == (1, 0)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.api.openapi.document import describe
+from engram.api.openapi.document import build_openapi_document
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 
@@ -23,7 +23,7 @@ GO_PACKAGES = Path("/usr/share/gocode")
 
 TSC = "tsc --target es2020 --module commonjs --lib es2020,dom --strict --noImplicitAny false --outDir . trial.ts"
 
-SAID = {
+EXPECTED_OUTPUT = {
     "named": "named",
     "owner": "ann",
     "metadata": {"plan": "pro", "tags": ["a", 1]},
@@ -39,7 +39,7 @@ SAID = {
 pytestmark = [pytest.mark.thorough, pytest.mark.timeout(600)]
 
 
-def need(*commands: str) -> None:
+def require_tool(*commands: str) -> None:
     missing = [command for command in ("openapi-generator-cli", *commands) if shutil.which(command) is None]
     if missing:
         pytest.skip(f"not tried, as this machine has no {' and no '.join(missing)}")
@@ -48,7 +48,7 @@ def need(*commands: str) -> None:
 def generate(generator: str, folder: Path) -> None:
     folder.mkdir(parents=True)
     document = folder.parent / "openapi.json"
-    document.write_bytes(describe(ROUTES, version="0"))
+    document.write_bytes(build_openapi_document(ROUTES, version="0"))
     options = ["--additional-properties", "disallowAdditionalPropertiesIfNotPresent=false"]
     run(
         ["openapi-generator-cli", "generate", "-i", str(document), "-g", generator, "-o", str(folder), *options],
@@ -65,18 +65,18 @@ def run(command: Sequence[str], folder: Path, **environment: str) -> str:
 
 
 async def test_a_client_for_typescript_works(server: HttpServer, tmp_path: Path) -> None:
-    need("tsc", "node")
+    require_tool("tsc", "node")
     await asyncio.to_thread(generate, "typescript-fetch", tmp_path / "client")
     shutil.copy(PROGRAMS / "trial.ts", tmp_path)
 
     await asyncio.to_thread(run, TSC.split(), tmp_path)
-    said = await asyncio.to_thread(run, ["node", "trial.js", server.url], tmp_path)
+    output = await asyncio.to_thread(run, ["node", "trial.js", server.url], tmp_path)
 
-    assert json.loads(said) == SAID
+    assert json.loads(output) == EXPECTED_OUTPUT
 
 
 async def test_a_client_for_go_works(server: HttpServer, tmp_path: Path) -> None:
-    need("go")
+    require_tool("go")
     if not (GO_PACKAGES / "src/gopkg.in/validator.v2").exists():
         pytest.skip(f"not tried, as {GO_PACKAGES} has no gopkg.in/validator.v2")
     await asyncio.to_thread(generate, "go", tmp_path / "src/client")
@@ -84,6 +84,6 @@ async def test_a_client_for_go_works(server: HttpServer, tmp_path: Path) -> None
     paths = {"GO111MODULE": "off", "GOPATH": f"{tmp_path}:{GO_PACKAGES}"}
 
     await asyncio.to_thread(run, ["go", "build", "trial.go"], tmp_path, **paths)
-    said = await asyncio.to_thread(run, [str(tmp_path / "trial"), server.url], tmp_path)
+    output = await asyncio.to_thread(run, [str(tmp_path / "trial"), server.url], tmp_path)
 
-    assert json.loads(said) == SAID
+    assert json.loads(output) == EXPECTED_OUTPUT

@@ -9,9 +9,9 @@ from engram.cli.offline import acknowledged_index
 from engram.events import Event, FactUnpinned, MessageDeleted
 from engram.import_export.backup_format import BackupReader
 from engram.log.consensus.types import ConfState, Entry, HardState
-from engram.log.disk.restore import unfinished_files
+from engram.log.disk.restore import list_unfinished_files
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.disk.write_plan import Append
+from engram.log.disk.write_plan import AppendRequest
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, deletion, message
@@ -35,22 +35,22 @@ async def history(path: Path) -> list[Entry]:
     """Return every row of a log."""
     log = await SqliteLog.open(path, read_only=True)
     try:
-        return [entry async for batch in log.history() for entry in batch]
+        return [entry async for batch in log.iter_history() for entry in batch]
     finally:
         await log.close()
 
 
-def test_what_is_restored_has_the_rows_and_the_digests_of_the_source(folder: DataFolder, run: Run) -> None:
+def test_restore_has_the_rows_and_digests_of_the_source(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), deletion("s1"), *conversation("s2", 40)]))
     path = make_backup(folder, run)
-    wanted, rows = asyncio.run(folder.digest()), asyncio.run(history(folder.log_path))
+    expected, rows = asyncio.run(folder.digest()), asyncio.run(history(folder.log_path))
 
     result = run("restore", str(path), "--data-dir", str(restored(folder).path))
 
     assert result.code == 0, result.err
     assert asyncio.run(history(restored(folder).log_path)) == rows
     assert run("rebuild", "projections").code == 0
-    assert asyncio.run(folder.digest()) == wanted
+    assert asyncio.run(folder.digest()) == expected
 
 
 def test_a_restored_node_folds_to_the_same_digests(
@@ -58,31 +58,31 @@ def test_a_restored_node_folds_to_the_same_digests(
 ) -> None:
     asyncio.run(folder.write([*conversation(), *conversation("s2", 40), deletion("s1")]))
     path = make_backup(folder, run)
-    wanted = asyncio.run(folder.digest())
+    expected = asyncio.run(folder.digest())
     copy = restored(folder)
     run("restore", str(path), "--data-dir", str(copy.path))
     monkeypatch.setenv("ENGRAM_DATA_DIR", str(copy.path))
 
     assert run("rebuild", "projections").code == 0
 
-    assert asyncio.run(copy.digest()) == wanted
+    assert asyncio.run(copy.digest()) == expected
     assert run("check").code == 0
 
 
-def test_a_restored_log_has_another_disk_and_no_cluster(folder: DataFolder, run: Run) -> None:
+def test_restored_log_has_a_new_store_id_and_no_cluster(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_backup(folder, run)
 
     run("restore", str(path), "--data-dir", str(restored(folder).path))
 
     async def states() -> list[tuple[str, str, ConfState, int]]:
-        found = []
+        identities = []
         for one in (folder, restored(folder)):
             log = await SqliteLog.open(one.log_path, read_only=True)
             state = log.state
-            found.append((state.store_id, state.cluster_id, state.base_members, state.last_index))
+            identities.append((state.store_id, state.cluster_id, state.base_members, state.last_index))
             await log.close()
-        return found
+        return identities
 
     (source, *_), (copy, cluster_id, members, last_index) = asyncio.run(states())
     assert source != copy
@@ -96,14 +96,16 @@ def test_a_restored_log_can_be_written_to(folder: DataFolder, run: Run) -> None:
 
     async def append() -> int:
         log = await SqliteLog.open(restored(folder).log_path)
-        await log.append([Append(entries=[Entry(term=2, index=6)], hard_state=HardState(term=2, vote=1, commit=6))])
+        await log.append(
+            [AppendRequest(entries=[Entry(term=2, index=6)], hard_state=HardState(term=2, vote=1, commit=6))]
+        )
         await log.close()
         return len(await history(restored(folder).log_path))
 
     assert asyncio.run(append()) == 6
 
 
-def test_a_folder_with_data_is_not_restored_into(folder: DataFolder, run: Run) -> None:
+def test_restore_refuses_a_folder_with_data(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_backup(folder, run)
     before = folder.log_path.read_bytes()
@@ -117,7 +119,7 @@ def test_a_folder_with_data_is_not_restored_into(folder: DataFolder, run: Run) -
 
 
 @pytest.mark.parametrize("left", ["projections.db", "lancedb/messages.lance"])
-def test_read_models_of_another_log_are_data_too(folder: DataFolder, run: Run, left: str) -> None:
+def test_restore_refuses_a_folder_with_read_models_of_another_log(folder: DataFolder, run: Run, left: str) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_backup(folder, run)
     file = restored(folder).path / left
@@ -130,7 +132,7 @@ def test_read_models_of_another_log_are_data_too(folder: DataFolder, run: Run, l
     assert "there is data already" in result.err
 
 
-def damages(content: bytes) -> Iterator[tuple[str, bytes]]:
+def damaged_backups(content: bytes) -> Iterator[tuple[str, bytes]]:
     """Yield ways in which a backup can be damaged, and what is said of each."""
     middle = len(content) // 2
     yield "it was cut off", content[:-1]
@@ -143,41 +145,41 @@ def damages(content: bytes) -> Iterator[tuple[str, bytes]]:
     yield "unknown format version", content.replace(b"engram backup 1", b"engram backup 2", 1)
 
 
-def test_a_damaged_backup_is_named_and_nothing_is_written(folder: DataFolder, run: Run) -> None:
+def test_damaged_backup_is_reported_and_nothing_is_written(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=20)))
     path = make_backup(folder, run)
 
-    for said, content in list(damages(path.read_bytes())):
+    for expected_message, content in list(damaged_backups(path.read_bytes())):
         path.write_bytes(content)
         result = run("restore", str(path), "--data-dir", str(restored(folder).path))
 
-        assert (result.code, said in result.err) == (1, True), result.err
+        assert (result.code, expected_message in result.err) == (1, True), result.err
         assert not restored(folder).path.exists()
 
 
-def test_every_byte_that_changes_is_noticed(folder: DataFolder, run: Run) -> None:
+def test_any_changed_byte_of_a_backup_is_detected(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=1)))
     content = make_backup(folder, run).read_bytes()
 
-    def is_noticed(place: int) -> bool:
+    def is_noticed(position: int) -> bool:
         reader = BackupReader()
         try:
-            for _ in reader.feed(content[:place] + bytes([content[place] ^ 0x40]) + content[place + 1 :]):
+            for _ in reader.feed(content[:position] + bytes([content[position] ^ 0x40]) + content[position + 1 :]):
                 pass
             reader.finish()
         except Exception as error:  # noqa: BLE001 - which one is the point
             return "backup" in str(error)
         return False
 
-    assert [place for place in range(len(content)) if not is_noticed(place)] == []
+    assert [position for position in range(len(content)) if not is_noticed(position)] == []
 
 
-def test_what_a_killed_restore_left_is_replaced(folder: DataFolder, run: Run) -> None:
+def test_restore_replaces_leftovers_of_a_killed_restore(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_backup(folder, run)
     copy = restored(folder)
     copy.log_path.parent.mkdir(parents=True)
-    for left in unfinished_files(copy.log_path):
+    for left in list_unfinished_files(copy.log_path):
         left.write_bytes(b"half of something")
 
     result = run("restore", str(path), "--data-dir", str(copy.path))
@@ -186,7 +188,7 @@ def test_what_a_killed_restore_left_is_replaced(folder: DataFolder, run: Run) ->
     assert [file.name for file in copy.log_path.parent.iterdir()] == ["engram.db"]
 
 
-def test_a_file_that_is_there_is_not_overwritten(folder: DataFolder, run: Run) -> None:
+def test_backup_does_not_overwrite_an_existing_file(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_backup(folder, run)
     before = path.read_bytes()
@@ -198,7 +200,7 @@ def test_a_file_that_is_there_is_not_overwritten(folder: DataFolder, run: Run) -
     assert path.read_bytes() == before
 
 
-def test_a_backup_is_for_its_owner_alone_and_leaves_nothing_beside_it(folder: DataFolder, run: Run) -> None:
+def test_backup_is_owner_only_and_leaves_no_temporary_file(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     shelf = folder.path.parent / "shelf"
     shelf.mkdir()
@@ -223,7 +225,7 @@ def test_a_damaged_log_is_not_backed_up(folder: DataFolder, run: Run) -> None:
     assert list(folder.path.parent.glob("*backup*")) == []
 
 
-def test_what_was_deleted_before_is_not_in_the_backup(folder: DataFolder, run: Run) -> None:
+def test_backup_omits_deleted_data(folder: DataFolder, run: Run) -> None:
     """The node was killed between the deletion and the erasure."""
     entries: list[list[Event]] = [
         message("s1", "m1", SECRET),
@@ -243,7 +245,7 @@ def test_what_was_deleted_before_is_not_in_the_backup(folder: DataFolder, run: R
     assert SECRET.encode() not in folder.log_path.read_bytes()
 
 
-def test_an_erasure_of_which_the_projections_know_nothing_yet_is_done_first(folder: DataFolder, run: Run) -> None:
+def test_backup_first_finishes_erasures_that_are_not_folded_yet(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([message("s1", "m1", SECRET), deletion("s1")], folded=2))
 
     content = make_backup(folder, run).read_bytes()
@@ -251,14 +253,14 @@ def test_an_erasure_of_which_the_projections_know_nothing_yet_is_done_first(fold
     assert SECRET.encode() not in content
 
 
-def test_what_was_acknowledged_last_is_in_the_backup(folder: DataFolder, run: Run) -> None:
+def test_backup_includes_the_last_acknowledged_write(folder: DataFolder, run: Run) -> None:
     """The commit index on disk is one batch behind: kill -9 leaves it so."""
     asyncio.run(folder.write(conversation()))
 
     async def append() -> None:
         log = await SqliteLog.open(folder.log_path)
         late = Entry(term=1, index=6, data=(await log.read(1, 2))[0].data)
-        await log.append([Append(entries=[late])])
+        await log.append([AppendRequest(entries=[late])])
         assert (log.state.commit, await acknowledged_index(log)) == (5, 6)
         await log.close()
 
@@ -278,7 +280,7 @@ def test_without_a_log_there_is_nothing_to_back_up(folder: DataFolder, run: Run)
     assert not Path("a.backup").exists()
 
 
-def test_a_running_node_needs_its_address(folder: DataFolder, run: Run) -> None:
+def test_backup_of_a_running_node_needs_its_url(folder: DataFolder, run: Run) -> None:
     async def with_a_node() -> None:
         log = await SqliteLog.open(folder.log_path)
         store = await PrimaryStore.open(folder.projections_path)

@@ -10,7 +10,7 @@ from tests.cli.conftest import Run
 pytestmark = pytest.mark.usefixtures("folder")
 
 
-def test_each_node_gets_what_it_needs_and_nobody_else_can_read_it(run: Run, tmp_path: Path) -> None:
+def test_each_node_gets_its_certificate_files_with_owner_only_modes(run: Run, tmp_path: Path) -> None:
     done = run("cluster", "certs", "--nodes", "1,3", "certs")
 
     certs = tmp_path / "certs"
@@ -23,10 +23,10 @@ def test_each_node_gets_what_it_needs_and_nobody_else_can_read_it(run: Run, tmp_
     ]  # fmt: skip
     assert {path.stat().st_mode & 0o077 for path in (certs, *certs.rglob("*"))} == {0}
     for node_id in (1, 3):
-        NodeTls(certs / f"node-{node_id}", node_id, takes_plain=False)
+        NodeTls(certs / f"node-{node_id}", node_id, accepts_plaintext=False)
 
 
-def test_a_further_node_is_signed_for_by_the_same_authority(run: Run, tmp_path: Path) -> None:
+def test_additional_node_is_signed_by_the_same_authority(run: Run, tmp_path: Path) -> None:
     run("cluster", "certs", "--nodes", "1", "certs")
     roots = (tmp_path / "certs" / "ca.crt").read_bytes()
 
@@ -52,6 +52,6 @@ def test_nothing_is_signed_without_the_key_of_the_authority(run: Run, tmp_path: 
     "argv",
     [["certs"], ["--nodes", "0", "certs"], ["--nodes", "1,x", "certs"], ["--nodes", "1", "--days", "3651", "certs"]],
 )
-def test_arguments_that_make_no_sense_make_nothing(argv: list[str], run: Run, tmp_path: Path) -> None:
+def test_invalid_arguments_create_no_files(argv: list[str], run: Run, tmp_path: Path) -> None:
     assert run("cluster", "certs", *argv).code == 2
     assert not (tmp_path / "certs").exists()

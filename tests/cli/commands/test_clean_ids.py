@@ -45,11 +45,11 @@ def filled(folder: DataFolder) -> DataFolder:
     return folder
 
 
-def places_of(folder: DataFolder, text: str) -> list[str]:
+def files_containing(folder: DataFolder, text: str) -> list[str]:
     return [path.name for path in folder.path.rglob("*") if path.is_file() and text.encode() in path.read_bytes()]
 
 
-def test_they_are_listed_first_and_nothing_is_changed(filled: DataFolder, run: Run) -> None:
+def test_without_yes_sessions_are_only_listed(filled: DataFolder, run: Run) -> None:
     before = asyncio.run(sessions(filled))
 
     result = run("clean-ids")
@@ -60,21 +60,21 @@ def test_they_are_listed_first_and_nothing_is_changed(filled: DataFolder, run: R
     assert asyncio.run(sessions(filled)) == before
 
 
-def test_what_is_there_has_another_name_and_who_was_forgotten_stands_in_no_file(filled: DataFolder, run: Run) -> None:
-    assert places_of(filled, BEN)
+def test_sessions_are_renamed_and_forgotten_user_ids_are_in_no_file(filled: DataFolder, run: Run) -> None:
+    assert files_containing(filled, BEN)
 
     result = run("clean-ids", "--yes")
 
     assert result.code == 0, result.err
-    assert places_of(filled, BEN) == []
-    found = asyncio.run(sessions(filled))
-    assert list(found.values()) == [(ANN, 3)] * 3
-    assert [session_id for session_id in found if ANN in session_id] == [f"mem0-notes-{ANN}"]
+    assert files_containing(filled, BEN) == []
+    by_id = asyncio.run(sessions(filled))
+    assert list(by_id.values()) == [(ANN, 3)] * 3
+    assert [session_id for session_id in by_id if ANN in session_id] == [f"mem0-notes-{ANN}"]
     assert run("verify").code == 0
     assert "no generated session id" in run("clean-ids").err
 
 
-def test_stopped_halfway_it_goes_on(filled: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_renaming_resumes(filled: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     async def fail(*_: object) -> int:
         raise StorageError("the disk is gone")
 
@@ -84,5 +84,5 @@ def test_stopped_halfway_it_goes_on(filled: DataFolder, run: Run, monkeypatch: p
     result = run("clean-ids", "--yes")
 
     assert result.code == 0, result.err
-    assert places_of(filled, BEN) == []
+    assert files_containing(filled, BEN) == []
     assert list(asyncio.run(sessions(filled)).values()) == [(ANN, 3)] * 3

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.http.tls import TlsAddress
 from engram.api.server import HttpServer
 from engram.errors import CatchUpError, ConflictError, NotReadyError
@@ -46,7 +46,7 @@ async def nodes(folder: DataFolder, tmp_path: Path, run: Run) -> AsyncIterator[N
             (tmp_path / f"node-{number}").mkdir()
             node = await stack.enter_async_context(running_node(tmp_path / f"node-{number}"))
             node.cluster = cluster
-            server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+            server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
             await server.start()
             stack.push_async_callback(server.stop)
             servers.append(server)
@@ -55,7 +55,7 @@ async def nodes(folder: DataFolder, tmp_path: Path, run: Run) -> AsyncIterator[N
         yield Nodes(leader, follower, servers[0].url, servers[1].url, run)
 
 
-async def test_the_leader_tells_how_far_everyone_is(nodes: Nodes) -> None:
+async def test_leader_status_shows_the_progress_of_all_members(nodes: Nodes) -> None:
     result = await nodes.cluster("status", url=nodes.leader_url)
 
     lines = result.out.splitlines()
@@ -74,7 +74,7 @@ async def test_the_leader_tells_how_far_everyone_is(nodes: Nodes) -> None:
     ]
 
 
-async def test_a_follower_tells_what_it_knows_and_whom_it_cannot_talk_to(nodes: Nodes) -> None:
+async def test_follower_status_shows_its_view_and_refused_peers(nodes: Nodes) -> None:
     nodes.follower.refusals = {4: "its disk is [another]"}
 
     result = await nodes.cluster("status")
@@ -85,7 +85,7 @@ async def test_a_follower_tells_what_it_knows_and_whom_it_cannot_talk_to(nodes: 
     assert "node 4 and this one refuse each other: its disk is [another]" in result.out
 
 
-async def test_a_node_that_waits_for_a_cluster_says_so(nodes: Nodes) -> None:
+async def test_status_reports_a_node_without_a_cluster(nodes: Nodes) -> None:
     nodes.follower.cluster_id, nodes.follower.leader_id = "", 0
 
     result = await nodes.cluster("status")
@@ -93,7 +93,7 @@ async def test_a_node_that_waits_for_a_cluster_says_so(nodes: Nodes) -> None:
     assert (result.code, result.out) == (0, "node 2 belongs to no cluster yet\n")
 
 
-async def test_a_node_that_was_removed_says_so(nodes: Nodes) -> None:
+async def test_status_reports_a_removed_node(nodes: Nodes) -> None:
     del nodes.follower.http[2]
 
     result = await nodes.cluster("status")
@@ -101,14 +101,14 @@ async def test_a_node_that_was_removed_says_so(nodes: Nodes) -> None:
     assert (result.code, result.out.splitlines()[1]) == (0, "node 2 is no member any more")
 
 
-async def test_a_status_in_json_is_the_answer_as_it_came(nodes: Nodes) -> None:
+async def test_json_status_is_the_raw_response(nodes: Nodes) -> None:
     result = await nodes.cluster("status", "--json")
 
-    shown = json.loads(result.out)
-    assert (shown["node_id"], shown["role"], len(shown["members"])) == (2, "Follower", 4)
+    status = json.loads(result.out)
+    assert (status["node_id"], status["role"], len(status["members"])) == (2, "Follower", 4)
 
 
-async def test_the_node_that_is_asked_forms_the_cluster(nodes: Nodes) -> None:
+async def test_init_forms_the_cluster_on_the_addressed_node(nodes: Nodes) -> None:
     result = await nodes.cluster("init")
 
     assert (result.code, nodes.follower.done, nodes.leader.done) == (0, [("initialize",)], [])
@@ -131,10 +131,10 @@ async def test_nodes_that_were_just_started_are_waited_for(nodes: Nodes, monkeyp
     assert len(result.err.splitlines()) == 2
 
 
-async def test_a_node_that_never_starts_is_named(
+async def test_node_that_never_starts_is_reported(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
-    monkeypatch.setattr("engram.cli.commands.cluster.START_S", 0.5)
+    monkeypatch.setattr("engram.cli.commands.cluster.STARTUP_WAIT_S", 0.5)
 
     result = await nodes.cluster("init", url=f"127.0.0.1:{closed_port}")
 
@@ -145,7 +145,7 @@ async def test_a_node_that_never_starts_is_named(
     assert result.err.rstrip().endswith("start the node, or name another with --url")
 
 
-async def test_an_address_without_a_port_is_refused_before_anything_is_asked(nodes: Nodes) -> None:
+async def test_address_without_a_port_is_rejected_before_any_request(nodes: Nodes) -> None:
     result = await nodes.cluster("add", "2", "127.0.0.1")
 
     assert result.code == 2
@@ -183,14 +183,14 @@ async def test_a_learner_is_added_without_a_vote(nodes: Nodes) -> None:
     assert (result.code, nodes.leader.done) == (0, [("add_learner", 4, "node-4:9001", None)])
 
 
-async def test_adding_who_votes_already_changes_no_votes(nodes: Nodes) -> None:
+async def test_adding_an_existing_voter_changes_no_votes(nodes: Nodes) -> None:
     result = await nodes.cluster("add", "3", "node-3:9001")
 
     assert (result.code, nodes.leader.done) == (0, [("add_learner", 3, "node-3:9001", None)])
 
 
 @pytest.mark.parametrize(("node_id", "voters"), [(3, [1, 2]), (1, [2, 3]), (4, [1, 2, 3])])
-async def test_a_node_is_removed_from_what_the_leader_knows(nodes: Nodes, node_id: int, voters: list[int]) -> None:
+async def test_remove_uses_the_membership_of_the_leader(nodes: Nodes, node_id: int, voters: list[int]) -> None:
     nodes.follower.http.pop(3)  # what a follower knows may be old, and must not throw anybody out
 
     result = await nodes.cluster("remove", str(node_id))
@@ -199,7 +199,7 @@ async def test_a_node_is_removed_from_what_the_leader_knows(nodes: Nodes, node_i
     assert result.err.startswith(f"node {node_id} is removed")
 
 
-async def test_who_is_no_member_is_named_once_most_voters_know(nodes: Nodes) -> None:
+async def test_removing_a_non_member_is_reported_after_a_quorum_confirms(nodes: Nodes) -> None:
     result = await nodes.cluster("remove", "9")
 
     assert (result.code, nodes.leader.done) == (1, [("change_membership", [1, 2, 3], False, [9])])
@@ -230,7 +230,7 @@ async def test_nobody_is_removed_while_the_leader_is_not_known(nodes: Nodes) -> 
     assert nodes.leader.done == []
 
 
-async def test_a_node_without_a_leader_says_why(nodes: Nodes) -> None:
+async def test_node_without_a_leader_reports_why(nodes: Nodes) -> None:
     nodes.follower.leader_id, nodes.follower.trouble = 0, "no majority: start the others"
 
     result = await nodes.cluster("remove", "3")
@@ -239,17 +239,17 @@ async def test_a_node_without_a_leader_says_why(nodes: Nodes) -> None:
     assert result.err == "engram: node 2 knows no leader: no majority: start the others\n"
 
 
-@pytest.mark.parametrize(("argv", "asked", "leader_id"), [(["3"], 3, 3), ([], None, 2)])
-async def test_leadership_is_handed_over_by_whoever_has_it(
-    nodes: Nodes, argv: list[str], asked: int | None, leader_id: int
+@pytest.mark.parametrize(("argv", "requested_id", "leader_id"), [(["3"], 3, 3), ([], None, 2)])
+async def test_transfer_is_executed_by_the_leader(
+    nodes: Nodes, argv: list[str], requested_id: int | None, leader_id: int
 ) -> None:
     result = await nodes.cluster("transfer", *argv)
 
     assert (result.code, result.err) == (0, f"node {leader_id} leads\n")
-    assert nodes.leader.done == [("transfer_leadership", asked)]
+    assert nodes.leader.done == [("transfer_leadership", requested_id)]
 
 
-async def test_what_the_node_refuses_is_one_line(nodes: Nodes) -> None:
+async def test_rejection_by_the_node_is_printed_in_one_line(nodes: Nodes) -> None:
     nodes.leader.refuse_with = ConflictError("node 5 is being added", code="membership_change_pending")
 
     result = await nodes.cluster("add", "4", "node-4:9001")
@@ -259,7 +259,7 @@ async def test_what_the_node_refuses_is_one_line(nodes: Nodes) -> None:
     assert "Traceback" not in result.err
 
 
-async def test_nodes_that_send_one_another_the_request_are_left(nodes: Nodes) -> None:
+async def test_redirect_loop_is_given_up(nodes: Nodes) -> None:
     nodes.leader.leader_id = 2  # each takes the other for the leader
 
     result = await nodes.cluster("transfer")
@@ -268,7 +268,7 @@ async def test_nodes_that_send_one_another_the_request_are_left(nodes: Nodes) ->
     assert "redirect to one another" in result.err
 
 
-async def test_a_leader_that_cannot_be_reached_is_named(nodes: Nodes, closed_port: int) -> None:
+async def test_unreachable_leader_is_reported(nodes: Nodes, closed_port: int) -> None:
     nodes.follower.http[1] = f"127.0.0.1:{closed_port}"
 
     result = await nodes.cluster("transfer")
@@ -280,7 +280,7 @@ async def test_a_leader_that_cannot_be_reached_is_named(nodes: Nodes, closed_por
 
 
 @pytest.mark.parametrize("status", [200, 404])
-async def test_something_else_that_answers_is_no_node(nodes: Nodes, status: int) -> None:
+async def test_other_server_is_reported_as_not_an_engram_node(nodes: Nodes, status: int) -> None:
     async def greet(request: web.BaseRequest) -> web.StreamResponse:
         return web.Response(status=status, text="<html>")
 
@@ -295,19 +295,21 @@ async def test_something_else_that_answers_is_no_node(nodes: Nodes, status: int)
     assert f"the server at http://127.0.0.1:{site.port}/cluster" in result.err
 
 
-@pytest.mark.parametrize(("host", "shown"), [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]")])
-def test_the_node_of_the_settings_is_asked_by_default(
-    folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int, host: str, shown: str
+@pytest.mark.parametrize(
+    ("host", "expected_host"), [("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]")]
+)
+def test_default_url_comes_from_the_settings(
+    folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int, host: str, expected_host: str
 ) -> None:
     monkeypatch.setenv("ENGRAM_BIND_ADDR", f"{host}:{closed_port}")
 
     result = run("cluster", "status")
 
     assert (result.code, result.out) == (1, "")
-    assert result.err.startswith(f"engram: no node answers at http://{shown}:{closed_port}/cluster: ")
+    assert result.err.startswith(f"engram: no node answers at http://{expected_host}:{closed_port}/cluster: ")
 
 
-def test_any_free_port_names_no_node(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bind_port_zero_requires_a_url(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ENGRAM_BIND_ADDR", "127.0.0.1:0")
 
     result = run("cluster", "status")
@@ -332,7 +334,7 @@ def test_any_free_port_names_no_node(folder: DataFolder, run: Run, monkeypatch: 
         ["status", "--url", ""],
     ],
 )
-def test_arguments_that_make_no_sense_are_refused(folder: DataFolder, run: Run, argv: list[str]) -> None:
+def test_invalid_arguments_are_rejected(folder: DataFolder, run: Run, argv: list[str]) -> None:
     result = run("cluster", *argv)
 
     assert (result.code, result.out) == (2, "")
@@ -342,7 +344,7 @@ def test_arguments_that_make_no_sense_are_refused(folder: DataFolder, run: Run, 
 async def test_a_standalone_node_has_no_cluster_to_show(nodes: Nodes, tmp_path: Path) -> None:
     (tmp_path / "alone").mkdir()
     async with running_node(tmp_path / "alone") as node:
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         result = await nodes.cluster("status", url=server.url)
         await server.stop()
@@ -351,7 +353,7 @@ async def test_a_standalone_node_has_no_cluster_to_show(nodes: Nodes, tmp_path: 
     assert result.err.endswith("NODE_ID and RAFT_ADDR make it part of a cluster (not_clustered)\n")
 
 
-async def test_over_tls_nobody_is_led_to_the_plain_port_of_the_leader(
+async def test_tls_request_is_not_sent_to_the_plain_port_of_the_leader(
     folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     authority, roots = new_authority(), tmp_path / "ca.crt"
@@ -363,14 +365,18 @@ async def test_over_tls_nobody_is_led_to_the_plain_port_of_the_leader(
     async with running_node(tmp_path) as node:
         node.cluster = FakeCluster(2)
         server = HttpServer(
-            build(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=TlsAddress("127.0.0.1", 0, tls.context)
+            build_application(node.services()),
+            host="127.0.0.1",
+            port=0,
+            stop_s=1,
+            tls=TlsAddress("127.0.0.1", 0, tls.context),
         )
         await server.start()
         assert server.tls_url is not None
         url = server.tls_url.replace("127.0.0.1", HOST)
-        shown = await asyncio.to_thread(run, "cluster", "status", "--url", url)
+        status = await asyncio.to_thread(run, "cluster", "status", "--url", url)
         refused = await asyncio.to_thread(run, "cluster", "remove", "3", "--url", url)
         await server.stop()
 
-    assert (shown.code, shown.out.splitlines()[0][:16]) == (0, "node 2: Follower")
+    assert (status.code, status.out.splitlines()[0][:16]) == (0, "node 2: Follower")
     assert (refused.code, refused.err) == (1, "engram: node 1 leads: over TLS, name that one with --url\n")

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.app import build
+from engram.api.app import build_application
 from engram.api.server import HttpServer
 from engram.events import FactUnpinned, MessageDeleted, VisibilityChanged, encode
 from tests.api.node import running_node
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, document, message
-from tests.projections.histories import said, summarized
+from tests.projections.histories import appended, summarized
 
 
 @pytest.fixture
@@ -22,16 +22,16 @@ async def url(tmp_path: Path) -> AsyncIterator[str]:
     """Return the address of a node with a session `s/1` of two messages."""
     (tmp_path / "node").mkdir()
     async with running_node(tmp_path / "node") as node:
-        server = HttpServer(build(node.services()), host="127.0.0.1", port=0, stop_s=1)
+        server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1)
         await server.start()
         for number in (1, 2):
-            node.log.propose(encode([said(f"m{number}", f"hello {number}", session_id="s/1")]))
+            node.log.propose(encode([appended(f"m{number}", f"hello {number}", session_id="s/1")]))
         await node.projector.wait_applied(2, timeout_s=5)
         yield server.url
         await server.stop()
 
 
-def test_what_changed_is_told_line_by_line(folder: DataFolder, run: Run) -> None:
+def test_diff_prints_one_line_per_change(folder: DataFolder, run: Run) -> None:
     asyncio.run(
         folder.write(
             [
@@ -62,16 +62,16 @@ def test_what_changed_is_told_line_by_line(folder: DataFolder, run: Run) -> None
     ]
 
 
-def test_what_is_not_folded_yet_counts_too(folder: DataFolder, run: Run) -> None:
+def test_diff_includes_entries_that_are_not_folded_yet(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=3), folded=2))
 
     result = run("diff", "--session", "s1", "--json")
 
-    told = json.loads(result.out)
-    assert (result.code, told["counts_after"]["messages"], told["to_index"]) == (0, 3, 5)
+    diff = json.loads(result.out)
+    assert (result.code, diff["counts_after"]["messages"], diff["to_index"]) == (0, 3, 5)
 
 
-def test_how_the_context_for_a_query_changed_is_told(folder: DataFolder, run: Run) -> None:
+def test_diff_shows_context_changes_for_a_query(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=3)))
 
     result = run("diff", "--session", "s1", "--from", "3", "--to", "4", "--query", "coffee")
@@ -86,7 +86,7 @@ DOCUMENTS = [
 ]
 
 
-def test_what_changed_in_documents_is_told_with_both_values(folder: DataFolder, run: Run) -> None:
+def test_document_diff_shows_both_values(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(DOCUMENTS))
 
     result = run("diff", "--namespace", "users.ann", "--from", "2")
@@ -101,7 +101,7 @@ def test_what_changed_in_documents_is_told_with_both_values(folder: DataFolder, 
     assert nothing.out.splitlines()[1:] == ["nothing changed"]
 
 
-async def test_a_running_node_tells_what_changed_in_documents(run: Run, url: str) -> None:
+async def test_document_diff_works_against_a_running_node(run: Run, url: str) -> None:
     async with ClientSession(url) as http:
         await http.put("/documents/users.ann/home", json={"value": {"city": "Porto"}})
 
@@ -121,7 +121,7 @@ async def test_a_running_node_tells_what_changed_in_documents(run: Run, url: str
         (["--namespace", "a", "--query", "x"], "--query compares contexts, which only sessions have"),
     ],
 )
-def test_what_cannot_be_compared_is_told_in_a_line(
+def test_invalid_comparison_is_reported_in_one_line(
     folder: DataFolder, run: Run, argv: list[str], complaint: str
 ) -> None:
     asyncio.run(folder.write(conversation(messages=3)))
@@ -132,13 +132,13 @@ def test_what_cannot_be_compared_is_told_in_a_line(
     assert result.err.startswith(f"engram: {complaint}")
 
 
-async def test_a_running_node_answers_the_same(run: Run, url: str) -> None:
+async def test_running_node_gives_the_same_diff(run: Run, url: str) -> None:
     result = await asyncio.to_thread(run, "diff", "--session", "s/1", "--from", "1", "--url", url)
 
     assert result.out.splitlines()[1:3] == ["+        2 message m2 user: hello 2", "messages: 1 -> 2"]
 
 
-async def test_what_a_running_node_refuses_is_told_with_its_code(run: Run, url: str) -> None:
+async def test_rejection_by_a_running_node_is_printed_with_its_code(run: Run, url: str) -> None:
     result = await asyncio.to_thread(run, "diff", "--session", "nobody", "--url", url)
 
     assert (result.code, result.out) == (1, "")

@@ -15,11 +15,11 @@ from tests.cli.data_folder import TEXT, DataFolder, conversation
 @pytest.fixture
 def keys(folder: DataFolder, run: Run) -> Path:
     """Make `office.key` and `office.pub` beside the data folder; return that place."""
-    place = folder.path.parent
-    made = run("key", "pair", str(place / "office.key"))
-    assert made.code == 0, made.err
-    (place / "office.pub").write_text(made.out)
-    return place
+    key_folder = folder.path.parent
+    result = run("key", "pair", str(key_folder / "office.key"))
+    assert result.code == 0, result.err
+    (key_folder / "office.pub").write_text(result.out)
+    return key_folder
 
 
 def backed_up(folder: DataFolder, run: Run, keys: Path) -> Path:
@@ -30,7 +30,7 @@ def backed_up(folder: DataFolder, run: Run, keys: Path) -> Path:
     return path
 
 
-def test_the_private_key_is_for_its_owner_alone_and_never_printed(keys: Path) -> None:
+def test_private_key_is_owner_only_and_never_printed(keys: Path) -> None:
     private = keys / "office.key"
     identity = pyrage.x25519.Identity.from_str(private.read_text().splitlines()[-1])
 
@@ -38,7 +38,7 @@ def test_the_private_key_is_for_its_owner_alone_and_never_printed(keys: Path) ->
     assert (keys / "office.pub").read_text() == f"{identity.to_public()}\n"
 
 
-def test_a_key_that_is_there_is_not_overwritten(keys: Path, run: Run) -> None:
+def test_existing_key_file_is_not_overwritten(keys: Path, run: Run) -> None:
     before = (keys / "office.key").read_text()
 
     result = run("key", "pair", str(keys / "office.key"))
@@ -48,11 +48,11 @@ def test_a_key_that_is_there_is_not_overwritten(keys: Path, run: Run) -> None:
     assert (keys / "office.key").read_text() == before
 
 
-def test_with_the_private_key_it_is_restored_and_replayed(
+def test_encrypted_backup_is_restored_and_replayed_with_the_private_key(
     folder: DataFolder, run: Run, keys: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = backed_up(folder, run, keys)
-    said = run("log", "show", "--text", "--format", "json").out
+    expected = run("log", "show", "--text", "--format", "json").out
     key = ("--decrypt-with", str(keys / "office.key"))
 
     replayed = run("replay", "--to", "3", "--session", "s1", "--backup", str(path), *key)
@@ -62,10 +62,10 @@ def test_with_the_private_key_it_is_restored_and_replayed(
     assert (replayed.code, restored.code) == (0, 0), replayed.err + restored.err
     assert "says number 1" in replayed.out
     monkeypatch.setenv("ENGRAM_DATA_DIR", str(keys / "restored"))
-    assert run("log", "show", "--text", "--format", "json").out == said != ""
+    assert run("log", "show", "--text", "--format", "json").out == expected != ""
 
 
-def test_a_standard_tool_gives_the_plain_backup(folder: DataFolder, run: Run, keys: Path) -> None:
+def test_standard_tool_decrypts_the_backup(folder: DataFolder, run: Run, keys: Path) -> None:
     path = backed_up(folder, run, keys)
     identity = pyrage.x25519.Identity.from_str((keys / "office.key").read_text().splitlines()[-1])
 
@@ -75,13 +75,13 @@ def test_a_standard_tool_gives_the_plain_backup(folder: DataFolder, run: Run, ke
     assert reader.finish().index == 22
 
 
-def test_what_is_missing_or_wrong_is_said_and_nothing_is_written(folder: DataFolder, run: Run, keys: Path) -> None:
+def test_missing_or_wrong_key_is_reported_and_nothing_is_written(folder: DataFolder, run: Run, keys: Path) -> None:
     path = backed_up(folder, run, keys)
     run("key", "pair", str(keys / "home.key"))
     cut = keys / "cut.backup.age"
     cut.write_bytes(path.read_bytes()[:-1])
 
-    for file, key, code, said in (
+    for file, key, code, expected_message in (
         (path, None, 2, f"{path} is encrypted: "),
         (path, "home.key", 2, f"{path} is encrypted to other keys than the one that was given"),
         (path, "office.pub", 2, f"line 1 of {keys / 'office.pub'} is not a private key"),
@@ -91,7 +91,7 @@ def test_what_is_missing_or_wrong_is_said_and_nothing_is_written(folder: DataFol
         option = () if key is None else ("--decrypt-with", str(keys / key))
         result = run("restore", str(file), "--data-dir", str(keys / "restored"), *option)
 
-        assert (result.code, said in result.err) == (code, True), result.err
+        assert (result.code, expected_message in result.err) == (code, True), result.err
         assert not (keys / "restored").exists()
 
 
@@ -105,7 +105,7 @@ def test_without_a_public_key_there_is_no_backup(folder: DataFolder, run: Run, k
     assert not list(keys.glob("a.backup*"))
 
 
-def test_in_a_folder_its_name_says_that_it_is_encrypted(folder: DataFolder, run: Run, keys: Path) -> None:
+def test_encrypted_backup_in_a_folder_gets_the_age_suffix(folder: DataFolder, run: Run, keys: Path) -> None:
     asyncio.run(folder.write(conversation()))
     (keys / "shelf").mkdir()
 

@@ -22,28 +22,26 @@ def make_export(folder: DataFolder, run: Run, *options: str, name: str = "a.json
 
 def entries_in(content: bytes) -> list[ExportEntry]:
     reader = ExportReader()
-    found = list(reader.feed(content))
+    entries = list(reader.feed(content))
     reader.finish()
-    return found
+    return entries
 
 
 def imported(folder: DataFolder) -> DataFolder:
     return DataFolder(folder.path.parent / "imported")
 
 
-def test_what_is_imported_has_the_digests_of_the_source(
-    folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_import_has_the_digests_of_the_source(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     asyncio.run(folder.write([*conversation(), deletion("s1"), *conversation("s2", 40)]))
     path = make_export(folder, run)
-    wanted, copy = asyncio.run(folder.digest()), imported(folder)
+    expected, copy = asyncio.run(folder.digest()), imported(folder)
 
     result = run("import", str(path), "--data-dir", str(copy.path))
 
     assert result.code == 0, result.err
     monkeypatch.setenv("ENGRAM_DATA_DIR", str(copy.path))
     assert run("rebuild", "projections").code == 0
-    assert asyncio.run(copy.digest()) == wanted
+    assert asyncio.run(copy.digest()) == expected
 
 
 def test_original_times_are_kept(folder: DataFolder, run: Run) -> None:
@@ -56,7 +54,7 @@ def test_original_times_are_kept(folder: DataFolder, run: Run) -> None:
     assert {event.at_ms for event in events if isinstance(event, MessageAppended)} == {AT_MS}
 
 
-def test_what_is_exported_from_an_import_is_what_was_imported(
+def test_export_of_an_import_equals_the_original_export(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asyncio.run(folder.write([*conversation(), *conversation("s2")]))
@@ -64,12 +62,12 @@ def test_what_is_exported_from_an_import_is_what_was_imported(
     run("import", str(first), "--data-dir", str(imported(folder).path))
     monkeypatch.setenv("ENGRAM_DATA_DIR", str(imported(folder).path))
 
-    again = make_export(imported(folder), run, name="again.jsonl")
+    second = make_export(imported(folder), run, name="again.jsonl")
 
-    assert entries_in(again.read_bytes()) == entries_in(first.read_bytes())
+    assert entries_in(second.read_bytes()) == entries_in(first.read_bytes())
 
 
-def test_an_import_that_was_done_is_not_done_twice(folder: DataFolder, run: Run) -> None:
+def test_repeated_offline_import_is_refused(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     path = make_export(folder, run)
     copy = imported(folder)
@@ -100,7 +98,7 @@ def test_a_damaged_export_leaves_nothing(folder: DataFolder, run: Run) -> None:
     assert run("import", str(path), "--data-dir", str(copy.path)).code == 0
 
 
-def test_exports_that_do_not_go_together_are_named(folder: DataFolder, run: Run) -> None:
+def test_mismatched_exports_are_reported(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     whole, later = make_export(folder, run), make_export(folder, run, "--after", "3", name="later.jsonl")
 
@@ -123,7 +121,7 @@ def test_one_session_can_be_exported_to_standard_output(folder: DataFolder, run:
     assert "7 events in 4 entries" in result.err
 
 
-def test_what_was_deleted_before_is_not_in_the_export(folder: DataFolder, run: Run) -> None:
+def test_export_omits_deleted_data(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([message("s1", "m1", SECRET), deletion("s1"), *conversation("s2")]))
 
     content = make_export(folder, run).read_bytes()
@@ -132,7 +130,7 @@ def test_what_was_deleted_before_is_not_in_the_export(folder: DataFolder, run: R
     assert stat.S_IMODE((folder.path.parent / "a.jsonl").stat().st_mode) == 0o600
 
 
-def test_a_file_that_cannot_be_read_is_named(folder: DataFolder, run: Run) -> None:
+def test_unreadable_file_is_reported(folder: DataFolder, run: Run) -> None:
     result = run("import", "nosuch.jsonl")
 
     assert result.code == 2

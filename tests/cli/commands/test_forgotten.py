@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from engram.events import Event, FactPinned, FactUnpinned, MessageDeleted, SessionDeleted
-from engram.import_export.export_format import ExportHead, ExportWriter
+from engram.import_export.export_format import ExportHeader, ExportWriter
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, message
 from tests.drills.subjects import places
@@ -81,27 +81,27 @@ def past(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> Past:
     return Past(folder, run, monkeypatch)
 
 
-def test_no_file_of_the_restored_node_has_what_was_deleted_since(past: Past) -> None:
-    code, said = past.restore(*past.deletions)
+def test_restored_node_has_no_data_deleted_since_the_backup(past: Past) -> None:
+    code, stderr = past.restore(*past.deletions)
 
-    assert code == 0, said
+    assert code == 0, stderr
     assert places(past.copy, SECRET) == set()
     assert places(past.copy, KEPT) == {"raft", "projections.db"}
-    assert "default.jsonl has 3 deletions that are later than the backup" in said
+    assert "default.jsonl has 3 deletions that are later than the backup" in stderr
 
 
-def test_what_was_not_deleted_since_is_there(past: Past) -> None:
+def test_data_not_deleted_since_the_backup_is_restored(past: Past) -> None:
     past.restore(*past.deletions)
 
-    def shown(session_id: str, tenant: str = "default") -> str:
+    def replayed(session_id: str, tenant: str = "default") -> str:
         result = past.run("replay", "--to", "15", "--session", session_id, "--tenant", tenant)
         return result.out if result.code == 0 else result.err
 
-    assert f"again: {KEPT}" in shown("again")
-    assert f"a message: {KEPT}" in shown("s")
-    assert f"a fact: {KEPT}" in shown("s")
-    assert f"a tenant's: {KEPT}" in shown("gone", "acme")
-    assert "unknown" in shown("gone")
+    assert f"again: {KEPT}" in replayed("again")
+    assert f"a message: {KEPT}" in replayed("s")
+    assert f"a fact: {KEPT}" in replayed("s")
+    assert f"a tenant's: {KEPT}" in replayed("gone", "acme")
+    assert "unknown" in replayed("gone")
 
 
 def test_without_the_deletions_of_a_tenant_its_memory_is_as_in_the_backup(past: Past) -> None:
@@ -112,7 +112,7 @@ def test_without_the_deletions_of_a_tenant_its_memory_is_as_in_the_backup(past: 
     assert not any(f"a message: {SECRET}".encode() in content for content in files)
 
 
-def test_deletions_are_exported_without_anything_that_was_said(past: Past) -> None:
+def test_deletions_are_exported_without_content(past: Past) -> None:
     lines = [json.loads(line) for line in (past.top / "default.jsonl").read_text().splitlines()]
 
     events = [event for line in lines[1:-1] for event in line["events"]]
@@ -121,23 +121,25 @@ def test_deletions_are_exported_without_anything_that_was_said(past: Past) -> No
     assert {name for event in events for name in event} == {"type", "session_id", "at_ms", "message_id", "fact_id"}
 
 
-def edited(path: Path, change: Callable[[ExportHead], ExportHead], events: Sequence[Event]) -> None:
+def edited(path: Path, change: Callable[[ExportHeader], ExportHeader], events: Sequence[Event]) -> None:
     """Write an export of one entry, whose head is that of `path` with a change."""
-    head = change(msgspec.json.decode(path.read_bytes().splitlines()[0], type=ExportHead))
+    head = change(msgspec.json.decode(path.read_bytes().splitlines()[0], type=ExportHeader))
     writer = ExportWriter()
-    path.write_bytes(writer.begin(head) + writer.add(head.after + 1, events) + writer.end(head.after + 1))
+    path.write_bytes(
+        writer.encode_header(head) + writer.encode_entry(head.after + 1, events) + writer.encode_trailer(head.after + 1)
+    )
 
 
-def test_deletions_of_another_log_go_by_time(past: Past) -> None:
+def test_deletions_of_another_log_are_selected_by_time(past: Past) -> None:
     """The node was restored before, and went on with a log of its own: its entry 2 is another one."""
     file = past.top / "default.jsonl"
-    at_ms = msgspec.json.decode(file.read_bytes().splitlines()[0], type=ExportHead).created_at_ms
+    at_ms = msgspec.json.decode(file.read_bytes().splitlines()[0], type=ExportHeader).created_at_ms
     events: list[Event] = [MessageDeleted(session_id="s", at_ms=at_ms, message_id="m1")]
     edited(file, lambda head: msgspec.structs.replace(head, store_id="another"), events)
 
-    code, said = past.restore("--forgotten", str(file))
+    code, stderr = past.restore("--forgotten", str(file))
 
-    assert code == 0, said
+    assert code == 0, stderr
     content = (past.copy / "raft" / "engram.db").read_bytes()
     assert f"a message: {SECRET}".encode() not in content
     assert f"a session: {SECRET}".encode() in content
@@ -147,29 +149,29 @@ def test_deletions_that_begin_too_late_are_refused_and_nothing_is_written(past: 
     file = past.top / "default.jsonl"
     edited(file, lambda head: msgspec.structs.replace(head, after=14), ended("gone"))
 
-    code, said = past.restore("--forgotten", str(file))
+    code, stderr = past.restore("--forgotten", str(file))
 
     assert code == 2
-    assert f"{file} begins after log entry 14, and the backup ends with entry 11" in said
+    assert f"{file} begins after log entry 14, and the backup ends with entry 11" in stderr
     assert not past.copy.exists()
 
 
 @pytest.mark.parametrize(
-    ("content", "code", "said"),
+    ("content", "code", "expected_message"),
     [
         (None, 2, "cannot be read"),
         (b"", 1, "this is not an engram export: it is empty"),
         (b"engram backup 1\n", 1, "it is a backup"),
     ],
 )
-def test_a_file_that_is_no_export_is_named_and_nothing_is_written(
-    past: Past, content: bytes | None, code: int, said: str
+def test_file_that_is_not_an_export_is_reported_and_nothing_is_written(
+    past: Past, content: bytes | None, code: int, expected_message: str
 ) -> None:
     file = past.top / "other.jsonl"
     if content is not None:
         file.write_bytes(content)
 
-    ended_with, told = past.restore("--forgotten", str(file))
+    exit_code, stderr = past.restore("--forgotten", str(file))
 
-    assert (ended_with, said in told) == (code, True), told
+    assert (exit_code, expected_message in stderr) == (code, True), stderr
     assert not past.copy.exists()

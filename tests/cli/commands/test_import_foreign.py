@@ -84,14 +84,14 @@ def test_an_export_is_imported_however_it_was_saved(folder: DataFolder, run: Run
 
     assert result.code == 0, result.err
     assert "1 conversation with 1 message" in result.err
-    created, said = events(run)
+    created, appended = events(run)
     assert (created["session_id"], created["user_id"], created["at_ms"]) == ("c1", "ann", 1_760_000_000_000)
-    assert said["text"] == "How do I tar a boat, Zoë?"
-    assert (said["message_id"], said["role"], said["at_ms"]) == ("m1", "user", 1_760_000_001_500)
-    assert said["tokens"] == 10
+    assert appended["text"] == "How do I tar a boat, Zoë?"
+    assert (appended["message_id"], appended["role"], appended["at_ms"]) == ("m1", "user", 1_760_000_001_500)
+    assert appended["tokens"] == 10
 
 
-def test_a_folder_is_looked_through(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_folder_is_searched_for_exports(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     (tmp_path / "export" / "inner").mkdir(parents=True)
     (tmp_path / "export" / "inner" / "conversations-000.json").write_bytes(CONTENT)
     (tmp_path / "export" / "chat.html").write_text("<html>")
@@ -112,35 +112,35 @@ def test_archives_of_one_export_are_imported_together(folder: DataFolder, run: R
 
     assert result.code == 0, result.err
     assert "2 conversations with 1 message and 1 fact" in result.err
-    found = [(event["type"], event["session_id"], event.get("text")) for event in events(run)]
-    assert found[1] == ("MessageAppended", "c1", "Hi")
-    assert (found[3][0], found[3][2]) == ("FactPinned", "Rows.")
-    assert str(found[3][1]).startswith("claude-memory-")
-    assert "ann" not in str(found[3][1])
+    rows = [(event["type"], event["session_id"], event.get("text")) for event in events(run)]
+    assert rows[1] == ("MessageAppended", "c1", "Hi")
+    assert (rows[3][0], rows[3][2]) == ("FactPinned", "Rows.")
+    assert str(rows[3][1]).startswith("claude-memory-")
+    assert "ann" not in str(rows[3][1])
 
 
 @pytest.mark.thorough
-def test_a_later_export_adds_what_is_new_to_a_node_that_runs(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_later_export_adds_only_new_messages_to_a_running_node(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     later = json.loads(CONTENT)
-    answer = {
+    reply = {
         "id": "m2",
         "author": {"role": "assistant"},
         "content": {"content_type": "text", "parts": ["With pine tar"]},
     }
-    later[0]["mapping"]["n2"] = {"parent": "n1", "message": answer}
+    later[0]["mapping"]["n2"] = {"parent": "n1", "message": reply}
     later[0].update(current_node="n2", title="Renamed since")
     (tmp_path / "a.json").write_bytes(CONTENT)
     (tmp_path / "b.json").write_text(json.dumps(later))
     with ServerProcess(tmp_path / "node", find_free_port(), {"SUMMARIZER": "off"}) as node:
-        first, again, grown = (run("import", "--url", node.url, name) for name in ("a.json", "a.json", "b.json"))
+        first, repeated, grown = (run("import", "--url", node.url, name) for name in ("a.json", "a.json", "b.json"))
 
-    assert (first.code, again.code, grown.code) == (0, 0, 0), first.err + again.err + grown.err
+    assert (first.code, repeated.code, grown.code) == (0, 0, 0), first.err + repeated.err + grown.err
     assert "the export made of a.json: 2 events are new here, 0 were here already" in first.err
-    assert "0 events are new here, 2 were here already" in again.err
+    assert "0 events are new here, 2 were here already" in repeated.err
     assert "1 events are new here, 2 were here already" in grown.err
 
 
-def test_memories_are_found_in_lines_and_in_what_an_api_answered(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_memories_are_read_from_json_lines_and_api_responses(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     memory = {"id": "m1", "memory": "Rows", "user_id": "ben", "created_at": "2026-05-01T09:00:00Z"}
     (tmp_path / "all.json").write_text(json.dumps({"results": [memory, {**memory, "id": "m2"}]}))
     entity = '{"type":"entity","name":"Ann","entityType":"person","observations":["sings"]}'
@@ -149,14 +149,14 @@ def test_memories_are_found_in_lines_and_in_what_an_api_answered(folder: DataFol
     result = run("import", "all.json", "memory.jsonl")
 
     assert result.code == 0, result.err
-    found = [(str(event["session_id"])[:4], event.get("user_id"), event.get("text")) for event in events(run)]
-    assert found == [
+    rows = [(str(event["session_id"])[:4], event.get("user_id"), event.get("text")) for event in events(run)]
+    assert rows == [
         ("mem0", "ben", None), ("mem0", None, "Rows"), ("mem0", None, "Rows"),
         ("mcp-", None, None), ("mcp-", None, "Ann: sings"), ("mcp-", None, "Ann: sings"),
     ]  # fmt: skip
 
 
-def test_names_in_an_archive_do_not_command_the_terminal(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_control_characters_in_archive_names_are_not_printed(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     (tmp_path / "a.zip").write_bytes(packed(**{"\x1b[2J": CONTENT}))
 
     result = run("import", "--dry-run", "a.zip")
@@ -164,7 +164,7 @@ def test_names_in_an_archive_do_not_command_the_terminal(folder: DataFolder, run
     assert "a.zip: ?[2J is an export of chatgpt" in result.err
 
 
-def test_a_dry_run_only_tells(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_dry_run_imports_nothing(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     (tmp_path / "a.json").write_bytes(CONTENT)
 
     result = run("import", "a.json", "--dry-run")
@@ -187,7 +187,7 @@ def test_a_dry_run_only_tells(folder: DataFolder, run: Run, tmp_path: Path) -> N
         (packed(notes__txt=b"Dear diary"), "no file in it is an export of chatgpt"),
     ],
 )
-def test_what_is_no_export_is_refused_and_named(
+def test_file_that_is_not_an_export_is_rejected_and_described(
     folder: DataFolder, run: Run, tmp_path: Path, content: bytes, reason: str
 ) -> None:
     (tmp_path / "mine").write_bytes(content)
@@ -200,7 +200,7 @@ def test_what_is_no_export_is_refused_and_named(
     assert not folder.path.exists()
 
 
-def test_half_of_an_export_is_known_without_being_told(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+def test_truncated_export_is_detected_without_the_from_option(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     (tmp_path / "a.json").write_bytes(CONTENT[:100])
 
     result = run("import", "a.json")
@@ -234,7 +234,9 @@ def test_options_for_other_programs_are_refused_for_exports_of_engram(
     assert "a.jsonl is none of chatgpt, claude," in result.err
 
 
-def test_nothing_is_left_between(folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_temporary_files_are_left(
+    folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "a.json").write_bytes(CONTENT)
     (tmp_path / "scratch").mkdir()
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "scratch"))

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from engram.events import Event, MessageAppended, SessionCreated
-from engram.import_export.export_format import FOREIGN, ExportHead, ExportWriter
+from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from engram.import_export.importers import json_stream
-from engram.import_export.importers.conversation import named
+from engram.import_export.importers.conversation import id_or_hash
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder
 from tests.server_process import ServerProcess, find_free_port
@@ -150,7 +150,7 @@ def test_a_file_with_unclear_owners_is_refused(
     assert not folder.path.exists()
 
 
-def test_a_list_with_the_newest_first_is_turned_around_for_each_user(folder: DataFolder, run: Run) -> None:
+def test_newest_first_list_is_reversed_for_each_user(folder: DataFolder, run: Run) -> None:
     records = [message(f"{user}{n}", userId=user, createdAt=1_700_000_000 + n) for user in "ab" for n in (2, 1)]
 
     assert imported(run, records) == {("a", None): ["a1", "a2"], ("b", None): ["b1", "b2"]}
@@ -183,7 +183,7 @@ def test_each_record_is_imported_or_counted(folder: DataFolder, run: Run, conten
     assert f"1 conversation with {summary}" in run("import", "--dry-run", "a.json").err
 
 
-def test_a_name_is_kept_as_the_api_takes_it(folder: DataFolder, run: Run) -> None:
+def test_speaker_name_is_kept_if_the_api_accepts_it(folder: DataFolder, run: Run) -> None:
     imported(run, [message("a", name="Ann\u00a0Lee 👩\u200d🔬")])
 
     assert "Ann\u00a0Lee 👩\u200d🔬" in run("export", "-").out
@@ -212,7 +212,7 @@ def test_a_session_of_another_user_in_the_node_gets_nothing(run: Run, url: str) 
 
 
 @pytest.mark.thorough
-def test_what_an_earlier_version_imported_is_not_stored_twice(run: Run, url: str) -> None:
+def test_messages_imported_by_an_earlier_version_are_not_duplicated(run: Run, url: str) -> None:
     times = {"createdAt": "2026-03-04T09:30:00Z", "updatedAt": "2026-03-05T09:30:00Z"}
     newest_first = [message(text, timestamp=1_700_000_000 - n) for n, text in enumerate(("late", "early"))]
     files = {
@@ -224,14 +224,18 @@ def test_what_an_earlier_version_imported_is_not_stored_twice(run: Run, url: str
     }
     earlier = [  # as commit 8d94084 stored these files
         ("mem0", None, "mem0", {"1": "camel"}),
-        (f"mem0-{named('', 'mem0', '', 'bob')}", "bob", "mem0", {"2": "agent", "4": "changed"}),
-        (f"messages-{named('', 'plain.json')}", None, "messages", {"3": "plain"}),
-        (f"messages-{named('', 'turned.json')}", None, "messages",
-         {named("", n, "user", text): text for n, text in enumerate(("late", "early"))}),
+        (f"mem0-{id_or_hash('', 'mem0', '', 'bob')}", "bob", "mem0", {"2": "agent", "4": "changed"}),
+        (f"messages-{id_or_hash('', 'plain.json')}", None, "messages", {"3": "plain"}),
+        (f"messages-{id_or_hash('', 'turned.json')}", None, "messages",
+         {id_or_hash("", n, "user", text): text for n, text in enumerate(("late", "early"))}),
     ]  # fmt: skip
     writer = ExportWriter()
     lines = [
-        writer.begin(ExportHead(engram="0", created_at_ms=1, store_id=FOREIGN, cluster_id="", after=0, session_id=None))
+        writer.encode_header(
+            ExportHeader(
+                engram="0", created_at_ms=1, store_id=FOREIGN_STORE_ID, cluster_id="", after=0, session_id=None
+            )
+        )
     ]
     for index, (session_id, user_id, source, texts) in enumerate(earlier, 1):
         events: list[Event] = [
@@ -241,8 +245,8 @@ def test_what_an_earlier_version_imported_is_not_stored_twice(run: Run, url: str
             MessageAppended(session_id=session_id, at_ms=1, message_id=key, role="user", text=text, tokens=1)
             for key, text in texts.items()
         ]
-        lines.append(writer.add(index, events))
-    Path("earlier.jsonl").write_bytes(b"".join(lines) + writer.end(len(earlier)))
+        lines.append(writer.encode_entry(index, events))
+    Path("earlier.jsonl").write_bytes(b"".join(lines) + writer.encode_trailer(len(earlier)))
     assert run("import", "--url", url, "earlier.jsonl").code == 0
 
     results = [import_into(run, url, name, content) for name, content in files.items()]

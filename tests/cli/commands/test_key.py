@@ -33,7 +33,7 @@ def commands(heading: str) -> Sequence[str]:
     ]
 
 
-def test_the_commands_of_the_page_do_what_it_says(server: ServerProcess, tmp_path: Path) -> None:
+def test_commands_in_the_security_docs_work_as_documented(server: ServerProcess, tmp_path: Path) -> None:
     environ = {
         **{name: value for name, value in os.environ.items() if not name.startswith("ENGRAM_")},
         "PYTHONPATH": str(PROJECT),
@@ -52,12 +52,12 @@ def test_the_commands_of_the_page_do_what_it_says(server: ServerProcess, tmp_pat
 
     written = commands("Keys")
     assert len(written) == 6
-    made, told = [run(command) for command in written[:4]], ""
-    assert '"tenant":"default","rights":["read","write"]' in made[2]
-    for line in made[3].splitlines():
-        told = line.split()[0] if "support bot" in line else told
+    outputs, output = [run(command) for command in written[:4]], ""
+    assert '"tenant":"default","rights":["read","write"]' in outputs[2]
+    for line in outputs[3].splitlines():
+        output = line.split()[0] if "support bot" in line else output
     for command in written[4:]:
-        run(command.replace("4fVb0sK1aZ9q", told))
+        run(command.replace("4fVb0sK1aZ9q", output))
 
     def key(name: str) -> str:
         return (tmp_path / name).read_text().strip()
@@ -71,6 +71,6 @@ def test_the_commands_of_the_page_do_what_it_says(server: ServerProcess, tmp_pat
         run(command)
     with Engram(server.url, key=key("acme.key")) as client:
         assert list(client.sessions()) == []
-    told = [run(command) for command in commands("Tokens")][-1]
-    assert '"tenant":"acme","rights":["read","write"]' in told
-    assert '"user_id":"ann"' in told
+    output = [run(command) for command in commands("Tokens")][-1]
+    assert '"tenant":"acme","rights":["read","write"]' in output
+    assert '"user_id":"ann"' in output

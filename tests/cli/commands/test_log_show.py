@@ -20,18 +20,18 @@ def _data(folder: DataFolder) -> None:
     asyncio.run(folder.write(ENTRIES))
 
 
-def shown(run: Run, *options: str) -> list[dict[str, Any]]:
+def show_events(run: Run, *options: str) -> list[dict[str, Any]]:
     result = run("log", "show", "--format", "json", *options)
     assert result.code == 0
     return [json.loads(line) for line in result.out.splitlines()]
 
 
 def indexes(run: Run, *options: str) -> list[int]:
-    return [line["index"] for line in shown(run, *options)]
+    return [line["index"] for line in show_events(run, *options)]
 
 
 def test_every_event_is_a_line_in_log_order(run: Run) -> None:
-    lines = shown(run)
+    lines = show_events(run)
 
     assert [(line["index"], line["type"]) for line in lines] == [
         (1, "(empty)"),
@@ -61,7 +61,7 @@ def test_every_event_is_a_line_in_log_order(run: Run) -> None:
         (["--from", "100"], []),
     ],
 )
-def test_options_choose_what_is_shown(run: Run, options: list[str], expected: list[int]) -> None:
+def test_options_filter_the_events(run: Run, options: list[str], expected: list[int]) -> None:
     assert indexes(run, *options) == expected
 
 
@@ -76,14 +76,14 @@ def test_texts_and_metadata_are_left_out_unless_asked_for(run: Run, form: str) -
     assert [text for text in private if text in printed] == private
 
 
-def test_what_is_left_out_is_measured(run: Run) -> None:
-    (line,) = shown(run, "--type", "MessageAppended", "--limit", "1")
+def test_omitted_fields_are_shown_by_size(run: Run) -> None:
+    (line,) = show_events(run, "--type", "MessageAppended", "--limit", "1")
 
     assert line["text_characters"] == len(TEXT) + len(", says number 0")
     assert line["metadata_keys"] == 1
 
 
-def test_nothing_that_a_client_wrote_is_shown_unless_it_is_asked_for(folder: DataFolder, run: Run) -> None:
+def test_client_content_is_hidden_by_default(folder: DataFolder, run: Run) -> None:
     event = MessageAppended(
         session_id="s1",
         at_ms=AT_MS,
@@ -103,8 +103,8 @@ def test_nothing_that_a_client_wrote_is_shown_unless_it_is_asked_for(folder: Dat
     assert run("log", "show", "--text").out.count("secret") == 5
 
 
-def test_vectors_are_shown_as_the_text_they_are_for(run: Run) -> None:
-    (line,) = shown(run, "--type", "MessageEmbedded", "--limit", "1")
+def test_vectors_are_shown_as_text_spans(run: Run) -> None:
+    (line,) = show_events(run, "--type", "MessageEmbedded", "--limit", "1")
 
     assert line["chunks"] == [[0, len(TEXT) + len(", says number 0")]]
 
@@ -116,7 +116,7 @@ def test_a_table_has_a_row_for_each_event(run: Run) -> None:
     assert AT_MS == 1_700_000_000_000
 
 
-def test_a_damaged_entry_ends_it_after_those_before(folder: DataFolder, run: Run) -> None:
+def test_damaged_entry_stops_the_output_after_the_earlier_entries(folder: DataFolder, run: Run) -> None:
     folder.alter(folder.log_path, b"says number 1", b"says numbed 1")
 
     result = run("log", "show", "--format", "json")
@@ -156,12 +156,12 @@ def test_a_wrong_option_is_explained(run: Run, argv: list[str]) -> None:
     assert argv[0] in result.err
 
 
-def test_a_document_is_named_by_its_hash_unless_texts_are_wanted(folder: DataFolder, run: Run) -> None:
+def test_document_is_shown_by_its_hash_without_the_text_option(folder: DataFolder, run: Run) -> None:
     shutil.rmtree(folder.path)
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), *conversation()]))
 
-    [line] = shown(run, "--namespace", "users.ann")
-    [with_text] = shown(run, "--namespace", "users.ann", "--text")
+    [line] = show_events(run, "--namespace", "users.ann")
+    [with_text] = show_events(run, "--namespace", "users.ann", "--text")
 
     assert "key" not in line
     assert (line["name"], line["value_characters"]) == (record_name("", "home"), 16)

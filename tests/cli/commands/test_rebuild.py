@@ -5,11 +5,11 @@ import numpy as np
 import pytest
 
 from engram.inference.builtin import DIMENSION, MODEL
-from engram.projections.lance.rows import Scope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder, conversation, deletion, document
-from tests.projections.document_scene import rows_in
+from tests.projections.document_scene import read_document_rows
 from tests.projections.embedded import LOG_END
 from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
@@ -20,26 +20,26 @@ async def stored_ids(path: Path, model: str = MODEL, dimension: int = DIMENSION)
     store = LanceStore(str(path), model=model, dimension=dimension)
     try:
         await store.open(log_last_index=LOG_END)
-        hits = await store.search(np.ones(dimension, np.float32), Scope("default"), 1000)
+        hits = await store.search(np.ones(dimension, np.float32), SearchScope("default"), 1000)
         return sorted(hit.message_id for hit in hits)
     finally:
         await store.stop()
 
 
-def test_projections_are_what_the_log_says_again(folder: DataFolder, run: Run) -> None:
+def test_rebuild_restores_the_projections_from_the_log(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), deletion("s1"), *conversation("s2")]))
-    wanted = asyncio.run(folder.digest())
+    expected = asyncio.run(folder.digest())
     folder.alter(folder.projections_path, b"likes tea", b"likes gin")
 
     result = run("rebuild", "projections")
 
     assert result.code == 0
-    assert asyncio.run(folder.digest()) == wanted
+    assert asyncio.run(folder.digest()) == expected
     assert "1 sessions, 3 messages, 1 facts" in result.err
     assert not folder.lance_path.exists()
 
 
-def test_lancedb_holds_what_is_in_the_projections_again(folder: DataFolder, run: Run) -> None:
+def test_rebuild_restores_lancedb_from_the_projections(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=5)))
 
     result = run("rebuild", "lancedb")
@@ -48,14 +48,14 @@ def test_lancedb_holds_what_is_in_the_projections_again(folder: DataFolder, run:
     assert asyncio.run(stored_ids(folder.lance_path)) == [f"m{number}" for number in range(5)]
 
 
-def test_lancedb_holds_documents_again(folder: DataFolder, run: Run) -> None:
+def test_rebuild_restores_documents_in_lancedb(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
 
     result = run("rebuild", "lancedb")
 
     assert result.code == 0
     assert "and 2 documents" in result.err
-    assert [row["key"] for row in rows_in(folder.path) or ()] == ["home", "pet"]
+    assert [row["key"] for row in read_document_rows(folder.path) or ()] == ["home", "pet"]
 
 
 def test_lancedb_is_rebuilt_from_projections_that_were_behind(folder: DataFolder, run: Run) -> None:
@@ -67,28 +67,28 @@ def test_lancedb_is_rebuilt_from_projections_that_were_behind(folder: DataFolder
 
 
 @needs_redis
-def test_redis_holds_what_is_in_the_projections_again(
+def test_rebuild_restores_redis_from_the_projections(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free_port: int
 ) -> None:
     asyncio.run(folder.write(conversation(messages=5)))
     with RedisServer(tmp_path / "redis", free_port) as server:
         monkeypatch.setenv("REDIS_URL", server.url)
 
-        rebuilt, sound = run("rebuild", "redis"), run("verify")
+        rebuilt, verified = run("rebuild", "redis"), run("verify")
         with server.client() as client:
             client.lset("engram:1:default:s1:messages", 0, "tea")
         damaged = run("verify")
 
     assert rebuilt.code == 0
     assert "Redis holds the latest 5 messages" in rebuilt.err
-    assert sound.code == 0
+    assert verified.code == 0
     assert damaged.code == 1
     assert "redis: session: session s1, entry 7: what is stored cannot be read" in damaged.err
     assert "run `engram rebuild redis`" in damaged.err
 
 
 @needs_redis
-def test_a_redis_that_is_away_fails_its_rebuild(
+def test_rebuild_fails_if_redis_is_unreachable(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
     asyncio.run(folder.write(conversation()))
@@ -112,7 +112,7 @@ def test_there_is_no_redis_to_rebuild_where_none_is_set(folder: DataFolder, run:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("argv", [["rebuild"], ["rebuild", "all"]])
-def test_all_is_the_default(folder: DataFolder, run: Run, argv: list[str]) -> None:
+def test_default_target_is_all(folder: DataFolder, run: Run, argv: list[str]) -> None:
     asyncio.run(folder.write(conversation()))
     folder.projections_path.unlink()
 
@@ -123,7 +123,7 @@ def test_all_is_the_default(folder: DataFolder, run: Run, argv: list[str]) -> No
     assert len(asyncio.run(stored_ids(folder.lance_path))) == 3
 
 
-def test_a_damaged_log_is_no_source(folder: DataFolder, run: Run) -> None:
+def test_rebuild_refuses_a_damaged_log(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     folder.alter(folder.log_path, b"says number 1", b"says numbed 1")
     before = folder.projections_path.read_bytes()
@@ -135,7 +135,7 @@ def test_a_damaged_log_is_no_source(folder: DataFolder, run: Run) -> None:
     assert folder.projections_path.read_bytes() == before
 
 
-def test_vectors_are_written_as_they_are_stored_whatever_the_settings_name(folder: DataFolder, run: Run) -> None:
+def test_rebuild_writes_stored_vectors_whatever_embedder_is_configured(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(model="another-model")))
 
     result = run("rebuild", "lancedb")
@@ -145,9 +145,7 @@ def test_vectors_are_written_as_they_are_stored_whatever_the_settings_name(folde
     assert len(asyncio.run(stored_ids(folder.lance_path, "another-model"))) == 3
 
 
-def test_a_long_term_store_that_cannot_be_written_is_named(
-    folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unwritable_lancedb_is_reported(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     asyncio.run(folder.write(conversation()))
     blocked = folder.path / "a-file"
     blocked.write_text("where a folder should be")

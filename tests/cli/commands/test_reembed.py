@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from engram.cli import main
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.commands.test_rebuild import stored_ids
 from tests.cli.conftest import Run
@@ -19,14 +19,14 @@ from tests.fake_openai import FakeOpenAI
 PROJECT = Path(__file__).parents[3]
 
 
-async def space(folder: DataFolder) -> tuple[str, int, int]:
+async def read_space(folder: DataFolder) -> tuple[str, int, int]:
     """Return the model and width of the newest vectors, and how many messages have others."""
     store = await PrimaryStore.open(folder.projections_path)
     try:
-        found = await store.embedding_space()
-        assert found is not None
-        others = await store.embedded_otherwise(Space(*found), after=0, limit=1000)
-        return found.model, found.dimension, len(others.messages)
+        stored = await store.embedding_space()
+        assert stored is not None
+        others = await store.find_in_other_spaces(EmbeddingSpace(*stored), after=0, limit=1000)
+        return stored.model, stored.dimension, len(others.messages)
     finally:
         await store.close()
 
@@ -38,13 +38,13 @@ def test_every_message_gets_vectors_of_the_model_that_is_set(folder: DataFolder,
 
     assert result.code == 0
     assert "7 messages embedded, 0 refused" in result.err
-    assert asyncio.run(space(folder)) == ("wordllama-l2-supercat-256", 256, 0)
+    assert asyncio.run(read_space(folder)) == ("wordllama-l2-supercat-256", 256, 0)
     assert len(asyncio.run(stored_ids(folder.lance_path))) == 7
     assert run("verify").code == 0
 
 
 @pytest.mark.thorough
-def test_doing_it_again_embeds_nothing(folder: DataFolder, run: Run) -> None:
+def test_second_reembed_embeds_nothing(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(model="another-model")))
     run("reembed")
 
@@ -55,7 +55,7 @@ def test_doing_it_again_embeds_nothing(folder: DataFolder, run: Run) -> None:
     assert len(asyncio.run(stored_ids(folder.lance_path))) == 3
 
 
-def test_a_new_width_is_a_new_table(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_dimension_creates_a_new_table(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     asyncio.run(folder.write(conversation()))
     run("rebuild", "lancedb")
 
@@ -68,12 +68,12 @@ def test_a_new_width_is_a_new_table(folder: DataFolder, run: Run, monkeypatch: p
             return await asyncio.to_thread(main, ["reembed"])
 
     assert asyncio.run(with_a_server()) == 0
-    assert asyncio.run(space(folder)) == ("small-model", 8, 0)
+    assert asyncio.run(read_space(folder)) == ("small-model", 8, 0)
     assert len(asyncio.run(stored_ids(folder.lance_path, "small-model", 8))) == 3
 
 
 @pytest.mark.thorough
-async def test_stopped_with_ctrl_c_it_goes_on_where_it_was(folder: DataFolder) -> None:
+async def test_reembed_resumes_after_ctrl_c(folder: DataFolder) -> None:
     await folder.write(conversation(messages=40))
     async with FakeOpenAI(dimension=8) as server:
         environ = {
@@ -93,7 +93,7 @@ async def test_stopped_with_ctrl_c_it_goes_on_where_it_was(folder: DataFolder) -
 
     assert first.returncode == 130, stopped
     assert second.returncode == 0, finished
-    assert await space(folder) == ("small-model", 8, 0)
+    assert await read_space(folder) == ("small-model", 8, 0)
 
 
 def start(folder: DataFolder, environ: dict[str, str]) -> subprocess.Popen[str]:
@@ -107,7 +107,7 @@ def start(folder: DataFolder, environ: dict[str, str]) -> subprocess.Popen[str]:
 
 
 @pytest.mark.thorough
-def test_an_embedder_that_is_away_is_named_and_nothing_is_lost(
+def test_unreachable_embedder_is_reported_and_nothing_is_lost(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
     asyncio.run(folder.write(conversation()))

@@ -46,16 +46,16 @@ def command(folder: Path, *arguments: str) -> subprocess.Popen[str]:
     )
 
 
-async def ended(process: subprocess.Popen[str]) -> tuple[int, str]:
-    _, said = await asyncio.to_thread(process.communicate)
-    return process.returncode, said
+async def wait_for_exit(process: subprocess.Popen[str]) -> tuple[int, str]:
+    _, stderr = await asyncio.to_thread(process.communicate)
+    return process.returncode, stderr
 
 
 def arguments(server: ServerProcess, openai: FakeOpenAI) -> list[str]:
     return ["--url", server.url, "--embedder", "openai", "--model", NEW, "--dimension", "8", "--base-url", openai.url]
 
 
-async def test_it_shows_the_move_may_be_stopped_and_finds_it_again(
+async def test_command_shows_the_migration_and_reattaches_after_a_stop(
     server: ServerProcess, openai: FakeOpenAI, tmp_path: Path
 ) -> None:
     openai.always = gate = Gate(batches=1)
@@ -63,37 +63,37 @@ async def test_it_shows_the_move_may_be_stopped_and_finds_it_again(
     assert first.stderr is not None
     line = await asyncio.to_thread(first.stderr.readline)
     first.send_signal(signal.SIGINT)
-    stopped, said = await ended(first)
+    stopped, stderr = await wait_for_exit(first)
 
     second = command(tmp_path, *arguments(server, openai))
     assert second.stderr is not None
-    again = await asyncio.to_thread(second.stderr.readline)
+    first_line = await asyncio.to_thread(second.stderr.readline)
     gate.opened.set()
-    done, finished = await ended(second)
-    watching, told = await ended(command(tmp_path, "--url", server.url))
+    done, finished = await wait_for_exit(second)
+    watching, watch_output = await wait_for_exit(command(tmp_path, "--url", server.url))
 
     assert line == f"moving to {NEW}: 200\n"
-    assert stopped == 130, said
-    assert again == "that move is under way\n"
+    assert stopped == 130, stderr
+    assert first_line == "that move is under way\n"
     assert done == 0, finished
     assert f"200 of 200 messages have vectors of {NEW}, 0 were refused" in finished
-    assert (watching, told) == (0, f"200 of 200 messages have vectors of {NEW}, 0 were refused\n")
+    assert (watching, watch_output) == (0, f"200 of 200 messages have vectors of {NEW}, 0 were refused\n")
 
 
 @pytest.mark.thorough
-async def test_what_is_refused_is_counted_and_told_by_the_exit_code(
+async def test_refused_messages_are_counted_and_set_the_exit_code(
     server: ServerProcess, openai: FakeOpenAI, tmp_path: Path
 ) -> None:
     openai.poison = "note 77 "
 
-    code, said = await ended(command(tmp_path, *arguments(server, openai)))
+    code, stderr = await wait_for_exit(command(tmp_path, *arguments(server, openai)))
 
     assert code == 1
-    assert said.endswith(f"199 of 200 messages have vectors of {NEW}, 1 were refused\n")
+    assert stderr.endswith(f"199 of 200 messages have vectors of {NEW}, 1 were refused\n")
 
 
 @pytest.mark.thorough
-async def test_a_move_to_somewhere_else_while_one_runs_is_refused(
+async def test_different_migration_is_rejected_while_one_runs(
     server: ServerProcess, openai: FakeOpenAI, tmp_path: Path
 ) -> None:
     openai.always = gate = Gate(batches=1)
@@ -101,38 +101,38 @@ async def test_a_move_to_somewhere_else_while_one_runs_is_refused(
     assert first.stderr is not None
     await asyncio.to_thread(first.stderr.readline)
 
-    code, said = await ended(command(tmp_path, "--url", server.url, "--embedder", "builtin"))
+    code, stderr = await wait_for_exit(command(tmp_path, "--url", server.url, "--embedder", "builtin"))
     gate.opened.set()
-    await ended(first)
+    await wait_for_exit(first)
     done = await is_moved(server.port)
 
     assert code == 1
-    assert f"{BATCH} of 200 messages are; wait until it is done (reembedding_running)" in said
+    assert f"{BATCH} of 200 messages are; wait until it is done (reembedding_running)" in stderr
     assert (done["model"], done["done"]) == (NEW, 200)
 
 
 @pytest.mark.thorough
-async def test_what_the_node_refuses_is_told(server: ServerProcess, tmp_path: Path, closed_port: int) -> None:
+async def test_rejection_by_the_node_is_reported(server: ServerProcess, tmp_path: Path, closed_port: int) -> None:
     url = ["--url", server.url]
     away = ["--embedder", "openai", "--model", NEW, "--dimension", "8", "--base-url", f"http://127.0.0.1:{closed_port}"]
 
-    same = await ended(command(tmp_path, *url, "--embedder", "builtin"))
-    silent = await ended(command(tmp_path, *url, *away))
-    nothing = await ended(command(tmp_path, *url))
+    same = await wait_for_exit(command(tmp_path, *url, "--embedder", "builtin"))
+    silent = await wait_for_exit(command(tmp_path, *url, *away))
+    nothing = await wait_for_exit(command(tmp_path, *url))
 
     assert (same[0], "is in use already (embedder_in_use)" in same[1]) == (1, True)
     assert (silent[0], "the embedder cannot be reached (embedder_unavailable)" in silent[1]) == (1, True)
     assert nothing == (0, f"nothing is being moved: {MODEL} is in use\n")
 
 
-def test_where_no_node_is_that_is_said(run: Run, closed_port: int) -> None:
+def test_unreachable_node_is_reported(run: Run, closed_port: int) -> None:
     result = run("reembed", "--url", f"127.0.0.1:{closed_port}")
 
     assert result.code == 1
     assert f"no node answers at http://127.0.0.1:{closed_port}/admin/reembed" in result.err
 
 
-def test_an_embedder_without_a_node_is_no_setting(run: Run) -> None:
+def test_embedder_option_requires_a_url(run: Run) -> None:
     result = run("reembed", "--embedder", "minilm")
 
     assert result.code == 2

@@ -21,7 +21,7 @@ from tests.cli.data_folder import AT_MS, DataFolder, conversation, deletion, doc
 DAY_MS = 86_400_000
 
 
-def said(number: int, session_id: str = "s1") -> list[Event]:
+def message_entry(number: int, session_id: str = "s1") -> list[Event]:
     """Return an entry of one message without vectors, on a day of its own."""
     at_ms = AT_MS + number * DAY_MS
     text = f"secret number {number}"
@@ -71,7 +71,7 @@ def test_documents_are_shown_as_they_were(folder: DataFolder, run: Run) -> None:
     assert [(each["key"], each["value"]) for each in programs["documents"]] == [("home", {"city": "Porto"})]
 
 
-def test_sessions_are_a_table_for_people(folder: DataFolder, run: Run) -> None:
+def test_sessions_are_printed_as_a_table(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), *conversation("s2")]))
 
     result = run("replay", "--to", "6")
@@ -80,7 +80,7 @@ def test_sessions_are_a_table_for_people(folder: DataFolder, run: Run) -> None:
     assert "entry 6 (2023-11-14T22:13:20.000Z)" in result.out
     assert re.search(r"^ +2 +3 +1 +27 \S+ s1$", result.out, re.MULTILINE)
     assert "2 sessions, 4 messages, 1 facts" in result.out
-    assert result.out.count("digest of") == sum(not model.is_later for model in READ_MODELS)
+    assert result.out.count("digest of") == sum(not model.is_new_table for model in READ_MODELS)
 
 
 def test_a_session_is_shown_with_the_entries_it_comes_from(folder: DataFolder, run: Run) -> None:
@@ -94,7 +94,7 @@ def test_a_session_is_shown_with_the_entries_it_comes_from(folder: DataFolder, r
     assert any(line.startswith("       2 ") and "user m0: the coffee machine" in line for line in lines)
 
 
-def test_a_session_is_shown_to_programs(folder: DataFolder, run: Run) -> None:
+def test_session_is_printed_as_json(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
 
     state = json.loads(run("replay", "--to", "3", "--session", "s1", "--json").out)
@@ -108,7 +108,7 @@ def test_a_session_is_shown_with_its_summaries(folder: DataFolder, run: Run) -> 
         tenant="default", session_id="s1", summary_id="u1", message_ids=["m1", "m2"], source_index=3,
         text="Two\nsecrets.", tokens=3, model="mock", prompt_version="v", at_ms=AT_MS,
     )  # fmt: skip
-    asyncio.run(folder.write([said(1), said(2), summary, said(3)]))
+    asyncio.run(folder.write([message_entry(1), message_entry(2), summary, message_entry(3)]))
 
     text = run("replay", "--to", "4", "--session", "s1").out
     state = json.loads(run("replay", "--to", "4", "--session", "s1", "--json").out)
@@ -119,15 +119,15 @@ def test_a_session_is_shown_with_its_summaries(folder: DataFolder, run: Run) -> 
     assert before["summaries"] == []
 
 
-def test_a_time_stands_for_the_last_entry_before_a_later_one(folder: DataFolder, run: Run) -> None:
-    asyncio.run(folder.write([said(1), said(2), said(3)]))
+def test_time_resolves_to_the_last_entry_not_after_it(folder: DataFolder, run: Run) -> None:
+    asyncio.run(folder.write([message_entry(1), message_entry(2), message_entry(3)]))
 
     assert json.loads(run("replay", "--to", "2023-11-16T22:13:20Z", "--json").out)["index"] == 3
     assert json.loads(run("replay", "--to", "2033-01-01T00:00:00Z", "--json").out)["index"] == 4
 
 
 @pytest.mark.parametrize(
-    ("to", "said_of_it"),
+    ("to", "expected_message"),
     [
         ("99", "--to is 99; the log goes from entry 1 to entry 3"),
         ("0", "the log goes from entry 1"),
@@ -135,18 +135,20 @@ def test_a_time_stands_for_the_last_entry_before_a_later_one(folder: DataFolder,
         ("yesterday", "it takes a log index, or an RFC 3339 time"),
     ],
 )
-def test_a_moment_that_is_not_in_the_log_is_refused(folder: DataFolder, run: Run, to: str, said_of_it: str) -> None:
-    asyncio.run(folder.write([said(1), said(2)]))
+def test_a_moment_that_is_not_in_the_log_is_refused(
+    folder: DataFolder, run: Run, to: str, expected_message: str
+) -> None:
+    asyncio.run(folder.write([message_entry(1), message_entry(2)]))
 
     result = run("replay", "--to", to)
 
     assert result.code == 1
-    assert said_of_it in result.err
+    assert expected_message in result.err
     assert left(folder) == []
 
 
 def test_an_unknown_session_is_refused_with_the_index(folder: DataFolder, run: Run) -> None:
-    asyncio.run(folder.write([said(1), said(2, "s2")]))
+    asyncio.run(folder.write([message_entry(1), message_entry(2, "s2")]))
 
     result = run("replay", "--to", "2", "--session", "s2")
 
@@ -154,9 +156,11 @@ def test_an_unknown_session_is_refused_with_the_index(folder: DataFolder, run: R
     assert "session 's2' is unknown as of log entry 2: it did not exist yet, or was deleted since" in result.err
 
 
-def test_what_is_forgotten_but_not_erased_yet_does_not_come_back(folder: DataFolder, run: Run) -> None:
-    gone = MessageDeleted(session_id="s1", at_ms=AT_MS + 9 * DAY_MS, message_id="m1")
-    asyncio.run(folder.write([said(1), said(2), [gone], said(5, "s2"), deletion("s2")]))
+def test_forgotten_data_is_hidden_before_it_is_erased(folder: DataFolder, run: Run) -> None:
+    delete_event = MessageDeleted(session_id="s1", at_ms=AT_MS + 9 * DAY_MS, message_id="m1")
+    asyncio.run(
+        folder.write([message_entry(1), message_entry(2), [delete_event], message_entry(5, "s2"), deletion("s2")])
+    )
 
     state = json.loads(run("replay", "--to", "3", "--session", "s1", "--json").out)
     other = run("replay", "--to", "5", "--session", "s2")
@@ -169,8 +173,8 @@ def test_a_fact_that_is_forgotten_is_not_brought_back_by_its_duplicate(folder: D
     def pinned(fact_id: str) -> list[Event]:
         return [FactPinned(session_id="s1", at_ms=AT_MS, fact_id=fact_id, text="likes tea", tokens=2)]
 
-    gone = FactUnpinned(session_id="s1", at_ms=AT_MS, fact_id="f1")
-    asyncio.run(folder.write([said(1), pinned("f1"), pinned("f2"), [gone]]))
+    delete_event = FactUnpinned(session_id="s1", at_ms=AT_MS, fact_id="f1")
+    asyncio.run(folder.write([message_entry(1), pinned("f1"), pinned("f2"), [delete_event]]))
 
     assert json.loads(run("replay", "--to", "4", "--session", "s1", "--json").out)["facts"] == []
 
@@ -192,24 +196,24 @@ def test_an_id_that_has_named_several_texts_takes_only_the_one_it_names(
             return [FactUnpinned(session_id="s1", at_ms=AT_MS, fact_id=fact_id)]
         return [FactPinned(session_id="s1", at_ms=AT_MS, fact_id=fact_id, text=text, tokens=2)]
 
-    asyncio.run(folder.write([said(1), *(change(*each) for each in before), change("f1", None)]))
+    asyncio.run(folder.write([message_entry(1), *(change(*each) for each in before), change("f1", None)]))
 
     result = run("replay", "--to", str(1 + len(before) + 1), "--session", "s1", "--json")
 
     assert [each["fact"] for each in json.loads(result.out)["facts"]] == left
 
 
-def test_an_id_that_is_used_again_is_there_afterwards(folder: DataFolder, run: Run) -> None:
-    gone = SessionDeleted(session_id="s1", at_ms=AT_MS)
-    asyncio.run(folder.write([said(1), [gone], said(2)]))
+def test_reused_session_id_is_visible_after_its_deletion(folder: DataFolder, run: Run) -> None:
+    delete_event = SessionDeleted(session_id="s1", at_ms=AT_MS)
+    asyncio.run(folder.write([message_entry(1), [delete_event], message_entry(2)]))
 
     state = json.loads(run("replay", "--to", "4", "--session", "s1", "--json").out)
 
     assert [each["id"] for each in state["messages"]] == ["m2"]
 
 
-def test_a_backup_can_be_looked_into(folder: DataFolder, run: Run, tmp_path: Path) -> None:
-    asyncio.run(folder.write([said(1), said(2)]))
+def test_backup_can_be_replayed(folder: DataFolder, run: Run, tmp_path: Path) -> None:
+    asyncio.run(folder.write([message_entry(1), message_entry(2)]))
     backup = tmp_path / "a.backup"
     assert run("backup", str(backup)).code == 0
 
@@ -228,7 +232,7 @@ def test_without_a_log_there_is_nothing_to_replay(folder: DataFolder, run: Run) 
 
 
 def test_serving_prints_nothing(folder: DataFolder, run: Run) -> None:
-    asyncio.run(folder.write([said(1)]))
+    asyncio.run(folder.write([message_entry(1)]))
 
     result = run("replay", "--to", "2", "--serve", "--json")
 
@@ -243,20 +247,20 @@ async def test_the_past_is_served_and_cannot_be_written(folder: DataFolder) -> N
     process = await asyncio.create_subprocess_exec(*command, stderr=subprocess.PIPE)
     try:
         async with aiohttp.ClientSession(await _address(process)) as http:
-            async with http.get("/sessions/s1/messages") as answer:
-                listed = await answer.json()
-            async with http.post("/sessions/s1/search", json={"query": "where is Ann", "top_k": 5}) as answer:
-                found = await answer.json()
-            async with http.get("/sessions/s1/context") as answer:
-                context = await answer.json()
-            async with http.post("/sessions/s1/messages", json={"role": "user", "content": "x"}) as answer:
-                status, refused = answer.status, await answer.json()
+            async with http.get("/sessions/s1/messages") as response:
+                listed = await response.json()
+            async with http.post("/sessions/s1/search", json={"query": "where is Ann", "top_k": 5}) as response:
+                search = await response.json()
+            async with http.get("/sessions/s1/context") as response:
+                context = await response.json()
+            async with http.post("/sessions/s1/messages", json={"role": "user", "content": "x"}) as response:
+                status, refused = response.status, await response.json()
     finally:
         process.send_signal(signal.SIGINT)
         code = await process.wait()
 
     assert [each["content"] for each in listed["messages"]] == ["Ann moved to Oslo"]
-    assert [each["text"] for each in found["results"]] == ["Ann moved to Oslo"]
+    assert [each["text"] for each in search["results"]] == ["Ann moved to Oslo"]
     assert "Oslo" in context["context"]
     assert context["index"] == 2
     assert (status, refused["code"]) == (403, "read_only")
@@ -269,6 +273,6 @@ async def _address(process: asyncio.subprocess.Process) -> str:
     """Return where a replay says that it serves."""
     assert process.stderr is not None
     while line := (await process.stderr.readline()).decode():
-        if found := re.search(r"http://\S+", line):
-            return found.group()
+        if match := re.search(r"http://\S+", line):
+            return match.group()
     raise AssertionError("it has ended")

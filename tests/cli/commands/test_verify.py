@@ -5,17 +5,17 @@ import pytest
 
 from engram.inference.builtin import DIMENSION, MODEL
 from engram.log.disk.sqlite import SqliteLog
-from engram.projections.lance.lazy_import import driver
+from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
 from engram.projections.primary.store import PrimaryStore
 from tests.cli.conftest import Run
 from tests.cli.data_folder import DataFolder, conversation, deletion, document, message
-from tests.projections.damage import lose_from_index
+from tests.projections.damage import drop_row_from_index
 from tests.projections.embedded import LOG_END
 
 
-def test_a_sound_folder_passes(folder: DataFolder, run: Run) -> None:
+def test_intact_folder_passes(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), deletion("s1"), *conversation("s2")]))
 
     result = run("verify")
@@ -35,7 +35,7 @@ def test_verifying_changes_nothing(folder: DataFolder, run: Run) -> None:
     assert {path: path.read_bytes() for path in before} == before
 
 
-def test_a_damaged_entry_is_named(folder: DataFolder, run: Run) -> None:
+def test_damaged_entry_is_reported(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([message("s1", "m1", "good"), message("s1", "m2", "wholesome"), message("s1", "m3", "x")]))
     folder.alter(folder.log_path, b"wholesome", b"wholesale")
 
@@ -45,7 +45,7 @@ def test_a_damaged_entry_is_named(folder: DataFolder, run: Run) -> None:
     assert "log entry 3: fails its checksum" in result.err
 
 
-def test_an_empty_log_file_is_named(folder: DataFolder, run: Run) -> None:
+def test_empty_log_file_is_reported(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     folder.log_path.write_bytes(b"")
 
@@ -56,7 +56,7 @@ def test_an_empty_log_file_is_named(folder: DataFolder, run: Run) -> None:
     assert result.err.endswith("1 problem\n")
 
 
-def test_a_read_model_that_differs_from_the_log_is_named(folder: DataFolder, run: Run) -> None:
+def test_read_model_that_differs_from_the_log_is_reported(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     folder.alter(folder.projections_path, b"likes tea", b"likes gin")
 
@@ -69,7 +69,7 @@ def test_a_read_model_that_differs_from_the_log_is_named(folder: DataFolder, run
     assert "messages:" not in result.err
 
 
-def test_entries_that_are_not_folded_yet_are_no_fault(folder: DataFolder, run: Run) -> None:
+def test_unfolded_entries_are_not_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(), folded=3))
 
     result = run("verify")
@@ -78,7 +78,7 @@ def test_entries_that_are_not_folded_yet_are_no_fault(folder: DataFolder, run: R
     assert "2 entries are not folded yet" in result.err
 
 
-def test_read_models_that_are_not_there_are_no_fault(folder: DataFolder, run: Run) -> None:
+def test_missing_read_models_are_not_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(), folded=0))
     folder.projections_path.unlink()
 
@@ -88,12 +88,12 @@ def test_read_models_that_are_not_there_are_no_fault(folder: DataFolder, run: Ru
     assert "no read models to compare" in result.err
 
 
-def test_read_models_of_another_log_are_a_fault(folder: DataFolder, run: Run) -> None:
+def test_read_models_of_another_log_are_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=9)))
     shutil.rmtree(folder.log_path.parent)
-    kept = folder.projections_path.read_bytes()
+    original = folder.projections_path.read_bytes()
     asyncio.run(folder.write(conversation(messages=1), folded=0))
-    folder.projections_path.write_bytes(kept)
+    folder.projections_path.write_bytes(original)
 
     result = run("verify")
 
@@ -101,7 +101,7 @@ def test_read_models_of_another_log_are_a_fault(folder: DataFolder, run: Run) ->
     assert "the read models have folded entry 11, but the log ends at 3" in result.err
 
 
-def test_what_a_killed_run_left_behind_is_removed(folder: DataFolder, run: Run) -> None:
+def test_leftovers_of_a_killed_run_are_removed(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
     left = folder.path / ".verify-abc"
     left.mkdir()
@@ -112,7 +112,7 @@ def test_what_a_killed_run_left_behind_is_removed(folder: DataFolder, run: Run) 
     assert not left.exists()
 
 
-def test_without_a_log_the_settings_are_in_doubt(folder: DataFolder, run: Run) -> None:
+def test_missing_log_is_a_settings_error(folder: DataFolder, run: Run) -> None:
     result = run("verify")
 
     assert result.code == 2
@@ -120,7 +120,7 @@ def test_without_a_log_the_settings_are_in_doubt(folder: DataFolder, run: Run) -
     assert not folder.path.exists()
 
 
-def test_while_a_node_runs_it_must_be_stopped_first(folder: DataFolder, run: Run) -> None:
+def test_verify_refuses_the_folder_of_a_running_node(folder: DataFolder, run: Run) -> None:
     async def with_a_node() -> list[int]:
         log = await SqliteLog.open(folder.log_path)
         store = await PrimaryStore.open(folder.projections_path)
@@ -141,7 +141,7 @@ def test_while_a_node_runs_it_must_be_stopped_first(folder: DataFolder, run: Run
     assert asyncio.run(with_a_node()) == [1, 1, 1, 1]
 
 
-def test_lancedb_as_it_was_fed_passes(folder: DataFolder, run: Run) -> None:
+def test_intact_lancedb_passes(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([*conversation(), *conversation("s2")]))
     run("rebuild", "lancedb")
 
@@ -166,13 +166,13 @@ def test_the_first_row_that_lancedb_lacks_is_named(folder: DataFolder, run: Run)
 def test_a_document_that_lancedb_lost_is_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
     run("rebuild", "lancedb")
-    sound = run("verify")
-    lancedb, _ = driver()
+    before = run("verify")
+    lancedb, _ = import_lancedb()
     lancedb.connect(str(folder.lance_path)).open_table("documents").delete("key = 'home'")
 
     result = run("verify")
 
-    assert (sound.code, result.code) == (0, 1)
+    assert (before.code, result.code) == (0, 1)
     assert "lancedb: documents: namespace users.ann, document home, entry 2: is missing" in result.err
     assert "run `engram rebuild lancedb`" in result.err
 
@@ -203,7 +203,7 @@ def test_a_lancedb_that_cannot_be_read_is_a_problem(
 
 def test_sqlite_indexes_that_lack_a_row_are_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation()))
-    lose_from_index(folder.projections_path, "messages_by_id", "message_id = 'm1'")
+    drop_row_from_index(folder.projections_path, "messages_by_id", "message_id = 'm1'")
 
     result = run("verify")
 

@@ -26,50 +26,50 @@ def program(memory: Any) -> list[Any]:
     note = memory.add("I ride trains.", agent_id="guide", expiration_date="2999-01-01", infer=False)
     first, plain = added["results"][0]["id"], note["results"][0]["id"]
     return [
-        shown(added),
-        shown(note),
-        shown(memory.get(first)),
-        shown(memory.get(plain)),
-        ordered(memory.get_all(filters={"user_id": "ann"})),
-        ordered(memory.search("Who rows on Sundays?", filters={"user_id": "ann", "run_id": "7"}, top_k=1)),
-        told(memory.update, first, text="I sail on Sundays.", metadata={"kind": "hobby", "run_id": "8"}),
-        told(memory.update, plain, expiration_date="2999-01-02"),
-        shown(memory.get(first)),
-        shown(memory.get(plain)),
-        shown(memory.history(first)),
-        told(memory.delete, first),
-        shown(memory.get(first)),
-        told(memory.delete, first),
-        told(memory.update, first, text="I swim."),
-        told(memory.update, plain),
-        told(memory.search, " ", filters={"user_id": "ann"}),
-        told(memory.search, "Hi", filters={"kind": "sport"}),
-        told(memory.get_all, filters={"user_id": "a b"}),
-        told(memory.add, "Hi", user_id="", infer=False),
-        told(memory.add, "Hi", user_id="ann", expiration_date="soon", infer=False),
-        told(memory.delete_all),
-        told(memory.delete_all, user_id="ann"),
-        ordered(memory.get_all(filters={"user_id": "ann"})),
-        ordered(memory.get_all(filters={"agent_id": "guide"})),
+        normalize(added),
+        normalize(note),
+        normalize(memory.get(first)),
+        normalize(memory.get(plain)),
+        normalize_sorted(memory.get_all(filters={"user_id": "ann"})),
+        normalize_sorted(memory.search("Who rows on Sundays?", filters={"user_id": "ann", "run_id": "7"}, top_k=1)),
+        call_or_error_name(memory.update, first, text="I sail on Sundays.", metadata={"kind": "hobby", "run_id": "8"}),
+        call_or_error_name(memory.update, plain, expiration_date="2999-01-02"),
+        normalize(memory.get(first)),
+        normalize(memory.get(plain)),
+        normalize(memory.history(first)),
+        call_or_error_name(memory.delete, first),
+        normalize(memory.get(first)),
+        call_or_error_name(memory.delete, first),
+        call_or_error_name(memory.update, first, text="I swim."),
+        call_or_error_name(memory.update, plain),
+        call_or_error_name(memory.search, " ", filters={"user_id": "ann"}),
+        call_or_error_name(memory.search, "Hi", filters={"kind": "sport"}),
+        call_or_error_name(memory.get_all, filters={"user_id": "a b"}),
+        call_or_error_name(memory.add, "Hi", user_id="", infer=False),
+        call_or_error_name(memory.add, "Hi", user_id="ann", expiration_date="soon", infer=False),
+        call_or_error_name(memory.delete_all),
+        call_or_error_name(memory.delete_all, user_id="ann"),
+        normalize_sorted(memory.get_all(filters={"user_id": "ann"})),
+        normalize_sorted(memory.get_all(filters={"agent_id": "guide"})),
     ]
 
 
-def shown(answer: Any) -> Any:
+def normalize(response: Any) -> Any:
     """Return an answer with the kinds of its values where these differ between any two runs."""
-    if isinstance(answer, dict):
-        return {name: type(each).__name__ if name in VARYING else shown(each) for name, each in answer.items()}
-    return [shown(each) for each in answer] if isinstance(answer, list) else answer
+    if isinstance(response, dict):
+        return {name: type(each).__name__ if name in VARYING else normalize(each) for name, each in response.items()}
+    return [normalize(each) for each in response] if isinstance(response, list) else response
 
 
-def ordered(answer: Any) -> Any:
+def normalize_sorted(response: Any) -> Any:
     """Return what was found, in the order of its texts."""
-    return sorted(shown(answer["results"]), key=lambda item: str(item["memory"]))
+    return sorted(normalize(response["results"]), key=lambda item: str(item["memory"]))
 
 
-def told(method: Any, *arguments: Any, **named: Any) -> Any:
+def call_or_error_name(method: Any, *arguments: Any, **named: Any) -> Any:
     """Return an answer, or what kind of error came instead."""
     try:
-        return shown(method(*arguments, **named))
+        return normalize(method(*arguments, **named))
     except ValueError:
         return "ValueError"
 
@@ -77,10 +77,10 @@ def told(method: Any, *arguments: Any, **named: Any) -> Any:
 def main(folder: str) -> None:
     """Run the program with mem0's own class."""
     # Only here is it installed, and only this process has its settings.
-    from benchmarks.speed.peer_stores import Mem0  # noqa: PLC0415
+    from benchmarks.speed.peer_stores import Mem0LocalStore  # noqa: PLC0415
     from engram.inference.builtin import BuiltinEmbedder  # noqa: PLC0415
 
-    sys.stdout.write(json.dumps(program(Mem0(Path(folder), BuiltinEmbedder()).memory)))
+    sys.stdout.write(json.dumps(program(Mem0LocalStore(Path(folder), BuiltinEmbedder()).memory)))
 
 
 if __name__ == "__main__":

@@ -52,13 +52,13 @@ def test_langchains_messages_come_back_equal(session: Session) -> None:
     assert history.messages == []
 
 
-def test_langchain_reads_what_others_wrote(session: Session) -> None:
+def test_langchain_reads_messages_of_other_programs(session: Session) -> None:
     session.add_all([("user", "Hello."), ("assistant", "Hi.")])
 
     assert EngramChatMessageHistory(session).messages == [HumanMessage("Hello."), AIMessage("Hi.")]
 
 
-async def test_pydantic_ais_agent_goes_on_with_its_history(client: AsyncEngram, session_id: str) -> None:
+async def test_pydantic_ai_agent_continues_with_its_history(client: AsyncEngram, session_id: str) -> None:
     session = client.session(session_id)
     agent = Agent(TestModel())
 
@@ -75,7 +75,7 @@ async def test_pydantic_ais_agent_goes_on_with_its_history(client: AsyncEngram, 
     assert second.all_messages()[: len(loaded)] == loaded
 
 
-def test_each_adapter_refuses_the_client_of_the_other_kind_of_program(session: Session, session_id: str) -> None:
+def test_adapters_reject_the_wrong_client_type(session: Session, session_id: str) -> None:
     """Else nothing would be kept, and nobody would be told."""
     other = AsyncEngram().session(session_id)
 

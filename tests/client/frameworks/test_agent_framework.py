@@ -22,7 +22,7 @@ from agent_framework import (
 
 from engram_client import AsyncEngram, Engram, Session
 from engram_client.agent_framework import EngramHistoryProvider
-from engram_client.framework_messages import carry
+from engram_client.framework_messages import wrap_framework_message
 from tests.client.frameworks.conversation import FACT, FOREIGN, LAST_PROMPT, LONG_TEXT, REPLY, TURNS
 from tests.server_process import ServerProcess
 
@@ -41,7 +41,7 @@ class Model(FunctionInvocationLayer, BaseChatClient):
     ) -> Awaitable[ChatResponse]:
         assert not stream
 
-        async def answer() -> ChatResponse:
+        async def respond() -> ChatResponse:
             if messages[-1].text.endswith("?"):
                 call = Content.from_function_call(
                     call_id=f"c{len(messages)}", name="find", arguments='{"what": "boat"}'
@@ -49,7 +49,7 @@ class Model(FunctionInvocationLayer, BaseChatClient):
                 return ChatResponse(messages=[Message("assistant", [call])])
             return ChatResponse(messages=[Message("assistant", [f"{len(messages)} messages"])])
 
-        return answer()
+        return respond()
 
 
 @tool(approval_mode="never_require")
@@ -58,7 +58,7 @@ def find(what: str) -> str:
     return f"The {what} is at the lake."
 
 
-async def test_an_agent_goes_on_with_its_history(client: AsyncEngram, session: Session, session_id: str) -> None:
+async def test_agent_continues_with_its_history(client: AsyncEngram, session: Session, session_id: str) -> None:
     agent = Agent(Model(), tools=[find], context_providers=[EngramHistoryProvider(client, user_id="ann")])
 
     first = await agent.run("Where is my boat?", session=agent.create_session(session_id=session_id))
@@ -91,14 +91,14 @@ async def test_messages_come_back_equal(client: AsyncEngram, session: Session, s
     assert (loaded[2].role, loaded[2].text) == ("assistant", "Hello.")
 
 
-async def test_what_cannot_be_kept_is_refused(client: AsyncEngram) -> None:
+async def test_unsupported_usage_is_rejected(client: AsyncEngram) -> None:
     with pytest.raises(ValueError, match="run the agent with a session"):
         await EngramHistoryProvider(client).get_messages(None)
     with pytest.raises(TypeError, match="an AsyncEngram, not an Engram"):
         EngramHistoryProvider(Engram())  # type: ignore[arg-type]
 
 
-class Recording(BaseChatClient):
+class RecordingChatClient(BaseChatClient):
     """Always gives the same reply, and keeps the texts of the last request."""
 
     prompt: Sequence[str] = ()
@@ -107,15 +107,15 @@ class Recording(BaseChatClient):
     def _inner_get_response(self, *, messages: Sequence[Message], **_options: Any) -> Awaitable[ChatResponse]:
         self.prompt = [message.text for message in messages]
 
-        async def answer() -> ChatResponse:
+        async def respond() -> ChatResponse:
             return ChatResponse(messages=[Message("assistant", [self.reply])])
 
-        return answer()
+        return respond()
 
 
 async def chat(providers: Sequence[Any], session_id: str, turns: Sequence[Any]) -> Sequence[str]:
     """Return what the model receives in the last turn."""
-    model = Recording()
+    model = RecordingChatClient()
     agent = Agent(model, context_providers=providers)
     session = agent.create_session(session_id=session_id)
     for turn in turns:
@@ -138,7 +138,7 @@ async def test_twenty_turns_beside_an_audit_reach_the_model_once(client: AsyncEn
 
 
 async def test_a_source_keeps_the_history_that_an_earlier_version_wrote(client: AsyncEngram, session_id: str) -> None:
-    earlier = carry("agent_framework", Message("user", [FACT]).to_dict(), role="user", text=FACT)
+    earlier = wrap_framework_message("agent_framework", Message("user", [FACT]).to_dict(), role="user", text=FACT)
     await client.session(session_id).add_all([earlier])
 
     prompt = await chat([EngramHistoryProvider(client, source_id="memory")], session_id, ["One.", "Two."])
@@ -164,7 +164,7 @@ async def test_a_turn_that_repeats_the_last_one_is_stored(client: AsyncEngram, s
 async def test_compaction_shortens_the_history_and_erases_nothing(
     client: AsyncEngram, session: Session, *, summarizes: bool, order: int
 ) -> None:
-    summarizer = Recording()
+    summarizer = RecordingChatClient()
     summarizer.reply = "Boxes were packed."
     strategy = (
         SummarizationStrategy(client=summarizer, target_count=2, threshold=0)

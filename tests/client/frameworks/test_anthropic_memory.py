@@ -18,12 +18,12 @@ from anthropic.tools.memory import BetaLocalFilesystemMemoryTool
 
 from engram_client import AsyncEngram, Engram
 from engram_client.anthropic import AsyncEngramMemoryTool, EngramMemoryTool
-from engram_client.memory_tool_files import Files, RefusedError
+from engram_client.memory_tool_files import FileCommandError, MemoryFileSystem
 from tests.client.frameworks.conversation import FACT, FOREIGN, REPLY, TURNS
 from tests.server_process import ServerProcess
 
 Command = dict[str, Any]
-Say = Callable[[Command], str]
+CommandRunner = Callable[[Command], str]
 
 NOTES, DEEP = "/memories/notes.txt", "/memories/work/plans/2026/may.md"
 
@@ -36,37 +36,37 @@ FILES: list[Command] = [
 ]
 
 
-def saying(tool: Any) -> Say:
+def make_command_runner(tool: Any) -> CommandRunner:
     """Return a function that tells what the model would be told."""
 
-    def say(command: Command) -> str:
+    def run_command(command: Command) -> str:
         try:
             return str(tool.call(command))
         except ToolError as error:
             return f"refused: {error}"
 
-    return say
+    return run_command
 
 
 @pytest.fixture
-def theirs(tmp_path: Path) -> Say:
-    say = saying(BetaLocalFilesystemMemoryTool(str(tmp_path)))
+def theirs(tmp_path: Path) -> CommandRunner:
+    run_command = make_command_runner(BetaLocalFilesystemMemoryTool(str(tmp_path)))
     for command in FILES:
-        say(command)
-    return say
+        run_command(command)
+    return run_command
 
 
 @pytest.fixture
-def ours(engram: Engram, session_id: str) -> Say:
-    say = saying(EngramMemoryTool(engram, namespace=[session_id]))
+def ours(engram: Engram, session_id: str) -> CommandRunner:
+    run_command = make_command_runner(EngramMemoryTool(engram, namespace=[session_id]))
     for command in FILES:
-        say(command)
-    return say
+        run_command(command)
+    return run_command
 
 
-def without_folder_sizes(said: str) -> str:
+def without_folder_sizes(reply: str) -> str:
     """A folder's size is that of its entry on one disk, and that of its files in ours."""
-    return re.sub(r"(?<=hidden items:\n)[\d.]+[BKMG]|^[\d.]+[BKMG](?=\t.*/$)", "", said, flags=re.MULTILINE)
+    return re.sub(r"(?<=hidden items:\n)[\d.]+[BKMG]|^[\d.]+[BKMG](?=\t.*/$)", "", reply, flags=re.MULTILINE)
 
 
 def view(path: str, *lines: int) -> Command:
@@ -118,7 +118,9 @@ def rename(old: str, new: str) -> Command:
         [rename("/memories", "/memories/x"), rename(NOTES, "/memories"), rename(NOTES, f"{DEEP}/below"), view("/memories")],
     ],
 )  # fmt: skip
-def test_both_say_the_same(theirs: Say, ours: Say, commands: list[Command]) -> None:
+def test_replies_match_the_sdks_filesystem_tool(
+    theirs: CommandRunner, ours: CommandRunner, commands: list[Command]
+) -> None:
     for command in commands:
         assert without_folder_sizes(ours(command)) == without_folder_sizes(theirs(command)), command
 
@@ -139,7 +141,7 @@ def test_both_say_the_same(theirs: Say, ours: Say, commands: list[Command]) -> N
         create("/memories/long.txt", "x" * 300_000),
     ],
 )
-def test_what_ours_refuses_in_its_own_words_changes_nothing(ours: Say, command: Command) -> None:
+def test_rejected_commands_change_nothing(ours: CommandRunner, command: Command) -> None:
     before = ours(view("/memories"))
 
     assert ours(command).startswith("refused: ")
@@ -147,8 +149,8 @@ def test_what_ours_refuses_in_its_own_words_changes_nothing(ours: Say, command: 
 
 
 def test_the_files_of_a_namespace_below_are_not_seen(engram: Engram, session_id: str) -> None:
-    upper = saying(EngramMemoryTool(engram, namespace=[session_id]))
-    below = saying(EngramMemoryTool(engram, namespace=[session_id, "ann"], user_id="ann"))
+    upper = make_command_runner(EngramMemoryTool(engram, namespace=[session_id]))
+    below = make_command_runner(EngramMemoryTool(engram, namespace=[session_id, "ann"], user_id="ann"))
     below(create(NOTES))
 
     assert NOTES not in upper(view("/memories"))
@@ -166,35 +168,35 @@ def test_more_files_than_a_page_are_listed_and_cleared(engram: Engram, session_i
         ]
     )
 
-    assert saying(tool)(view("/memories")).count("\n") == 202
+    assert make_command_runner(tool)(view("/memories")).count("\n") == 202
     assert tool.clear_all_memory() == "All memory cleared"
     assert documents.search().results == []
 
 
-async def test_two_who_edit_one_file_lose_nothing(node: ServerProcess, session_id: str) -> None:
+async def test_concurrent_edits_of_one_file_lose_nothing(node: ServerProcess, session_id: str) -> None:
     async with AsyncEngram(node.url) as engram:
         tool = AsyncEngramMemoryTool(engram, namespace=[session_id])
         await tool.call(create(NOTES, ""))
         await asyncio.gather(*(tool.call(insert(NOTES, 0, f"line {number}")) for number in range(10)))
-        shown = str(await tool.call(view(NOTES)))
+        content = str(await tool.call(view(NOTES)))
 
-    assert sorted(re.findall(r"line \d", shown)) == [f"line {number}" for number in range(10)]
+    assert sorted(re.findall(r"line \d", content)) == [f"line {number}" for number in range(10)]
 
 
 @pytest.mark.parametrize(
-    ("meanwhile", "said", "left"),
+    ("meanwhile", "expected", "left"),
     [
         (insert(NOTES, 0, "new"), "Successfully renamed", {"/memories/moved": "new\nold\n"}),
         ({"command": "delete", "path": NOTES}, "no such file", {}),
         (create("/memories/moved", "other"), "already exists", {NOTES: "old\n", "/memories/moved": "other"}),
     ],
 )
-def test_a_rename_undoes_nothing_that_happens_meanwhile(
-    engram: Engram, session_id: str, meanwhile: Command, said: str, left: dict[str, str]
+def test_rename_does_not_undo_concurrent_changes(
+    engram: Engram, session_id: str, meanwhile: Command, expected: str, left: dict[str, str]
 ) -> None:
     other, documents = EngramMemoryTool(engram, namespace=[session_id]), engram.documents(session_id)
     other.call(create(NOTES, "old\n"))
-    steps = Files(documents.namespace).rename(NOTES, "/memories/moved")
+    steps = MemoryFileSystem(documents.namespace).rename(NOTES, "/memories/moved")
     operations: Any = next(steps)
     while "put" not in operations[0]:
         operations = steps.send(documents.batch(operations))
@@ -205,7 +207,7 @@ def test_a_rename_undoes_nothing_that_happens_meanwhile(
         while True:
             operations = steps.send(documents.batch(operations))
 
-    with pytest.raises((StopIteration, RefusedError), match=said):
+    with pytest.raises((StopIteration, FileCommandError), match=expected):
         go_on(operations)
     assert {each.key: each.value["text"] for each in documents.search().results} == left
 
@@ -218,32 +220,32 @@ def test_a_folder_too_large_for_one_request_is_renamed_whole(engram: Engram, ses
 
     tool.call({"command": "rename", "old_path": "/memories/old", "new_path": "/memories/new"})
 
-    found = engram.documents(session_id).search(top_k=1000).results
-    assert {each.key: each.value["text"] for each in found} == {f"/memories/new/{k}": v for k, v in texts.items()}
+    hits = engram.documents(session_id).search(top_k=1000).results
+    assert {each.key: each.value["text"] for each in hits} == {f"/memories/new/{k}": v for k, v in texts.items()}
 
 
 @pytest.fixture
 def model() -> Iterator[Anthropic]:
     """Return the library's client, with a model that writes a note and then ends its turn."""
 
-    def answer(request: httpx2.Request) -> httpx2.Response:
+    def respond(request: httpx2.Request) -> httpx2.Response:
         is_first = b"tool_result" not in request.content
         use = {"type": "tool_use", "id": "t1", "name": "memory", "input": create(NOTES, "Ann's boat is called Otter.")}
-        said = {"type": "text", "text": "Noted."}
+        text_block = {"type": "text", "text": "Noted."}
         return httpx2.Response(
             200,
             json={
                 "id": "m1", "type": "message", "role": "assistant", "model": "m", "stop_sequence": None,
-                "stop_reason": "tool_use" if is_first else "end_turn", "content": [use if is_first else said],
+                "stop_reason": "tool_use" if is_first else "end_turn", "content": [use if is_first else text_block],
                 "usage": {"input_tokens": 1, "output_tokens": 1},
             },
         )  # fmt: skip
 
-    with httpx2.Client(transport=httpx2.MockTransport(answer)) as http:
+    with httpx2.Client(transport=httpx2.MockTransport(respond)) as http:
         yield Anthropic(api_key="unused", http_client=http)
 
 
-def test_the_runner_of_the_library_uses_it(model: Anthropic, engram: Engram, session_id: str) -> None:
+def test_sdk_tool_runner_uses_the_memory_tool(model: Anthropic, engram: Engram, session_id: str) -> None:
     runner = model.beta.messages.tool_runner(
         model="m",
         max_tokens=100,
@@ -252,15 +254,15 @@ def test_the_runner_of_the_library_uses_it(model: Anthropic, engram: Engram, ses
     )
 
     assert runner.until_done().content[0].text == "Noted."  # type: ignore[union-attr]
-    [found] = engram.documents(session_id).search("What is the boat called?").results
-    assert found.value["text"] == "Ann's boat is called Otter."
+    [hit] = engram.documents(session_id).search("What is the boat called?").results
+    assert hit.value["text"] == "Ann's boat is called Otter."
 
 
 def test_twenty_turns_of_notes_reach_the_model_of_their_user(engram: Engram, session_id: str) -> None:
     """The model adds each statement to its notes, and reads them for a question."""
     results: list[str] = []
 
-    def answer(request: httpx2.Request) -> httpx2.Response:
+    def respond(request: httpx2.Request) -> httpx2.Response:
         [last] = json.loads(request.content)["messages"][-1]["content"]
         text = last.get("text")
         block: Command = {"type": "text", "text": REPLY}
@@ -276,7 +278,7 @@ def test_twenty_turns_of_notes_reach_the_model_of_their_user(engram: Engram, ses
             200, json={**message, "stop_reason": "end_turn" if text is None else "tool_use", "usage": usage}
         )
 
-    with httpx2.Client(transport=httpx2.MockTransport(answer)) as http:
+    with httpx2.Client(transport=httpx2.MockTransport(respond)) as http:
         model = Anthropic(api_key="unused", http_client=http)
         for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
             tool = EngramMemoryTool(engram, namespace=[session_id, user_id], user_id=user_id)

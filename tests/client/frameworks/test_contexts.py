@@ -54,7 +54,7 @@ def blocks(messages: Sequence[Mapping[str, Any]], kind: str) -> Sequence[Mapping
     return [block for content in contents for block in content if block["type"] == kind]
 
 
-def test_langchains_calls_stand_with_their_results(session: Session) -> None:
+def test_context_pairs_langchain_tool_calls_with_results(session: Session) -> None:
     EngramChatMessageHistory(session).add_messages(
         [
             HumanMessage("Where is my boat?"),
@@ -68,7 +68,7 @@ def test_langchains_calls_stand_with_their_results(session: Session) -> None:
     check_contexts(session, ["find", "find"], ["At the lake.", ""])
 
 
-def test_llama_indexs_calls_stand_with_their_results(session: Session) -> None:
+def test_context_pairs_llama_index_tool_calls_with_results(session: Session) -> None:
     call = {"id": "c1", "type": "function", "function": {"name": "find", "arguments": "{}"}}
     EngramMemory(session=session).put_messages(
         [
@@ -84,9 +84,9 @@ def test_llama_indexs_calls_stand_with_their_results(session: Session) -> None:
     check_contexts(session, ["look", "find"], ["At the lake.", "Nowhere."])
 
 
-async def test_pydantic_ais_calls_stand_with_their_results(client: AsyncEngram, session: Session) -> None:
+async def test_context_pairs_pydantic_ai_tool_calls_with_results(client: AsyncEngram, session: Session) -> None:
     agent = Agent(TestModel())
-    asked: list[str] = []
+    calls: list[str] = []
 
     @agent.tool_plain
     def find(what: str) -> Mapping[str, str]:
@@ -94,8 +94,8 @@ async def test_pydantic_ais_calls_stand_with_their_results(client: AsyncEngram, 
 
     @agent.tool_plain
     def ask(whom: str) -> str:
-        asked.append(whom)
-        if len(asked) == 1:
+        calls.append(whom)
+        if len(calls) == 1:
             raise ModelRetry("Ask somebody else.")
         return "Ben has it."
 
@@ -105,25 +105,25 @@ async def test_pydantic_ais_calls_stand_with_their_results(client: AsyncEngram, 
     check_contexts(session, ["find", "ask", "ask"], ['{"place":"the lake"}', "Ask somebody else.", "Ben has it."])
 
 
-async def test_what_the_user_says_beside_a_result_stays_his(client: AsyncEngram, session: Session) -> None:
+async def test_user_text_beside_a_tool_result_keeps_the_user_role(client: AsyncEngram, session: Session) -> None:
     returned = [ToolReturnPart("find", "At the lake.", tool_call_id="c1"), UserPromptPart("And my car?")]
     memory = client.session(session.session_id)
-    said = [
+    messages = [
         Response([ToolCallPart("find", ARGUMENTS, tool_call_id="c1")]),
         ModelRequest(returned),
         Response([TextPart("No.")]),
     ]
-    await save(memory, said)
+    await save(memory, messages)
 
     check_contexts(session, ["find"], ["At the lake."])
     assert session.context(format="openai").messages[-2:] == [
         {"role": "user", "content": "And my car?"},
         {"role": "assistant", "content": "No."},
     ]
-    assert await load(memory) == said
+    assert await load(memory) == messages
 
 
-async def test_the_calls_of_openais_agents_stand_with_their_results(client: AsyncEngram, session: Session) -> None:
+async def test_context_pairs_openai_agents_tool_calls_with_results(client: AsyncEngram, session: Session) -> None:
     await EngramSession(session.session_id, client).add_items(
         [
             {"role": "user", "content": "Where is my boat?"},

@@ -47,7 +47,7 @@ def rewind(before: str) -> Event:
     return Event(invocation_id="later", author="user", actions=EventActions(rewind_before_invocation_id=before))
 
 
-async def found(service: EngramMemoryService, user: str, query: str, app: str = APP) -> set[str]:
+async def search_texts(service: EngramMemoryService, user: str, query: str, app: str = APP) -> set[str]:
     response = await service.search_memory(app_name=app, user_id=user, query=query)
     return {part.text or "" for memory in response.memories for part in memory.content.parts or ()}
 
@@ -56,30 +56,30 @@ async def add(service: EngramMemoryService, user: str, session_id: str | None, e
     await service.add_events_to_memory(app_name=APP, user_id=user, session_id=session_id, events=events)
 
 
-async def test_what_the_user_told_this_app_is_found_until_it_is_deleted(
+async def test_memories_of_a_user_and_app_are_found_until_deleted(
     service: EngramMemoryService, session_id: str
 ) -> None:
     sessions, user = InMemorySessionService(), session_id
     session = await sessions.create_session(app_name=APP, user_id=user, session_id="s1")
     await sessions.append_event(session, event("e1", "My boat is called Otter.", "i1"))
-    told = MemoryEntry(content=Content(role="user", parts=[Part(text="A boat?")]))
+    entry = MemoryEntry(content=Content(role="user", parts=[Part(text="A boat?")]))
 
     await service.add_session_to_memory(session)
     await service.add_session_to_memory(session)
-    await service.add_memory(app_name="cars", user_id=user, memories=[told])
+    await service.add_memory(app_name="cars", user_id=user, memories=[entry])
 
     [memory] = (await service.search_memory(app_name=APP, user_id=user, query="What is the boat called?")).memories
     assert memory.content.parts == [Part(text="My boat is called Otter.")]
 
     for app, memory_id in (("cars", memory.id), (APP, "e1"), (APP, "no/thing"), (APP, None)):
         await service.delete_memory(app_name=app, user_id=user, memory_id=memory_id)
-    assert await found(service, user, "boat") == {"My boat is called Otter."}
+    assert await search_texts(service, user, "boat") == {"My boat is called Otter."}
     await service.delete_memory(app_name=APP, user_id=user, memory_id=memory.id)
     await service.add_session_to_memory(session)
-    assert await found(service, user, "boat") == set()
+    assert await search_texts(service, user, "boat") == set()
 
 
-async def test_a_long_memory_comes_whole_with_who_said_it(service: EngramMemoryService, session_id: str) -> None:
+async def test_long_memory_is_returned_whole_with_its_author(service: EngramMemoryService, session_id: str) -> None:
     text = "The boat is at the lake. " * 100
     await add(service, session_id, "s", [event("e1", "Where is my boat?"), event("e2", text, author="sailor")])
 
@@ -101,11 +101,11 @@ async def test_a_memory_that_a_context_cuts_to_a_short_passage_comes_whole(
         service, session_id, "s", [*events, event("e3", "And the log of the boat?"), event("e4", text, author="sailor")]
     )
 
-    assert text in await found(service, session_id, "What is the boat called?")
+    assert text in await search_texts(service, session_id, "What is the boat called?")
 
 
 @pytest.mark.parametrize("is_whole", [True, False], ids=["session", "events"])
-async def test_what_the_user_takes_back_by_a_rewind_is_forgotten(
+async def test_rewind_erases_the_undone_messages(
     service: EngramMemoryService, session_id: str, *, is_whole: bool
 ) -> None:
     events = [event("e1", "My boat is blue.", "i1"), event("e2", "My locker code is 4711.", "i2")]
@@ -118,26 +118,26 @@ async def test_what_the_user_takes_back_by_a_rewind_is_forgotten(
     else:
         await add(service, session_id, "s", after)
 
-    assert await found(service, session_id, "My boat, my locker code") == {"My boat is blue.", "My boat is red."}
+    assert await search_texts(service, session_id, "My boat, my locker code") == {"My boat is blue.", "My boat is red."}
 
 
 async def test_ids_with_colons_are_not_mixed_up(service: EngramMemoryService, session_id: str) -> None:
     await add(service, session_id, "T1:42", [event("e1", "My boat is blue.")])
     await add(service, f"{session_id}:T1", "42", [event("e1", "My boat is red.")])
 
-    assert await found(service, session_id, "boat") == {"My boat is blue."}
-    assert await found(service, f"{session_id}:T1", "boat") == {"My boat is red."}
-    assert await found(service, f"{session_id}:T1:42", "boat") == set()
+    assert await search_texts(service, session_id, "boat") == {"My boat is blue."}
+    assert await search_texts(service, f"{session_id}:T1", "boat") == {"My boat is red."}
+    assert await search_texts(service, f"{session_id}:T1:42", "boat") == set()
 
 
 async def test_an_event_that_was_changed_stays_as_it_was(service: EngramMemoryService, session_id: str) -> None:
     await add(service, session_id, "", [event("e1", "My boat is blue.")])
     await add(service, session_id, None, [event("e1", "My boat is red."), event("e2", "My boat is new.")])
 
-    assert await found(service, session_id, "boat") == {"My boat is blue.", "My boat is new."}
+    assert await search_texts(service, session_id, "boat") == {"My boat is blue.", "My boat is new."}
 
 
-async def test_a_session_of_the_first_version_goes_on_and_no_new_id_names_the_user(
+async def test_legacy_session_ids_still_work_and_new_ids_hide_the_user(
     service: EngramMemoryService, engram: Engram, session_id: str
 ) -> None:
     """Ids of sessions are kept when all else is erased."""
@@ -190,9 +190,11 @@ async def test_a_long_text_is_stored_in_pieces_which_a_rewind_erases(
     session = Session(id="s", app_name=APP, user_id=session_id, events=events)
 
     await service.add_session_to_memory(session)
-    assert FACT in await found(service, session_id, "walnuts")
-    assert any("The reactor overheated." in text for text in await found(service, session_id, "reactor overheated"))
+    assert FACT in await search_texts(service, session_id, "walnuts")
+    assert any(
+        "The reactor overheated." in text for text in await search_texts(service, session_id, "reactor overheated")
+    )
 
     session.events.append(rewind("i2"))
     await service.add_session_to_memory(session)
-    assert await found(service, session_id, "reactor overheated, log line") <= {FACT}
+    assert await search_texts(service, session_id, "reactor overheated, log line") <= {FACT}

@@ -57,12 +57,12 @@ def root() -> str:
     return next(_roots)
 
 
-def keys(found: Any) -> set[str]:
-    return {item.key for item in found}
+def keys(items: Any) -> set[str]:
+    return {item.key for item in items}
 
 
 class TestItems:
-    def test_the_last_value_counts(self, store: BaseStore, root: str) -> None:
+    def test_put_overwrites_the_previous_value(self, store: BaseStore, root: str) -> None:
         store.put((root, "ann"), "home", {"city": "Porto", "n": [1, None, {"deep": True}]})
         store.put((root, "ann"), "home", {"city": "Lisbon"})
 
@@ -72,7 +72,7 @@ class TestItems:
         assert item.created_at <= item.updated_at
         assert item.updated_at.tzinfo is not None
 
-    def test_what_is_not_there_is_none(self, store: BaseStore, root: str) -> None:
+    def test_get_returns_none_for_a_missing_key(self, store: BaseStore, root: str) -> None:
         assert store.get((root,), "home") is None
         assert store.get((), "home") is None
         store.put((root,), "home", {})
@@ -103,7 +103,7 @@ class TestItems:
 
 
 class TestABatch:
-    def test_reads_see_what_was_there_before_and_the_last_write_counts(self, store: BaseStore, root: str) -> None:
+    def test_batch_reads_precede_writes_and_the_last_write_wins(self, store: BaseStore, root: str) -> None:
         store.put((root,), "old", {"n": 0})
         results = store.batch(
             [
@@ -118,13 +118,13 @@ class TestABatch:
             ]
         )
 
-        assert [results[place] for place in (0, 1, 2, 3, 6)] == [None] * 5
+        assert [results[position] for position in (0, 1, 2, 3, 6)] == [None] * 5
         assert results[4].value == {"n": 0}  # type: ignore[union-attr]
         assert keys(results[5]) == {"old"}
         assert results[7] == [(root,)]
         assert [item.value for item in store.search((root,), limit=9)] in ([{"n": 2}, {"n": 3}], [{"n": 3}, {"n": 2}])
 
-    def test_nothing_is_asked_for_nothing(self, store: BaseStore) -> None:
+    def test_empty_batch_returns_no_results(self, store: BaseStore) -> None:
         assert store.batch([]) == []
 
 
@@ -136,11 +136,11 @@ class TestSearching:
         store.put((root, "ann"), "b", {"text": "walks in the rain", "n": 2.5, "home": {"city": "Faro"}, "tags": ["q"]})
         store.put((root, "ben"), "c", {"text": "has a boat", "n": 3, "home": None, "ok": True, 'say "hi"': 1})
 
-    def found(self, **asked: Any) -> set[str]:
-        return keys(self.store.search((self.root,), **asked))
+    def search_keys(self, **options: Any) -> set[str]:
+        return keys(self.store.search((self.root,), **options))
 
     @pytest.mark.parametrize(
-        ("wanted", "found"),
+        ("conditions", "expected"),
         [
             ({}, "abc"),
             ({"n": 1}, "a"),
@@ -162,19 +162,19 @@ class TestSearching:
             ({"two\nlines": None}, "abc"),
         ],
     )
-    def test_a_filter_compares_fields(self, wanted: Any, found: str) -> None:
-        assert self.found(filter=wanted) == set(found)
+    def test_a_filter_compares_fields(self, conditions: Any, expected: str) -> None:
+        assert self.search_keys(filter=conditions) == set(expected)
 
-    def test_an_operator_that_is_none_is_refused(self) -> None:
+    def test_unknown_filter_operator_is_rejected(self) -> None:
         with pytest.raises(ValueError, match=r"Unsupported operator: \$in"):
-            self.found(filter={"n": {"$in": [1]}})
+            self.search_keys(filter={"n": {"$in": [1]}})
 
     def test_a_prefix_covers_whole_labels(self) -> None:
         assert keys(self.store.search((self.root, "ann"))) == {"a", "b"}
         assert keys(self.store.search((self.root, "an"))) == set()
         assert {"a", "b", "c"} <= keys(self.store.search((), limit=1000))
 
-    def test_the_best_comes_first(self) -> None:
+    def test_search_returns_the_best_match_first(self) -> None:
         [best, *others] = self.store.search((self.root,), query="rain", limit=3)
 
         assert best.key == "b"
@@ -182,13 +182,13 @@ class TestSearching:
         assert all(other.score is None or other.score <= best.score for other in others)
         assert keys(self.store.search((self.root,), query="boat", filter={"n": {"$lt": 3}}, limit=1)) <= {"a", "b"}
 
-    def test_an_empty_query_is_none(self) -> None:
+    def test_empty_query_counts_as_no_query(self) -> None:
         assert [item.score for item in self.store.search((self.root,), query="")] == [None] * 3
 
     def test_what_is_not_indexed_is_found_without_a_query(self) -> None:
         self.store.put((self.root,), "d", {"text": "rain rain"}, index=False)
 
-        assert "d" in self.found()
+        assert "d" in self.search_keys()
         assert self.store.search((self.root,), query="rain")[0].key == "b"
 
     def test_an_item_is_found_by_the_fields_that_it_names(self) -> None:
@@ -213,7 +213,7 @@ class TestNamespaces:
             store.put((root, *rest), "k", {})
 
     @pytest.mark.parametrize(
-        ("asked", "found"),
+        ("options", "expected"),
         [
             ({}, ["ann notes", "ann tasks", "ben notes", "ben notes old", "cy"]),
             ({"max_depth": 2}, ["ann", "ben", "cy"]),
@@ -225,10 +225,10 @@ class TestNamespaces:
             ({"limit": 2, "offset": 1, "max_depth": 2}, ["ben", "cy"]),
         ],
     )
-    def test_they_are_sorted_and_each_comes_once(self, asked: Any, found: list[str]) -> None:
-        listed = self.store.list_namespaces(prefix=(self.root,), **asked)
+    def test_namespaces_are_sorted_and_unique(self, options: Any, expected: list[str]) -> None:
+        listed = self.store.list_namespaces(prefix=(self.root,), **options)
 
-        assert [" ".join(labels[1:]) for labels in listed] == found
+        assert [" ".join(labels[1:]) for labels in listed] == expected
 
     def test_a_star_stands_for_one_label(self) -> None:
         listed = self.store.list_namespaces(prefix=(self.root, "*", "notes"))
@@ -249,15 +249,15 @@ class TestEventLoops:
     async def test_the_asynchronous_methods_do_the_same(self, store: BaseStore, root: str) -> None:
         await store.aput((root,), "home", {"text": "tea"})
         item = await store.aget((root,), "home")
-        found = await store.asearch((root,), query="tea")
+        items = await store.asearch((root,), query="tea")
         listed = await store.alist_namespaces(prefix=(root,))
         await store.adelete((root,), "home")
 
         assert item is not None
-        assert (item.value, found[0].key, listed) == ({"text": "tea"}, "home", [(root,)])
+        assert (item.value, items[0].key, listed) == ({"text": "tea"}, "home", [(root,)])
         assert store.get((root,), "home") is None  # also inside a running loop
 
-    async def test_writes_that_run_at_once_count_in_the_order_of_their_calls(self, store: BaseStore, root: str) -> None:
+    async def test_concurrent_writes_apply_in_call_order(self, store: BaseStore, root: str) -> None:
         await asyncio.gather(*(store.aput((root,), key, {"n": n}) for key in "abcdef" for n in range(8)))
 
         assert [item.value for item in await store.asearch((root,))] == [{"n": 7}] * 6
@@ -275,7 +275,7 @@ class TestEventLoops:
 class TestExpiry:
     """LangGraph's reference has none."""
 
-    def test_an_item_is_gone_after_its_minutes(self, ours: EngramStore, root: str) -> None:
+    def test_item_expires_after_its_ttl(self, ours: EngramStore, root: str) -> None:
         ours.put((root,), "code", {"n": 1}, ttl=0.005)
         ours.put((root,), "kept", {"n": 2})
         while ours.get((root,), "code", refresh_ttl=False) is not None:
@@ -283,7 +283,7 @@ class TestExpiry:
 
         assert keys(ours.search((root,))) == {"kept"}
 
-    def test_reading_begins_its_time_anew(self, ours: EngramStore, engram: Engram, root: str) -> None:
+    def test_reading_refreshes_the_ttl(self, ours: EngramStore, engram: Engram, root: str) -> None:
         documents = engram.documents(root)
         for key in ("read", "found", "peeked"):
             ours.put((root,), key, {"key": key}, ttl=0.2)
@@ -306,7 +306,7 @@ class TestExpiry:
     def ends(self, documents: Documents) -> dict[str, str | None]:
         return {hit.key: hit.expires_at for hit in documents.search().results}
 
-    def test_a_store_has_a_time_for_all(self, engram: Engram, root: str) -> None:
+    def test_store_default_ttl_applies_to_items(self, engram: Engram, root: str) -> None:
         brief = EngramStore(engram, ttl={"default_ttl": 1})
         brief.put((root,), "code", {"n": 1})
         brief.put((root,), "kept", {"n": 1}, ttl=None)
@@ -315,8 +315,8 @@ class TestExpiry:
         assert (ends["code"] is None, ends["kept"]) == (False, None)
 
 
-class TestOurs:
-    def test_a_refusal_is_an_error(self, ours: EngramStore, root: str) -> None:
+class TestEngramOnly:
+    def test_rejected_operation_raises(self, ours: EngramStore, root: str) -> None:
         with pytest.raises(TooLargeError, match="262144"):
             ours.put((root,), "home", {"text": "x" * 300_000})
 
@@ -337,8 +337,8 @@ class TestOurs:
             with Engram(node.url) as anybody:
                 EngramStore(anybody).put(("notes",), "boat", {"text": "a boat"})
             operator = http.post("/keys", json={"name": "operator", "rights": ["operator"]}).json()["key"]
-            made = http.post("/keys", json={"name": "reader", "rights": ["read"]}, headers={"X-API-Key": operator})
-            with Engram(node.url, key=made.json()["key"]) as reader:
+            created = http.post("/keys", json={"name": "reader", "rights": ["read"]}, headers={"X-API-Key": operator})
+            with Engram(node.url, key=created.json()["key"]) as reader:
                 store = EngramStore(reader)
 
                 assert store.get(("notes",), "boat") is not None
@@ -349,7 +349,7 @@ class TestOurs:
         with pytest.warns(UserWarning, match="`embed` and `dims` of the index have no effect"):
             EngramStore(engram, index={"dims": 3, "embed": embed})
 
-    async def test_it_takes_an_asynchronous_client_too(self, node: ServerProcess) -> None:
+    async def test_store_accepts_an_asynchronous_client(self, node: ServerProcess) -> None:
         namespace = (next(_roots),)
         async with AsyncEngram(node.url) as client:
             await EngramStore(client).aput(namespace, "boat", {"name": "Otter"})
@@ -371,9 +371,9 @@ class TestAGraph:
     @pytest.fixture
     def graph(self, node: ServerProcess, root: str) -> Iterator[Any]:
         def remember(state: State, *, store: BaseStore) -> dict[str, Any]:
-            found = store.search((root, "ann"), query=state["said"], limit=3)
+            items = store.search((root, "ann"), query=state["said"], limit=3)
             store.put((root, "ann"), state["said"], {"text": state["said"]})
-            return {"known": [item.value["text"] for item in found]}
+            return {"known": [item.value["text"] for item in items]}
 
         with Engram(node.url) as client:
             builder = StateGraph(State)
@@ -382,7 +382,7 @@ class TestAGraph:
             builder.add_edge("remember", END)
             yield builder.compile(store=EngramStore(client))
 
-    async def test_it_knows_in_the_next_run_what_was_said_in_the_last(self, graph: Any) -> None:
+    async def test_graph_recalls_the_previous_run(self, graph: Any) -> None:
         first = graph.invoke({"said": "My boat is called Otter.", "known": []})
         second = await graph.ainvoke({"said": "What is my boat called?", "known": []})
 

@@ -24,8 +24,10 @@ WORDS = " ".join(f"word{number}" for number in range(2_000))
 CALL = {"id": "c1", "type": "function", "function": {"name": "write", "arguments": json.dumps({"text": WORDS})}}
 
 
-def said(count: int) -> list[ChatMessage]:
-    return [ChatMessage(f"number {place}", role="assistant" if place % 2 else "user") for place in range(count)]
+def make_messages(count: int) -> list[ChatMessage]:
+    return [
+        ChatMessage(f"number {position}", role="assistant" if position % 2 else "user") for position in range(count)
+    ]
 
 
 def test_messages_come_back_equal(session: Session) -> None:
@@ -55,45 +57,45 @@ def test_messages_come_back_equal(session: Session) -> None:
 def test_the_limit_counts_calls_of_tools(session: Session, call: ChatMessage) -> None:
     memory = EngramMemory(session=session, token_limit=1000)
     result = ChatMessage("ok", role="tool", additional_kwargs={"tool_call_id": "c1"})
-    memory.put_messages([ChatMessage("Write the file.", role="user"), call, result, *said(3)])
+    memory.put_messages([ChatMessage("Write the file.", role="user"), call, result, *make_messages(3)])
 
-    assert memory.get() == said(3)
+    assert memory.get() == make_messages(3)
 
 
-def test_the_newest_message_is_there_though_it_is_too_long(session: Session) -> None:
+def test_newest_message_is_returned_even_if_over_the_limit(session: Session) -> None:
     """So that the model's API says that it is, as LlamaIndex wants it."""
     memory = EngramMemory(session=session, token_limit=100)
-    memory.put_messages([*said(2), ChatMessage(WORDS, role="user")])
+    memory.put_messages([*make_messages(2), ChatMessage(WORDS, role="user")])
 
     assert memory.get() == [ChatMessage(WORDS, role="user")]
 
 
-def test_a_chat_engines_system_prompt_has_its_room(session: Session) -> None:
+def test_token_limit_reserves_room_for_the_system_prompt(session: Session) -> None:
     memory = EngramMemory(session=session, token_limit=300)
-    memory.put_messages(said(200))
+    memory.put_messages(make_messages(200))
     engine = SimpleChatEngine.from_defaults(llm=MockLLM(), memory=memory, system_prompt="word " * 250)
 
-    shown = str(engine.chat("What now?"))
+    prompt = str(engine.chat("What now?"))
 
-    assert shown.count("number") > 3
-    assert len(get_tokenizer()(shown.replace("user: ", "").replace("assistant: ", ""))) < 330
+    assert prompt.count("number") > 3
+    assert len(get_tokenizer()(prompt.replace("user: ", "").replace("assistant: ", ""))) < 330
     with pytest.raises(ValueError, match="Initial token count exceeds token limit"):
         memory.get(initial_token_count=301)
 
 
 def test_a_history_that_only_grew_is_not_written_again(session: Session) -> None:
-    memory = EngramMemory.from_defaults(session=session, llm=MockLLM(), chat_history=said(2))
+    memory = EngramMemory.from_defaults(session=session, llm=MockLLM(), chat_history=make_messages(2))
     first = [message.id for message in session.messages()]
 
-    memory.set(said(3))
+    memory.set(make_messages(3))
 
     assert [message.id for message in session.messages()][:2] == first
-    assert memory.get_all() == said(3)
+    assert memory.get_all() == make_messages(3)
     assert memory.token_limit == MockLLM().metadata.context_window * 3 // 4
 
-    memory.set(said(3)[1:])
+    memory.set(make_messages(3)[1:])
 
-    assert memory.get_all() == said(3)[1:]
+    assert memory.get_all() == make_messages(3)[1:]
 
 
 async def test_a_memory_is_given_what_fits(node: ServerProcess, session_id: str) -> None:
@@ -106,13 +108,13 @@ async def test_a_memory_is_given_what_fits(node: ServerProcess, session_id: str)
         memory = Memory.from_defaults(session_id="s", memory_blocks=[block], chat_store=store)
         await memory.aput(ChatMessage("What is the boat called?", role="user"))
 
-        given: Any = await memory.aget()
+        messages: Any = await memory.aget()
         await engine.dispose()
 
-    assert "Otter" in str(given)
+    assert "Otter" in str(messages)
 
 
-class Recording(MockLLM):
+class RecordingLlm(MockLLM):
     """Always gives the same reply, and keeps the texts of the last request."""
 
     prompt: Any = None
@@ -123,7 +125,7 @@ class Recording(MockLLM):
 
 
 def test_twenty_turns_through_a_chat_engine(engram: Engram, session_id: str) -> None:
-    model = Recording()
+    model = RecordingLlm()
 
     for user_id, text in [("ben", FOREIGN), *(("ann", text) for text in TURNS)]:
         memory = EngramMemory(session=engram.session(f"{session_id} of {user_id}", user_id=user_id))
@@ -133,7 +135,7 @@ def test_twenty_turns_through_a_chat_engine(engram: Engram, session_id: str) -> 
 
 
 def test_a_trimmed_chat_history_erases_nothing_but_a_reset_does(session: Session) -> None:
-    model, memory = Recording(), EngramMemory(session=session)
+    model, memory = RecordingLlm(), EngramMemory(session=session)
     engine = SimpleChatEngine.from_defaults(llm=model, memory=memory)
 
     for text in TURNS[:5]:
@@ -148,8 +150,8 @@ def test_a_trimmed_chat_history_erases_nothing_but_a_reset_does(session: Session
 
 def test_a_long_message_comes_back_whole(session: Session) -> None:
     memory = EngramMemory(session=session)
-    messages = [ChatMessage(LONG_TEXT, role="user"), *said(2)]
+    messages = [ChatMessage(LONG_TEXT, role="user"), *make_messages(2)]
 
     memory.put_messages(messages)
 
-    assert (memory.get_all(), memory.get()) == (messages, said(2))
+    assert (memory.get_all(), memory.get()) == (messages, make_messages(2))

@@ -24,12 +24,12 @@ from mcp.client.stdio import StdioServerParameters
 from mcp.types import INVALID_PARAMS
 
 from engram_client import Engram
-from engram_client.mcp.arguments import moment, now
+from engram_client.mcp.arguments import local_now, parse_time
 from engram_client.mcp.command import main
-from engram_client.mcp.formatting import ANSWER_BYTES_MAX
-from engram_client.mcp.server import build
-from engram_client.mcp.storage import Home
-from engram_client.mcp.tools import LIST_HINT, NOTHING_YET, Memory
+from engram_client.mcp.formatting import RESULT_BYTES_MAX
+from engram_client.mcp.server import build_server
+from engram_client.mcp.storage import MemoryStorage
+from engram_client.mcp.tools import EMPTY_MEMORY_TEXT, LIST_HINT, MemoryTools
 from tests.client.frameworks.conversation import FACT, FOREIGN, TURNS
 from tests.server_process import POLL_S, PROJECT, ServerProcess, find_free_port
 
@@ -56,7 +56,10 @@ async def host(node: ServerProcess, user: str) -> AsyncIterator[Client]:
     done = asyncio.Event()
 
     async def connect() -> None:
-        async with Home(f"of {user}", user, url=node.url) as home, Client(build(Memory(home))) as client:
+        async with (
+            MemoryStorage(f"of {user}", user, url=node.url) as home,
+            Client(build_server(MemoryTools(home))) as client,
+        ):
             opened.set_result(client)
             await done.wait()
 
@@ -73,7 +76,7 @@ def address(node: ServerProcess) -> Iterator[str]:
     url = f"http://127.0.0.1:{port}/mcp"
     process = subprocess.Popen([*COMMAND, "--http", f"127.0.0.1:{port}"], env=environ(node.url, "of HTTP"))
     try:
-        while not answers(url):
+        while not is_responding(url):
             with contextlib.suppress(subprocess.TimeoutExpired):
                 raise AssertionError(f"it ended with exit code {process.wait(POLL_S)}")
         yield url
@@ -82,7 +85,7 @@ def address(node: ServerProcess) -> Iterator[str]:
         process.wait()
 
 
-def answers(url: str) -> bool:
+def is_responding(url: str) -> bool:
     try:
         httpx2.get(url, trust_env=False)
     except httpx2.TransportError:
@@ -115,26 +118,26 @@ def text_of(content: Any) -> str:
 
 async def call(host: Client, tool: str, **arguments: Any) -> str:
     """Return what a tool answers."""
-    answer = await host.call_tool(tool, arguments)
-    [content] = answer.content
-    assert not answer.is_error, content
+    reply = await host.call_tool(tool, arguments)
+    [content] = reply.content
+    assert not reply.is_error, content
     return text_of(content)
 
 
-async def refused(host: Client, tool: str, **arguments: Any) -> str:
+async def call_expecting_error(host: Client, tool: str, **arguments: Any) -> str:
     """Return the error that the model reads."""
-    answer = await host.call_tool(tool, arguments)
-    [content] = answer.content
-    assert answer.is_error, content
+    reply = await host.call_tool(tool, arguments)
+    [content] = reply.content
+    assert reply.is_error, content
     return text_of(content)
 
 
-def id_in(answer: str) -> str:
-    return answer.partition("[")[2].partition("]")[0]
+def extract_id(reply: str) -> str:
+    return reply.partition("[")[2].partition("]")[0]
 
 
-def texts_in(answer: str) -> list[str]:
-    return re.findall(r"^\[\S+\] [^:]+: (.*)", answer, re.MULTILINE)
+def extract_texts(reply: str) -> list[str]:
+    return re.findall(r"^\[\S+\] [^:]+: (.*)", reply, re.MULTILINE)
 
 
 async def check_remembers(host: Client) -> None:
@@ -148,7 +151,10 @@ async def check_remembers(host: Client) -> None:
 
 @pytest.mark.parametrize("era", ERAS)
 async def test_a_host_in_this_process_remembers(node: ServerProcess, user: str, era: str) -> None:
-    async with Home(user, user, url=node.url) as home, Client(build(Memory(home)), mode=era) as host:
+    async with (
+        MemoryStorage(user, user, url=node.url) as home,
+        Client(build_server(MemoryTools(home)), mode=era) as host,
+    ):
         await check_remembers(host)
 
 
@@ -165,10 +171,10 @@ async def test_a_host_over_http_remembers(address: str, era: str) -> None:
         await check_remembers(host)
 
 
-def test_over_http_only_known_names_are_answered(address: str) -> None:
-    answer = httpx2.post(address, headers={"Host": "example.org"}, json={})
+def test_http_server_rejects_unknown_host_names(address: str) -> None:
+    response = httpx2.post(address, headers={"Host": "example.org"}, json={})
 
-    assert answer.status_code == 421
+    assert response.status_code == 421
 
 
 async def test_the_tools_take_little_of_the_models_context(host: Client) -> None:
@@ -177,17 +183,20 @@ async def test_the_tools_take_little_of_the_models_context(host: Client) -> None
     assert len(tools.model_dump_json(by_alias=True, exclude_none=True)) < 4096
 
 
-async def test_a_prefix_stands_before_every_tool(node: ServerProcess, user: str) -> None:
-    async with Home(user, user, url=node.url) as home, Client(build(Memory(home), prefix="memory_")) as host:
+async def test_prefix_is_added_to_every_tool_name(node: ServerProcess, user: str) -> None:
+    async with (
+        MemoryStorage(user, user, url=node.url) as home,
+        Client(build_server(MemoryTools(home), prefix="memory_")) as host,
+    ):
         names = {tool.name for tool in (await host.list_tools()).tools}
 
         assert all(name.startswith("memory_") for name in names)
         assert names >= set(re.findall(r"\b\w+_(?:load_context|recall|remember)\b", host.instructions or ""))
 
 
-async def test_an_empty_memory_is_not_a_question_that_finds_nothing(host: Client) -> None:
-    assert await call(host, "recall", query="boats") == NOTHING_YET
-    assert re.fullmatch(TODAY + NOTHING_YET, await call(host, "load_context"))
+async def test_empty_memory_is_reported_differently_from_no_match(host: Client) -> None:
+    assert await call(host, "recall", query="boats") == EMPTY_MEMORY_TEXT
+    assert re.fullmatch(TODAY + EMPTY_MEMORY_TEXT, await call(host, "load_context"))
 
     await call(host, "remember", text="The boat is called Otter.")
 
@@ -197,9 +206,9 @@ async def test_an_empty_memory_is_not_a_question_that_finds_nothing(host: Client
 async def test_a_context_with_only_the_date_says_that_nothing_fits(host: Client, engram: Engram, user: str) -> None:
     engram.session(f"other of {user}", user_id=user).add("The boat is called Otter.")
 
-    answer = await call(host, "load_context", about="How does photosynthesis work in desert plants?")
+    reply = await call(host, "load_context", about="How does photosynthesis work in desert plants?")
 
-    assert re.fullmatch(TODAY + "Nothing fits, of 1 memories.", answer)
+    assert re.fullmatch(TODAY + "Nothing fits, of 1 memories.", reply)
 
 
 async def test_recall_returns_only_what_matches(host: Client) -> None:
@@ -208,10 +217,10 @@ async def test_recall_returns_only_what_matches(host: Client) -> None:
     await call(host, "pin", fact="The user's name is Ann.")
     await call(host, "know", what="car", value="Golf", replaces=True)
 
-    answer = await call(host, "recall", query="penicillin", limit=2)
+    reply = await call(host, "recall", query="penicillin", limit=2)
 
-    assert texts_in(answer) == ["The user is allergic to penicillin."]
-    assert answer.endswith(f"(Pinned or known facts not shown: 2. {LIST_HINT})")
+    assert extract_texts(reply) == ["The user is allergic to penicillin."]
+    assert reply.endswith(f"(Pinned or known facts not shown: 2. {LIST_HINT})")
     for query in ("zzqxv", "What is the user's shoe size?"):
         assert await call(host, "recall", query=query) == f"Nothing fits, of 5 memories. {LIST_HINT}"
 
@@ -221,8 +230,8 @@ async def test_the_best_comes_first_and_the_limit_counts_facts_too(host: Client)
     await call(host, "pin", fact="Ann's boat is moored in Kiel.")
     await call(host, "know", what="boat", value="Otter", replaces=True)
 
-    sails = texts_in(await call(host, "recall", query="Does the boat need sails?", limit=2))
-    moored = texts_in(await call(host, "recall", query="Where is the boat moored?", limit=1))
+    sails = extract_texts(await call(host, "recall", query="Does the boat need sails?", limit=2))
+    moored = extract_texts(await call(host, "recall", query="Where is the boat moored?", limit=1))
 
     assert sails == ["Ann's boat needs new sails.", "boat: Otter"]
     assert moored == ["Ann's boat is moored in Kiel."]
@@ -234,16 +243,16 @@ async def test_a_word_of_many_facts_does_not_crowd_out_messages(host: Client) ->
     for number in range(5):
         await call(host, "pin", fact=f"Ann owns part {number}.")
 
-    answer = await call(host, "recall", query="Ann rows", limit=2)
+    reply = await call(host, "recall", query="Ann rows", limit=2)
 
-    assert sorted(texts_in(answer)) == ["Ann rows on Sundays.", "Ann rows with Ben."]
+    assert sorted(extract_texts(reply)) == ["Ann rows on Sundays.", "Ann rows with Ben."]
 
 
 @pytest.mark.parametrize(("fact", "query"), [("用户对花生过敏。", "对什么过敏"), ("Ann moved to the UK.", "UK")])
 async def test_a_fact_is_found_by_a_short_word(host: Client, fact: str, query: str) -> None:
     await call(host, "pin", fact=fact)
 
-    assert texts_in(await call(host, "recall", query=query)) == [fact]
+    assert extract_texts(await call(host, "recall", query=query)) == [fact]
 
 
 async def test_a_time_range_is_listed_whatever_the_query(host: Client) -> None:
@@ -254,8 +263,8 @@ async def test_a_time_range_is_listed_whatever_the_query(host: Client) -> None:
     vague = await call(host, "recall", query="What happened?", since="2026-05", until="2026-05")
     exact = await call(host, "recall", query="penicillin", until="2026-05", limit=2)
 
-    assert sorted(texts_in(vague)) == sorted(NOTES)
-    assert texts_in(exact)[:-1] == ["The user is allergic to penicillin."]
+    assert sorted(extract_texts(vague)) == sorted(NOTES)
+    assert extract_texts(exact)[:-1] == ["The user is allergic to penicillin."]
     assert exact.endswith("(Of that time, but no match for the query: the last 1.)")
 
 
@@ -264,34 +273,34 @@ async def test_a_memory_is_found_and_forgotten_by_its_exact_text(host: Client, t
     for each in (text, *NOTES[1:]):
         await call(host, "remember", text=each)
 
-    assert texts_in(await call(host, "recall", query=text))[0] == text
+    assert extract_texts(await call(host, "recall", query=text))[0] == text
     assert await call(host, "forget", id=text) == "Erased for good."
 
 
-async def test_what_other_agents_of_the_user_heard_is_known(host: Client, engram: Engram, user: str) -> None:
+async def test_recall_covers_other_sessions_of_the_user(host: Client, engram: Engram, user: str) -> None:
     other = engram.session(f"other of {user}", user_id=user)
     other.add("Ann rows on Sundays.", id="m/1")
     other.pin("Ann is allergic to nuts.")
 
     assert "allergic to nuts" in await call(host, "load_context", about="lunch")
 
-    found = await call(host, "recall", query="When does Ann row?")
-    await call(host, "forget", id=id_in(found))
+    reply = await call(host, "recall", query="When does Ann row?")
+    await call(host, "forget", id=extract_id(reply))
 
     assert other.messages().all() == []
 
 
-async def test_what_changed_is_known_in_one_step(host: Client, engram: Engram, user: str) -> None:
+async def test_know_replaces_a_value_in_one_call(host: Client, engram: Engram, user: str) -> None:
     await call(host, "know", what="lives in", value="Porto", replaces=True, since="2026-05-01")
     changed = await call(host, "know", what="lives_in", value="Oslo", replaces=True)
-    there = await call(host, "load_context", about="Where do I live?")
+    context = await call(host, "load_context", about="Where do I live?")
 
     assert "No longer true: Porto." in changed
-    assert "- lives in: Oslo (since " in there
-    assert "Porto" not in there
-    assert f"[{id_in(changed)}]" in await call(host, "recall", query="Where do I live?")
+    assert "- lives in: Oslo (since " in context
+    assert "Porto" not in context
+    assert f"[{extract_id(changed)}]" in await call(host, "recall", query="Where do I live?")
 
-    await call(host, "forget", id=id_in(changed))
+    await call(host, "forget", id=extract_id(changed))
 
     assert "- lives in: Porto (since 2026-05-01)" in await call(host, "load_context")
     assert [edge.to for edge in engram.user(user).knowledge.history()] == ["Porto"]
@@ -301,7 +310,7 @@ async def test_a_model_is_told_what_it_may_have_meant_to_replace(host: Client) -
     await call(host, "know", what="budget", value="5000 EUR", replaces=True)
     wrong = await call(host, "know", what="budget", value="6000 EUR", replaces=False)
     other = await call(host, "know", what="monthly budget", value="7000 EUR", replaces=True)
-    blank = await refused(host, "know", what=" ", value="x", replaces=True)
+    blank = await call_expecting_error(host, "know", what=" ", value="x", replaces=True)
 
     assert "Still true, too: 5000 EUR." in wrong
     assert "replaces=true" in wrong
@@ -309,29 +318,29 @@ async def test_a_model_is_told_what_it_may_have_meant_to_replace(host: Client) -
     assert "what is blank" in blank
 
 
-@pytest.mark.parametrize("told", ["Porto", "true", "yes", True])
-async def test_what_was_replaced_may_stand_for_yes(host: Client, told: object) -> None:
+@pytest.mark.parametrize("replaces", ["Porto", "true", "yes", True])
+async def test_replaces_accepts_the_old_value_as_true(host: Client, replaces: object) -> None:
     await call(host, "know", what="office", value="Porto", replaces=False)
 
-    assert "No longer true: Porto." in await call(host, "know", what="office", value="Oslo", replaces=told)
+    assert "No longer true: Porto." in await call(host, "know", what="office", value="Oslo", replaces=replaces)
 
 
-@pytest.mark.parametrize("told", ["", "null", None, "false", "No", False])
-async def test_without_a_yes_the_old_value_stays_and_the_model_hears_of_it(host: Client, told: object) -> None:
-    await call(host, "know", what="office", value="Porto", replaces=told)
+@pytest.mark.parametrize("replaces", ["", "null", None, "false", "No", False])
+async def test_know_without_replaces_keeps_and_reports_the_old_value(host: Client, replaces: object) -> None:
+    await call(host, "know", what="office", value="Porto", replaces=replaces)
 
-    assert "Still true, too: Porto." in await call(host, "know", what="office", value="Oslo", replaces=told)
+    assert "Still true, too: Porto." in await call(host, "know", what="office", value="Oslo", replaces=replaces)
 
 
 @pytest.mark.parametrize("about", ["me", "I", "The user", "user's"])
-async def test_the_user_is_the_user_by_any_word_for_that(host: Client, about: str) -> None:
+async def test_aliases_of_the_user_map_to_the_user(host: Client, about: str) -> None:
     await call(host, "know", what="office", value="Porto", replaces=True)
 
     assert "No longer true: Porto." in await call(host, "know", what="office", value="Oslo", replaces=True, about=about)
 
 
-async def test_what_begins_or_ends_today_does_so_at_any_hour(host: Client) -> None:
-    today = now().date().isoformat()
+async def test_today_as_a_bound_works_at_any_hour(host: Client) -> None:
+    today = local_now().date().isoformat()
     await call(host, "know", what="car", value="Golf", replaces=True)
 
     begun = await call(host, "know", what="car", value="Polo", replaces=True, since=today)
@@ -343,13 +352,13 @@ async def test_what_begins_or_ends_today_does_so_at_any_hour(host: Client) -> No
 
 
 @pytest.mark.parametrize(("since", "until"), [("today", "today"), ("Now", "present"), ("yesterday", "")])
-async def test_days_that_are_filled_in_leave_it_true(host: Client, since: str, until: str) -> None:
+async def test_placeholder_dates_leave_a_statement_current(host: Client, since: str, until: str) -> None:
     await call(host, "know", what="car", value="Golf", replaces=False, about="you", since=since, until=until)
 
     assert "- car: Golf (since " in await call(host, "load_context")
 
 
-async def test_what_is_not_true_now_is_said_to_be_so_and_can_be_recalled(host: Client) -> None:
+async def test_statement_that_is_not_current_is_marked_and_recallable(host: Client) -> None:
     await call(host, "know", what="lives in", value="Oslo", replaces=True, since="2025-05-01")
 
     earlier = await call(host, "know", what="lives in", value="Rome", replaces=True, since="2020-01-01")
@@ -361,8 +370,8 @@ async def test_what_is_not_true_now_is_said_to_be_so_and_can_be_recalled(host: C
     assert "Rome" not in await call(host, "recall", query="boats")
 
 
-async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: Engram, user: str) -> None:
-    told = [
+async def test_every_id_returned_by_know_can_be_forgotten(host: Client, engram: Engram, user: str) -> None:
+    replies = [
         await call(host, "know", what="lives in", value=city, replaces=True, since=day)
         for city, day in (
             ("Faro", "2020-01-01"),  # replaced on its first day: it never held
@@ -374,13 +383,13 @@ async def test_every_id_that_know_tells_can_be_forgotten(host: Client, engram: E
     ]
 
     for position in (0, 1, 3, 4):
-        await call(host, "forget", id=id_in(told[position]))
+        await call(host, "forget", id=extract_id(replies[position]))
 
     assert engram.user(user).knowledge.history() == []
 
 
 async def test_forgetting_says_when_nothing_was_erased(host: Client) -> None:
-    statement_id = id_in(await call(host, "know", what="car", value="Golf", replaces=True))
+    statement_id = extract_id(await call(host, "know", what="car", value="Golf", replaces=True))
 
     assert await call(host, "forget", id=statement_id) == "Erased for good."
     assert (await call(host, "forget", id=statement_id)).startswith("Nothing was erased")
@@ -390,24 +399,24 @@ async def test_no_other_users_memory_is_opened_by_its_id(host: Client, engram: E
     other = engram.session(f"foreign-{user}", user_id="somebody else")
     other.add("The code is 4711.", id="m1")
 
-    assert "there is no memory" in await refused(host, "forget", id=f"foreign-{user}/m1")
+    assert "there is no memory" in await call_expecting_error(host, "forget", id=f"foreign-{user}/m1")
     with pytest.raises(MCPError, match="no session") as unknown:
         await host.read_resource(f"engram://sessions/foreign-{user}/messages/m1")
     assert unknown.value.code == INVALID_PARAMS
     assert len(other.messages().all()) == 1
 
 
-async def test_a_correction_takes_the_place_of_what_was_wrong(host: Client) -> None:
-    wrong = id_in(await call(host, "remember", text="Ann lives in Porto."))
+async def test_remember_replaces_the_wrong_memory(host: Client) -> None:
+    wrong = extract_id(await call(host, "remember", text="Ann lives in Porto."))
 
-    right = id_in(await call(host, "remember", text="Ann lives in Oslo.", replaces=wrong))
+    right = extract_id(await call(host, "remember", text="Ann lives in Oslo.", replaces=wrong))
 
     listed = await call(host, "recall")
     assert right in listed
     assert "Porto" not in listed
 
 
-async def test_the_list_goes_on_where_it_ended(host: Client) -> None:
+async def test_recall_list_continues_with_before(host: Client) -> None:
     await call(host, "pin", fact="Ann is allergic to nuts.")
     for number in range(5):
         await call(host, "remember", text=f"number {number}\nof five")
@@ -425,7 +434,7 @@ async def test_the_list_goes_on_where_it_ended(host: Client) -> None:
 
 
 @pytest.mark.parametrize("nothing", ["", " ", "null", "undefined", None])
-async def test_what_comes_empty_counts_as_left_out(host: Client, nothing: str | None) -> None:
+async def test_empty_arguments_count_as_omitted(host: Client, nothing: str | None) -> None:
     """Many models and hosts fill in every argument that they know of."""
     await call(host, "remember", text="Ann keeps bees.", replaces=nothing, about_time=nothing)
     await call(host, "pin", fact="Ann is allergic to nuts.", replaces=nothing)
@@ -439,11 +448,11 @@ async def test_what_comes_empty_counts_as_left_out(host: Client, nothing: str | 
 async def test_a_text_stays_as_it_was_written(host: Client) -> None:
     """The SDK takes texts apart that look like JSON, where an argument may be something else."""
     for text in ('{"boat": "Otter"}', "[1, 2]", "42", "true"):
-        told = id_in(await call(host, "remember", text=text))
-        assert (await call(host, "recall", id=told)).endswith(f" user: {text}")
+        memory_id = extract_id(await call(host, "remember", text=text))
+        assert (await call(host, "recall", id=memory_id)).endswith(f" user: {text}")
 
 
-async def test_a_number_is_taken_as_it_is_meant(host: Client) -> None:
+async def test_numeric_arguments_are_coerced(host: Client) -> None:
     for number in range(3):
         await call(host, "remember", text=f"number {number}")
 
@@ -461,31 +470,31 @@ async def test_every_host_can_pass_on_the_schemas(host: Client) -> None:
             assert schema.keys() <= {"type", "description", "minimum", "maximum", "default"}, name
 
 
-async def test_what_is_too_long_is_shown_by_its_beginning(host: Client) -> None:
+async def test_long_memories_are_truncated_in_lists(host: Client) -> None:
     for number in range(3):
-        await call(host, "remember", text=f"{number} begins " + "word " * (ANSWER_BYTES_MAX // 10))
+        await call(host, "remember", text=f"{number} begins " + "word " * (RESULT_BYTES_MAX // 10))
 
-    answer = await call(host, "recall")
+    reply = await call(host, "recall")
 
-    assert len(answer.encode()) <= ANSWER_BYTES_MAX
-    assert re.findall(r"user: (\d begins)", answer) == ["2 begins", "1 begins", "0 begins"]
-    assert answer.count("[…]\n") == 2
-    assert answer.endswith("reads it whole.)")
+    assert len(reply.encode()) <= RESULT_BYTES_MAX
+    assert re.findall(r"user: (\d begins)", reply) == ["2 begins", "1 begins", "0 begins"]
+    assert reply.count("[…]\n") == 2
+    assert reply.endswith("reads it whole.)")
 
 
 @pytest.mark.parametrize("tool", ["remember", "pin"])
 async def test_a_long_memory_is_read_part_by_part(host: Client, tool: str) -> None:
     text = "Grüße: " + " ".join(map(str, range(9_000)))
-    told = id_in(await call(host, tool, **{"remember": {"text": text}, "pin": {"fact": text}}[tool]))
-    assert f"[{told}]" in await call(host, "load_context", about="greetings", max_tokens=300)
+    memory_id = extract_id(await call(host, tool, **{"remember": {"text": text}, "pin": {"fact": text}}[tool]))
+    assert f"[{memory_id}]" in await call(host, "load_context", about="greetings", max_tokens=300)
 
     parts: list[str] = []
-    while told:
-        answer = await call(host, "recall", id=told)
-        assert len(answer.encode()) <= ANSWER_BYTES_MAX
-        shown, _, more = answer.partition("\n(There is more")
-        parts.append(shown.partition(": ")[2])
-        told = more.partition('id="')[2].partition('"')[0]
+    while memory_id:
+        reply = await call(host, "recall", id=memory_id)
+        assert len(reply.encode()) <= RESULT_BYTES_MAX
+        page, _, more = reply.partition("\n(There is more")
+        parts.append(page.partition(": ")[2])
+        memory_id = more.partition('id="')[2].partition('"')[0]
 
     assert len(parts) > 2
     assert "".join(parts) == text
@@ -497,7 +506,7 @@ async def test_a_long_subject_is_no_error(host: Client) -> None:
     assert "Otter" in await call(host, "load_context", about="größer als eine Zeile " * 1_000)
 
 
-async def test_a_question_finds_what_is_pinned(host: Client, engram: Engram, user: str) -> None:
+async def test_recall_finds_pinned_facts(host: Client, engram: Engram, user: str) -> None:
     engram.session(f"other of {user}", user_id=user).pin("Ann lives in Hamburg.")
     await call(host, "remember", text="Ann was born in March.")
     for number in range(40):
@@ -509,9 +518,9 @@ async def test_a_question_finds_what_is_pinned(host: Client, engram: Engram, use
 async def test_a_fact_that_changed_is_replaced_in_one_step(host: Client, engram: Engram, user: str) -> None:
     other = engram.session(f"other of {user}", user_id=user)
     other.pin("Ann lives in Hamburg.")
-    old = id_in(await call(host, "recall"))
+    old = extract_id(await call(host, "recall"))
 
-    new = id_in(await call(host, "pin", fact="Ann lives in Oslo.", replaces=old))
+    new = extract_id(await call(host, "pin", fact="Ann lives in Oslo.", replaces=old))
     await call(host, "remember", text="Ann lives in Porto.", replaces="Ann lives in Oslo.")  # as a context shows it
 
     assert new != old
@@ -554,7 +563,7 @@ async def test_a_context_shows_memories_as_recall_does(host: Client, engram: Eng
     lines = [line for line in context.partition("\n\n")[2].splitlines() if line[:1].strip() and not line.endswith(":")]
     assert len(lines) >= 5
     for line in lines:
-        assert (await call(host, "recall", id=id_in(line))).startswith(line)
+        assert (await call(host, "recall", id=extract_id(line))).startswith(line)
 
 
 @pytest.mark.parametrize("max_tokens", [100, 400, 2000])
@@ -572,25 +581,28 @@ async def test_a_context_with_its_ids_stays_within_the_budget(
 
 async def test_the_same_text_of_the_same_day_is_one_memory(host: Client) -> None:
     first, second = await asyncio.gather(*(call(host, "remember", text=text) for text in ("Ann rows.", "Ann rows. ")))
-    wrong = id_in(await call(host, "remember", text="Ann sails."))
+    wrong = extract_id(await call(host, "remember", text="Ann sails."))
 
     await call(host, "remember", text="Ann rows.", replaces=wrong)
-    await call(host, "remember", text="Ann rows.", replaces=id_in(first))
+    await call(host, "remember", text="Ann rows.", replaces=extract_id(first))
 
-    assert id_in(first) == id_in(second)
-    assert [text.strip() for text in texts_in(await call(host, "recall"))] == ["Ann rows."]
+    assert extract_id(first) == extract_id(second)
+    assert [text.strip() for text in extract_texts(await call(host, "recall"))] == ["Ann rows."]
 
 
 async def test_twenty_turns_leave_the_first_in_the_context(host: Client, node: ServerProcess, user: str) -> None:
     """A model that remembers each statement, and loads a context for each question."""
-    async with Home(f"ben {user}", f"ben {user}", url=node.url) as home, Client(build(Memory(home))) as other:
+    async with (
+        MemoryStorage(f"ben {user}", f"ben {user}", url=node.url) as home,
+        Client(build_server(MemoryTools(home))) as other,
+    ):
         await call(other, "remember", text=FOREIGN)
 
     for text in TURNS[:14]:
         await call(host, "remember", text=text)
     contexts = [await call(host, "load_context", about=text, max_tokens=300) for text in TURNS[14:]]
 
-    assert texts_in(contexts[-1]).count(FACT) == 1
+    assert extract_texts(contexts[-1]).count(FACT) == 1
     assert FOREIGN not in contexts[-1]
 
 
@@ -618,23 +630,23 @@ def test_without_the_sdk_the_command_says_how_to_install_it() -> None:
     assert "pip install './client[mcp]'" in done.stderr
 
 
-async def test_a_memory_that_always_matters_is_pinned_in_its_place(host: Client) -> None:
-    told = id_in(await call(host, "remember", text="Ann can not swim."))
+async def test_pin_replaces_a_memory(host: Client) -> None:
+    memory_id = extract_id(await call(host, "remember", text="Ann can not swim."))
 
-    await call(host, "pin", fact="Ann can not swim.", replaces=told)
+    await call(host, "pin", fact="Ann can not swim.", replaces=memory_id)
 
     assert (await call(host, "recall")).count("Ann can not swim.") == 1
 
 
-async def test_of_memories_that_say_the_same_none_is_chosen(host: Client) -> None:
+async def test_ambiguous_text_is_rejected_with_the_matching_ids(host: Client) -> None:
     first, second = [
-        id_in(await call(host, "remember", text="Ann rows.", about_time=day)) for day in ("2026-05-01", "today")
+        extract_id(await call(host, "remember", text="Ann rows.", about_time=day)) for day in ("2026-05-01", "today")
     ]
 
-    answer = await refused(host, "forget", id="Ann rows.")
+    reply = await call_expecting_error(host, "forget", id="Ann rows.")
 
-    assert f"[{first}]" in answer
-    assert f"[{second}]" in answer
+    assert f"[{first}]" in reply
+    assert f"[{second}]" in reply
 
 
 async def test_a_memory_belongs_to_the_day_when_it_happened(host: Client) -> None:
@@ -662,8 +674,8 @@ def test_midnight_stands_for_a_day_in_every_zone(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("TZ", "America/New_York")
     time.tzset()
     try:
-        day = moment("about_time", "2026-05-01T00:00:00Z")
-        evening = moment("about_time", "2026-05-02T01:30:00Z")
+        day = parse_time("about_time", "2026-05-01T00:00:00Z")
+        evening = parse_time("about_time", "2026-05-02T01:30:00Z")
     finally:
         monkeypatch.undo()
         time.tzset()
@@ -692,26 +704,26 @@ def test_midnight_stands_for_a_day_in_every_zone(monkeypatch: pytest.MonkeyPatch
         ("recollect", {}, "there is no tool 'recollect'; there are load_context, recall, remember, pin, know, forget"),
     ],
 )
-async def test_the_model_reads_what_was_wrong(host: Client, tool: str, arguments: dict[str, Any], text: str) -> None:
-    assert text in await refused(host, tool, **arguments)
-
-
-async def test_the_model_reads_that_the_session_is_someone_elses(
-    node: ServerProcess, engram: Engram, user: str
+async def test_tool_errors_are_readable_for_the_model(
+    host: Client, tool: str, arguments: dict[str, Any], text: str
 ) -> None:
+    assert text in await call_expecting_error(host, tool, **arguments)
+
+
+async def test_session_of_another_user_is_reported_to_the_model(node: ServerProcess, engram: Engram, user: str) -> None:
     engram.session(user, user_id="somebody else").add("Hello.")
 
-    async with Home(user, user, url=node.url) as home, Client(build(Memory(home))) as host:
-        assert "set ENGRAM_SESSION" in await refused(host, "load_context")
+    async with MemoryStorage(user, user, url=node.url) as home, Client(build_server(MemoryTools(home))) as host:
+        assert "set ENGRAM_SESSION" in await call_expecting_error(host, "load_context")
 
 
 async def test_resources_and_prompts_say_the_same_as_tools(host: Client, user: str) -> None:
-    fact = id_in(await call(host, "pin", fact="Ann is allergic to nuts."))
-    told = id_in(await call(host, "remember", text="Ann rows."))
+    fact = extract_id(await call(host, "pin", fact="Ann is allergic to nuts."))
+    memory_id = extract_id(await call(host, "remember", text="Ann rows."))
 
     [facts] = (await host.read_resource("engram://facts")).contents
     [context] = (await host.read_resource("engram://context")).contents
-    [message] = (await host.read_resource(f"engram://sessions/of%20{user}/messages/{told}")).contents
+    [message] = (await host.read_resource(f"engram://sessions/of%20{user}/messages/{memory_id}")).contents
     [start] = (await host.get_prompt("start", {"topic": "rowing"})).messages
     [without_topic] = (await host.get_prompt("start")).messages
 
@@ -740,4 +752,4 @@ async def test_a_node_that_does_not_start_says_why(tmp_path: Path) -> None:
     (tmp_path / "memory").write_text("a file, no folder")
 
     async with Client(child("http://unused", "me", "--local", str(tmp_path / "memory"))) as host:
-        assert "is a file, where a folder is needed" in await refused(host, "recall")
+        assert "is a file, where a folder is needed" in await call_expecting_error(host, "recall")

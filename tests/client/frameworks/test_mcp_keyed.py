@@ -12,11 +12,11 @@ pytest.importorskip("mcp", reason="the MCP SDK is not installed: make setup")
 from mcp.client.client import Client
 from mcp.client.stdio import StdioServerParameters
 
-from engram_client.mcp.server import build
-from engram_client.mcp.storage import Home
-from engram_client.mcp.tools import Memory
+from engram_client.mcp.server import build_server
+from engram_client.mcp.storage import MemoryStorage
+from engram_client.mcp.tools import MemoryTools
 from tests.certificates import HOST, Pair, issue, new_authority
-from tests.client.frameworks.test_mcp import call, child, refused
+from tests.client.frameworks.test_mcp import call, call_expecting_error, child
 from tests.server_process import ServerProcess, find_free_port
 
 AUTHORITY = new_authority()
@@ -39,11 +39,11 @@ def node(tmp_path: Path) -> Iterator[ServerProcess]:
 
 
 def key_for(node: ServerProcess, user_id: str) -> str:
-    wanted = {"name": "a host", "rights": ["read", "write"], "user_id": user_id}
+    body = {"name": "a host", "rights": ["read", "write"], "user_id": user_id}
     headers = {"Authorization": f"Bearer {OPERATOR}", "Content-Type": "application/json"}
-    request = urllib.request.Request(f"http://127.0.0.1:{node.port}/keys", json.dumps(wanted).encode(), headers)
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        return str(json.load(answer)["key"])
+    request = urllib.request.Request(f"http://127.0.0.1:{node.port}/keys", json.dumps(body).encode(), headers)
+    with urllib.request.urlopen(request, timeout=60) as response:
+        return str(json.load(response)["key"])
 
 
 def guarded(node: ServerProcess, **settings: str) -> StdioServerParameters:
@@ -63,8 +63,11 @@ async def test_a_host_has_its_key_and_its_authority_from_the_environment(
         assert "Otter" in await call(host, "recall", query="What is the boat called?")
 
     monkeypatch.setenv("ENGRAM_CA_FILE", str(roots))
-    async with Home("me", "me", url=node.url) as home, Client(build(Memory(home))) as without_key:
-        assert "this node asks for a key" in await refused(without_key, "recall")
+    async with MemoryStorage("me", "me", url=node.url) as home, Client(build_server(MemoryTools(home))) as without_key:
+        assert "this node asks for a key" in await call_expecting_error(without_key, "recall")
     monkeypatch.delenv("ENGRAM_CA_FILE")
-    async with Home("me", "me", url=node.url) as home, Client(build(Memory(home))) as without_roots:
-        assert "certificate that is not trusted" in await refused(without_roots, "recall")
+    async with (
+        MemoryStorage("me", "me", url=node.url) as home,
+        Client(build_server(MemoryTools(home))) as without_roots,
+    ):
+        assert "certificate that is not trusted" in await call_expecting_error(without_roots, "recall")

@@ -26,8 +26,8 @@ def theirs(tmp_path: Path) -> Any:
     return json.loads(done.stdout)
 
 
-def test_a_program_gets_the_same_from_both(theirs: Any, engram: Engram) -> None:
+def test_program_gets_the_same_results_as_with_mem0(theirs: Any, engram: Engram) -> None:
     ours = program(Memory(client=engram))
 
-    for step, (wanted, got) in enumerate(zip(theirs, ours, strict=True)):
-        assert got == wanted, f"answer {step}"
+    for step, (expected, actual) in enumerate(zip(theirs, ours, strict=True)):
+        assert actual == expected, f"answer {step}"

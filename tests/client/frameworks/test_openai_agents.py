@@ -45,22 +45,22 @@ ITEMS: list[Any] = [
 ]  # fmt: skip
 
 
-class Scripted(Model):
+class ScriptedModel(Model):
     """Says one line after the other, and keeps what it was given."""
 
     def __init__(self, *outputs: Any) -> None:
         self.outputs = iter(outputs)
-        self.given: list[Any] = []
+        self.inputs: list[Any] = []
 
     async def get_response(self, system_instructions: Any, input: Any, *args: Any, **kwargs: Any) -> ModelResponse:  # noqa: A002
-        self.given = list(input)
+        self.inputs = list(input)
         return ModelResponse(output=[next(self.outputs)], usage=Usage(), response_id="resp_1")
 
     def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         raise NotImplementedError
 
 
-def says(text: str) -> ResponseOutputMessage:
+def assistant_message(text: str) -> ResponseOutputMessage:
     part = ResponseOutputText(type="output_text", text=text, annotations=[])
     return ResponseOutputMessage(id="m", type="message", role="assistant", status="completed", content=[part])
 
@@ -81,7 +81,7 @@ async def test_items_of_every_kind_come_back_equal(client: AsyncEngram, session_
     assert await session.get_items(limit=0) == []
 
 
-async def test_the_newest_item_is_taken_out_first(client: AsyncEngram, session_id: str) -> None:
+async def test_pop_item_removes_the_newest_first(client: AsyncEngram, session_id: str) -> None:
     session = EngramSession(session_id, client, session_settings={"limit": 1})
     await session.add_items(ITEMS[:3])
 
@@ -93,7 +93,7 @@ async def test_the_newest_item_is_taken_out_first(client: AsyncEngram, session_i
     assert await session.pop_item() is None
 
 
-class Held(httpx2.AsyncBaseTransport):
+class BlockingTransport(httpx2.AsyncBaseTransport):
     """A network on which requests wait until they are let go."""
 
     def __init__(self) -> None:
@@ -115,18 +115,18 @@ async def test_a_cancelled_write_ends_before_the_next_run_begins(
     node: ServerProcess, client: AsyncEngram, session_id: str, write: str
 ) -> None:
     await EngramSession(session_id, client).add_items(ITEMS[:1])
-    held = Held()
-    async with httpx2.AsyncClient(transport=held) as http, AsyncEngram(node.url, http=http) as slow:
+    transport = BlockingTransport()
+    async with httpx2.AsyncClient(transport=transport) as http, AsyncEngram(node.url, http=http) as slow:
         session = EngramSession(session_id, slow)
         calls = {"add_items": lambda: session.add_items(ITEMS[1:2])}
         task = asyncio.ensure_future(calls.get(write, getattr(session, write))())  # noqa: TID251 - it is to be cancelled
-        await held.sent.wait()
+        await transport.sent.wait()
 
         task.cancel()
         for _ in range(20):  # what it would need to end at once
             await asyncio.sleep(0)
         has_ended = task.done()
-        held.go.set()
+        transport.go.set()
 
         with pytest.raises(asyncio.CancelledError):
             await task
@@ -134,18 +134,18 @@ async def test_a_cancelled_write_ends_before_the_next_run_begins(
         assert await session.get_items() == (ITEMS[:2] if write == "add_items" else [])
 
 
-def test_the_client_for_programs_without_an_event_loop_is_refused() -> None:
+def test_synchronous_client_is_rejected() -> None:
     with pytest.raises(TypeError, match="an AsyncEngram, not an Engram"):
         EngramSession("s", Engram())  # type: ignore[arg-type]
 
 
-async def test_a_run_knows_what_was_said_in_the_one_before(client: AsyncEngram, session_id: str) -> None:
+async def test_run_gets_the_history_of_the_previous_run(client: AsyncEngram, session_id: str) -> None:
     @function_tool
     def find(what: str) -> str:
         return f"The {what} is at the lake."
 
     called = ResponseFunctionToolCall(type="function_call", call_id="c1", name="find", arguments='{"what": "boat"}')
-    model = Scripted(called, says("At the lake."), says("You are welcome."))
+    model = ScriptedModel(called, assistant_message("At the lake."), assistant_message("You are welcome."))
     agent = Agent(name="Ben", model=model, tools=[find])
     session = EngramSession(session_id, client, user_id="ann")
 
@@ -153,7 +153,7 @@ async def test_a_run_knows_what_was_said_in_the_one_before(client: AsyncEngram, 
     result = await Runner.run(agent, "Thanks!", session=session, run_config=QUIET)
 
     assert result.final_output == "You are welcome."
-    assert [item.get("role") or item["type"] for item in model.given] == [
+    assert [item.get("role") or item["type"] for item in model.inputs] == [
         "user", "function_call", "function_call_output", "assistant", "user"
     ]  # fmt: skip
     assert "At the lake." in (await session.memory.context("Where is the boat?")).context
@@ -186,7 +186,7 @@ def compacting(session: Any) -> OpenAIResponsesCompactionSession:
     return OpenAIResponsesCompactionSession("s", session, client=openai, compaction_mode="input")
 
 
-class Forwarding:
+class ForwardingSession:
     """A program's own session around ours, which can refuse to add a compaction item."""
 
     def __init__(self, session: EngramSession, *, fails: bool = False) -> None:
@@ -210,7 +210,7 @@ async def hits(session: EngramSession) -> list[str]:
 async def compacted(request: pytest.FixtureRequest, client: AsyncEngram, session_id: str) -> Any:
     """Return our session and the SDK's around it, after two compactions of one exchange."""
     session = EngramSession(session_id, client)
-    outer = compacting(session if request.param == "direct" else Forwarding(session))
+    outer = compacting(session if request.param == "direct" else ForwardingSession(session))
     await outer.add_items(EXCHANGE)
     await outer.run_compaction({"force": True})
     await outer.run_compaction({"force": True})
@@ -267,7 +267,7 @@ async def test_the_programs_own_clear_also_erases_what_was_compacted(compacted: 
 
 async def test_the_rollback_of_a_failed_compaction_stores_nothing_twice(client: AsyncEngram, session_id: str) -> None:
     session = EngramSession(session_id, client)
-    outer = compacting(Forwarding(session, fails=True))
+    outer = compacting(ForwardingSession(session, fails=True))
     await outer.add_items([*EXCHANGE, *EXCHANGE])
 
     with pytest.raises(ConnectionError):
@@ -304,7 +304,9 @@ async def test_a_limit_counts_items_not_other_programs_tool_output(client: Async
 
 async def test_the_twentieth_turn_gets_the_compacted_history(client: AsyncEngram, session_id: str) -> None:
     questions = [DENTIST, *(f"Question {number}?" for number in range(2, 21))]
-    model = Scripted(says(ANSWER), *(says(f"Answer {number}.") for number in range(2, 21)))
+    model = ScriptedModel(
+        assistant_message(ANSWER), *(assistant_message(f"Answer {number}.") for number in range(2, 21))
+    )
     session = EngramSession(session_id, client)
     outer = compacting(session)
 
@@ -312,6 +314,6 @@ async def test_the_twentieth_turn_gets_the_compacted_history(client: AsyncEngram
         await Runner.run(Agent(name="Ben", model=model), question, session=outer, run_config=QUIET)
 
     since = [text for number in range(11, 20) for text in (f"Question {number}?", f"Answer {number}.")]
-    assert list(map(text_of, model.given)) == [*questions[:10], "compaction", *since, "Question 20?"]
+    assert list(map(text_of, model.inputs)) == [*questions[:10], "compaction", *since, "Question 20?"]
     assert list(map(text_of, await session.get_items())) == [*questions, "compaction"]
     assert [hit for hit in await hits(session) if "Lopes" in hit] == [ANSWER, DENTIST]

@@ -22,7 +22,7 @@ def documents(engram: Engram, session_id: str) -> Documents:
     return engram.documents(session_id, user_id="ann")
 
 
-class Repeating(Model):
+class EchoModel(Model):
     """Says the texts of the request's last message."""
 
     def update_config(self, **model_config: Any) -> None:
@@ -35,15 +35,15 @@ class Repeating(Model):
         raise NotImplementedError
 
     async def stream(self, messages: Any, *_arguments: Any, **_named: Any) -> AsyncIterator[Any]:  # type: ignore[override]
-        said = " ".join(part["text"] for message in messages[-1:] for part in message["content"] if "text" in part)
+        text = " ".join(part["text"] for message in messages[-1:] for part in message["content"] if "text" in part)
         yield {"messageStart": {"role": "assistant"}}
         yield {"contentBlockStart": {"start": {}}}
-        yield {"contentBlockDelta": {"delta": {"text": said}}}
+        yield {"contentBlockDelta": {"delta": {"text": text}}}
         yield {"contentBlockStop": {}}
         yield {"messageStop": {"stopReason": "end_turn"}}
 
 
-async def test_a_memory_is_found_with_what_belongs_to_it(documents: Documents) -> None:
+async def test_search_returns_a_memory_with_its_metadata(documents: Documents) -> None:
     store = EngramMemoryStore(documents, max_search_results=1)
     await store.add("Ann's boat is called Otter.", {"source": {"page": 3}})
     await store.add("Ann's boat is called Otter.", {"source": {"page": 3}})
@@ -56,18 +56,18 @@ async def test_a_memory_is_found_with_what_belongs_to_it(documents: Documents) -
     assert await store.search(" ") == []
 
 
-def test_an_agent_is_given_what_it_was_told_before(documents: Documents) -> None:
-    answers = []
+def test_agent_gets_memories_of_earlier_turns(documents: Documents) -> None:
+    replies = []
     for text in ("My boat is called Otter.", "What is my boat called?"):
         store = EngramMemoryStore(documents, extraction=True)
         manager = MemoryManager(stores=[store])
-        answers.append(str(Agent(Repeating(), memory_manager=manager, callback_handler=None)(text)))
+        replies.append(str(Agent(EchoModel(), memory_manager=manager, callback_handler=None)(text)))
         asyncio.run(manager.flush())
 
-    assert "My boat is called Otter." in answers[1]
+    assert "My boat is called Otter." in replies[1]
 
 
-async def test_what_is_unrelated_is_left_out(documents: Documents) -> None:
+async def test_search_omits_unrelated_memories(documents: Documents) -> None:
     store = EngramMemoryStore(documents)
     await store.add("My passport number is X123.")
 
@@ -96,7 +96,7 @@ async def test_a_long_message_is_stored_in_pieces_beside_its_neighbour(documents
 async def test_twenty_turns_beyond_the_agents_window(engram: Engram, session_id: str) -> None:
     prompts: list[Any] = []
 
-    class Recording(Repeating):
+    class Recording(EchoModel):
         def stream(self, messages: Any, *_arguments: Any, **_named: Any) -> AsyncIterator[Any]:  # type: ignore[override]
             prompts.append(str(messages))
             return super().stream([{"content": [{"text": REPLY}]}])
@@ -119,6 +119,6 @@ async def test_twenty_turns_beyond_the_agents_window(engram: Engram, session_id:
     assert (await stores["ann"].search(TURNS[-1]))[0].content == FACT
 
 
-def test_documents_of_the_other_client_are_refused() -> None:
+def test_asynchronous_documents_are_rejected() -> None:
     with pytest.raises(TypeError, match="documents of an Engram, not of an AsyncEngram"):
         EngramMemoryStore(AsyncEngram().documents("memories"))  # type: ignore[arg-type]

@@ -13,8 +13,8 @@ def node(parent: str | None, role: str, *parts: object, **fields: object) -> dic
 
 def read_all(mapping: dict[str, Any], **fields: object) -> list[ForeignConversation]:
     record = {"id": "c1", "title": "Boat", "create_time": 1_760_000_000.0, "mapping": mapping, **fields}
-    assert chatgpt.knows(record)
-    return [*chatgpt.read(record)]
+    assert chatgpt.matches_format(record)
+    return [*chatgpt.read_record(record)]
 
 
 def read(mapping: dict[str, Any], **fields: object) -> ForeignConversation:
@@ -22,9 +22,9 @@ def read(mapping: dict[str, Any], **fields: object) -> ForeignConversation:
     return conversation
 
 
-def call(parent: str, recipient: str, asked: object) -> dict[str, Any]:
+def call(parent: str, recipient: str, arguments: object) -> dict[str, Any]:
     """Return a call of a tool."""
-    return node(parent, "assistant", json.dumps(asked), recipient=recipient)
+    return node(parent, "assistant", json.dumps(arguments), recipient=recipient)
 
 
 def test_the_branch_that_was_seen_last_is_the_conversation() -> None:
@@ -50,7 +50,7 @@ def test_the_branch_that_was_seen_last_is_the_conversation() -> None:
     )
 
 
-def test_what_nobody_said_is_left_out_and_counted() -> None:
+def test_non_chat_messages_are_skipped_and_counted() -> None:
     thoughts = {"content_type": "thoughts", "thoughts": [{"content": "hm"}]}
     conversation = read(
         {
@@ -71,14 +71,14 @@ def test_what_nobody_said_is_left_out_and_counted() -> None:
     }  # fmt: skip
 
 
-def test_pictures_are_mentioned_and_speech_is_read() -> None:
+def test_images_get_a_placeholder_and_transcripts_are_read() -> None:
     speech = {"content_type": "audio_transcription", "text": "What is this?"}
     conversation = read({"a": node(None, "user", {"content_type": "image_asset_pointer"}, speech, "A mast?")})
 
     assert conversation.messages[0].text == "[image]\nWhat is this?\nA mast?"
 
 
-def test_missing_fields_are_made_up_for_in_the_same_way_each_time() -> None:
+def test_missing_fields_get_deterministic_defaults() -> None:
     mapping = {
         "a": node(None, "user", "Hi", create_time=5),
         "b": node("a", "assistant", "Old", create_time=6),
@@ -93,7 +93,7 @@ def test_missing_fields_are_made_up_for_in_the_same_way_each_time() -> None:
     assert [(message.message_id, message.text) for message in first.messages] == [("a", "Hi"), ("c", "New")]
 
 
-def test_over_a_gap_the_conversation_goes_on_with_what_was_said_before() -> None:
+def test_conversation_continues_over_a_gap() -> None:
     conversation = read(
         {
             "a": node("gone too", "user", "Hi", create_time=1),
@@ -107,7 +107,7 @@ def test_over_a_gap_the_conversation_goes_on_with_what_was_said_before() -> None
     assert conversation.left_out == {"gaps, where the export lacks messages": 1}
 
 
-def test_marks_are_read_in_answers_alone() -> None:
+def test_markup_is_stripped_only_from_answers() -> None:
     cited = "Tar\ue200cite\ue202turn0search0\ue201"
 
     conversation = read({"a": node(None, "user", cited), "b": node("a", "assistant", cited)}, current_node="b")
@@ -115,7 +115,7 @@ def test_marks_are_read_in_answers_alone() -> None:
     assert [message.text for message in conversation.messages] == [cited, "Tar"]
 
 
-def test_a_canvas_is_a_message_as_it_was_left() -> None:
+def test_canvas_becomes_a_message_with_its_final_text() -> None:
     reply = {"metadata": {"canvas": {"textdoc_id": "d1"}}}
     updates = [{"pattern": "six", "replacement": "seven"}, {"pattern": "(a|b)", "replacement": "c"}]
     conversation = read(
@@ -146,12 +146,12 @@ def test_attached_files_are_named() -> None:
     assert conversation.left_out == {"attached files, whose text is not in the conversation": 1}
 
 
-def test_what_is_noted_and_told_of_the_user_has_sessions_of_its_own() -> None:
-    told = {"about_user_message": "Builds boats.\n\nLives in Porto.", "about_model_message": "Be brief."}
+def test_memory_notes_and_custom_instructions_get_their_own_sessions() -> None:
+    instructions = {"about_user_message": "Builds boats.\n\nLives in Porto.", "about_model_message": "Be brief."}
 
     conversation, notes, about = read_all(
         {
-            "a": node(None, "user", metadata={"user_context_message_data": told}),
+            "a": node(None, "user", metadata={"user_context_message_data": instructions}),
             "b": node("a", "user", "I row"),
             "c": node("b", "assistant", "User rows.", recipient="bio"),
         },
@@ -166,7 +166,7 @@ def test_what_is_noted_and_told_of_the_user_has_sessions_of_its_own() -> None:
     )
 
 
-def test_instructions_are_found_between_the_words_of_chatgpt() -> None:
+def test_custom_instructions_are_extracted_from_their_boilerplate() -> None:
     content = {"content_type": "user_editable_context", "user_profile": "The user said:\n```Builds boats.```"}
 
     _, about = read_all({"a": node(None, "user", content=content), "b": node("a", "user", "Hi")}, current_node="b")

@@ -1,6 +1,6 @@
 import pytest
 
-from engram.import_export.importers.chatgpt_markup import unmarked
+from engram.import_export.importers.chatgpt_markup import strip_markup
 
 
 def mark(*parts: str) -> str:
@@ -25,16 +25,16 @@ def mark(*parts: str) -> str:
         ("I cite 【this】 and \uf8ff", "I cite 【this】 and \uf8ff"),
     ],
 )
-def test_an_answer_is_as_its_reader_saw_it(written: str, seen: str) -> None:
-    assert unmarked(written, {}) == seen
+def test_stripped_answer_is_the_text_that_was_displayed(written: str, seen: str) -> None:
+    assert strip_markup(written, {}) == seen
 
 
-def test_a_source_is_shown_by_the_title_that_the_message_has() -> None:
+def test_citation_is_replaced_by_its_title() -> None:
     cited = mark("cite", "turn0search0")
     references = [{"matched_text": cited, "alt": "([Bakery](https://example.org))"}, {"matched_text": " ", "alt": " "}]
 
-    assert unmarked(f"Open. {cited}", {"content_references": references}) == "Open. ([Bakery](https://example.org))"
+    assert strip_markup(f"Open. {cited}", {"content_references": references}) == "Open. ([Bakery](https://example.org))"
 
 
-def test_many_marks_that_never_end_take_no_longer_than_the_text() -> None:
-    assert unmarked("\ue200cite\ue202x" * 200_000, {}) == ""
+def test_unclosed_marks_take_linear_time() -> None:
+    assert strip_markup("\ue200cite\ue202x" * 200_000, {}) == ""

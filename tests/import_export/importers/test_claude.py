@@ -5,15 +5,15 @@ from engram.import_export.importers.conversation import ForeignConversation, For
 
 
 def read(record: dict[str, Any]) -> ForeignConversation:
-    assert claude.knows(record)
-    [conversation] = claude.read(record)
+    assert claude.matches_format(record)
+    [conversation] = claude.read_record(record)
     return conversation
 
 
 NOTICE = "```\nThis block is not supported on your current device yet.\n```"
 
 
-def said(sender: str, *blocks: object, **fields: object) -> dict[str, object]:
+def raw_message(sender: str, *blocks: object, **fields: object) -> dict[str, object]:
     return {"uuid": f"of {sender}", "sender": sender, "text": NOTICE, "content": list(blocks), **fields}
 
 
@@ -26,7 +26,7 @@ def texts(*messages: dict[str, object], **fields: object) -> list[str]:
     return [message.text for message in read({"uuid": "c1", "chat_messages": [*messages], **fields}).messages]
 
 
-def test_a_conversation_keeps_times_ids_and_who_said_what() -> None:
+def test_conversation_keeps_times_ids_and_roles() -> None:
     conversation = read(
         {
             "uuid": "c1",
@@ -50,25 +50,25 @@ def test_a_conversation_keeps_times_ids_and_who_said_what() -> None:
     )
 
 
-def test_only_blocks_of_text_are_said() -> None:
-    answer = said(
+def test_only_text_blocks_are_imported() -> None:
+    reply = raw_message(
         "assistant",
         {"type": "thinking", "thinking": "hm"},
         {"type": "text", "text": "A"},
         {"type": "text", "text": "B"},
     )
-    call = said("assistant", {"type": "tool_use", "name": "search"})
+    call = raw_message("assistant", {"type": "tool_use", "name": "search"})
 
-    conversation = read({"uuid": "c1", "chat_messages": [answer, call]})
+    conversation = read({"uuid": "c1", "chat_messages": [reply, call]})
 
     assert [message.text for message in conversation.messages] == ["A\nB"]
     assert conversation.left_out == {"thinking": 1, "calls of tools, and what they answered": 1, "without text": 1}
 
 
-def test_what_was_pasted_is_text_and_files_are_messages_of_their_own() -> None:
+def test_pasted_text_is_inlined_and_files_become_messages() -> None:
     pasted = {"file_name": "paste.txt", "extracted_content": "a long letter"}
     report = {"file_name": "report.pdf", "extracted_content": "forty pages"}
-    message = said(
+    message = raw_message(
         "human",
         {"type": "text", "text": "Read"},
         attachments=[pasted, report],
@@ -111,16 +111,16 @@ def test_the_last_message_is_the_one_that_is_named_else_the_latest() -> None:
     assert texts(first, second, question, current_leaf_message_uuid="a2") == ["q1", "a2"]
 
 
-def test_nothing_is_lost_where_messages_do_not_say_what_they_follow() -> None:
+def test_messages_without_parents_are_all_kept() -> None:
     assert texts(turn("q1", None), turn("a1", None), turn("q2", "gone")) == ["q1", "a1", "q2"]
     assert texts(turn("q1", None), turn("a1", None), turn("q2", "a1"), turn("a2", "q2")) == ["q1", "a1", "q2", "a2"]
 
 
-def test_a_first_question_that_was_changed_is_given_up() -> None:
+def test_branch_of_an_edited_first_question_is_dropped() -> None:
     assert texts(turn("q1", None), turn("a1", "q1"), turn("changed", None), turn("a2", "changed")) == ["changed", "a2"]
 
 
-def test_a_gap_is_passed_and_named() -> None:
+def test_gap_is_bridged_and_counted() -> None:
     conversation = read({"uuid": "c1", "chat_messages": [turn("q1", "r"), turn("a1", "q1"), turn("a2", "gone")]})
 
     assert [message.text for message in conversation.messages] == ["q1", "a1", "a2"]
@@ -143,7 +143,7 @@ def test_a_project_is_a_session_with_its_documents() -> None:
     assert read({**record, "is_starter_project": True}).left_out == {"projects that Claude made as examples": 1}
 
 
-def test_memories_are_facts_that_stay_the_same_where_nothing_changed() -> None:
+def test_unchanged_memories_keep_their_fact_ids() -> None:
     first = read(
         {"conversations_memory": "**Work**\n\nBuilds boats.\n\nLives in Porto.", "project_memories": {"p": "Tar."}}
     )

@@ -1,13 +1,13 @@
 import pytest
 
 from engram.import_export.importers.conversation import ForeignMessage
-from engram.import_export.importers.documents import Documents, found_by
+from engram.import_export.importers.documents import DocumentTracker, search_simple_pattern
 
 TEXT = "# Plan\nRow (early).\n# Food\nBread.\nApples."
 
 
 @pytest.mark.parametrize(
-    ("pattern", "found"),
+    ("pattern", "expected"),
     [
         (".*", TEXT),
         (r"[\s\S]*", TEXT),
@@ -24,27 +24,27 @@ TEXT = "# Plan\nRow (early).\n# Food\nBread.\nApples."
         ("", None),
     ],
 )
-def test_a_pattern_finds_what_assistants_mean_by_it(pattern: str, found: str | None) -> None:
-    assert found_by(pattern, TEXT) == found
+def test_simple_patterns_match_like_regular_expressions(pattern: str, expected: str | None) -> None:
+    assert search_simple_pattern(pattern, TEXT) == expected
 
 
-def test_a_document_stands_once_where_it_was_changed_last() -> None:
-    documents = Documents()
-    documents.write("d", "Plan", "Row at six.", place=1, at_ms=10)
-    documents.change("d", "six", "seven", place=2, at_ms=20)
-    said = [ForeignMessage(message_id=text, role="user", text=text) for text in ("A", "B", "C")]
+def test_document_appears_once_at_its_last_change() -> None:
+    documents = DocumentTracker()
+    documents.set_text("d", "Plan", "Row at six.", position=1, at_ms=10)
+    documents.replace_text("d", "six", "seven", position=2, at_ms=20)
+    messages = [ForeignMessage(message_id=text, role="user", text=text) for text in ("A", "B", "C")]
 
-    texts = [(message.text, message.at_ms) for message in documents.among(said)]
+    texts = [(message.text, message.at_ms) for message in documents.merge_into_messages(messages)]
 
     assert texts == [("A", None), ("B", None), ("Plan\n\nRow at seven.", 20), ("C", None)]
 
 
 def test_changes_that_do_not_fit_are_counted() -> None:
-    documents = Documents()
-    documents.write("d", "", "Row at six.", place=0, at_ms=None)
+    documents = DocumentTracker()
+    documents.set_text("d", "", "Row at six.", position=0, at_ms=None)
 
-    documents.change("d", "eight", "nine", place=0, at_ms=None)
-    documents.change("unknown", "six", "nine", place=0, at_ms=None)
+    documents.replace_text("d", "eight", "nine", position=0, at_ms=None)
+    documents.replace_text("unknown", "six", "nine", position=0, at_ms=None)
 
-    assert documents.lost == 2
-    assert [message.text for message in documents.among([])] == ["Row at six."]
+    assert documents.failed_edits == 2
+    assert [message.text for message in documents.merge_into_messages([])] == ["Row at six."]

@@ -8,7 +8,7 @@ import pytest
 from engram.errors import CorruptionError
 from engram.import_export.export_format import ExportReader
 from engram.import_export.importers import formats
-from engram.import_export.importers.conversion import Conversion, ConversionOptions
+from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.formats import FORMATS
 
 WORDS = sorted(
@@ -73,17 +73,17 @@ def mixed(rng: random.Random, shape: Any) -> Any:
 @pytest.mark.parametrize("kind", FORMATS)
 def test_only_an_unusable_owner_stops_an_import_of_unexpected_shapes(kind: str, seed: int) -> None:
     rng = random.Random(seed)
-    found = [mixed(rng, SHAPES[kind]) for _ in range(300)]
-    conversion = Conversion(ConversionOptions(1_800_000_000_000, None, len))
-    lines, refusals = conversion.begin(), []
+    samples = [mixed(rng, SHAPES[kind]) for _ in range(300)]
+    conversion = ExportConverter(ConversionOptions(1_800_000_000_000, None, len))
+    lines, refusals = conversion.encode_header(), []
 
-    for record in found:
+    for record in samples:
         try:
-            for line in conversion.add(kind, [record], 1, "a.json"):
+            for line in conversion.convert_records(kind, [record], 1, "a.json"):
                 lines += line
         except CorruptionError as error:
             refusals.append(str(error))
-    lines += conversion.end()
+    lines += conversion.finish()
 
     assert all(entry.events for entry in ExportReader().feed(lines))
     assert all(refusal.lower().startswith(("user", "agent", "a record names")) for refusal in refusals), refusals

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from engram.errors import CorruptionError
 from engram.import_export.importers import json_stream
-from engram.import_export.importers.json_stream import records
-from engram.import_export.importers.owners import owners_of
+from engram.import_export.importers.json_stream import iter_records
+from engram.import_export.importers.owners import find_owners
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
@@ -23,28 +23,31 @@ def cut(data: bytes, size: int) -> Iterator[bytes]:
 
 
 @given(
-    wanted=RECORDS, size=st.integers(1, 40), indent=st.sampled_from([None, 2]), escapes=st.sampled_from(["all", "few"])
+    expected=RECORDS,
+    size=st.integers(1, 40),
+    indent=st.sampled_from([None, 2]),
+    escapes=st.sampled_from(["all", "few"]),
 )
 def test_records_of_a_list_are_the_same_however_they_arrive(
-    wanted: list[dict[str, object]], size: int, indent: int | None, escapes: str
+    expected: list[dict[str, object]], size: int, indent: int | None, escapes: str
 ) -> None:
-    data = json.dumps(wanted, indent=indent, ensure_ascii=escapes == "all").encode()
+    data = json.dumps(expected, indent=indent, ensure_ascii=escapes == "all").encode()
 
-    assert list(records(cut(data, size))) == wanted
+    assert list(iter_records(cut(data, size))) == expected
 
 
-@given(wanted=RECORDS, cut_off=st.floats(0, 1, exclude_max=True), size=st.integers(1, 40))
+@given(expected=RECORDS, cut_off=st.floats(0, 1, exclude_max=True), size=st.integers(1, 40))
 def test_a_list_that_was_cut_off_gives_what_came_before_and_an_error(
-    wanted: list[dict[str, object]], cut_off: float, size: int
+    expected: list[dict[str, object]], cut_off: float, size: int
 ) -> None:
-    data = json.dumps(wanted).encode()
-    found = records(cut(data[: max(1, int(len(data) * cut_off))], size))
+    data = json.dumps(expected).encode()
+    stream = iter_records(cut(data[: max(1, int(len(data) * cut_off))], size))
     seen: list[object] = []
 
     with pytest.raises(CorruptionError, match="it was cut off"):
-        seen.extend(found)
+        seen.extend(stream)
 
-    assert seen == wanted[: len(seen)]
+    assert seen == expected[: len(seen)]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
@@ -52,19 +55,19 @@ def test_a_list_that_was_cut_off_gives_what_came_before_and_an_error(
 def test_any_unicode_encoding_is_read(encoding: str, size: int) -> None:
     data = '[\r\n{"text": "Zoë 😀"}\r\n]\r\n'.encode(encoding)
 
-    assert list(records(cut(data, size))) == [{"text": "Zoë 😀"}]
+    assert list(iter_records(cut(data, size))) == [{"text": "Zoë 😀"}]
 
 
 def test_lists_in_the_outermost_object_hold_records_and_the_rest_is_one() -> None:
     data = b'{"total": 2, "results": [{"a": 1}, {"a": 2}], "facts": [], "of": {"results": [3]}}\n{"b": 3}\n{}'
 
-    assert list(records([data])) == [{"a": 1}, {"a": 2}, {"total": 2, "of": {"results": [3]}}, {"b": 3}]
+    assert list(iter_records([data])) == [{"a": 1}, {"a": 2}, {"total": 2, "of": {"results": [3]}}, {"b": 3}]
 
 
 def test_records_of_a_list_belong_to_whom_the_object_names_before_it() -> None:
     data = b'{"user_id": "ann", "results": [{"a": 1}, {"user_id": "ben"}]}'
 
-    assert [owners_of(record).user_id for record in records([data])] == ["ann", "ben", "ann"]
+    assert [find_owners(record).user_id for record in iter_records([data])] == ["ann", "ben", "ann"]
 
 
 @pytest.mark.parametrize(
@@ -75,11 +78,11 @@ def test_records_of_a_list_belong_to_whom_the_object_names_before_it() -> None:
     ],
 )
 def test_messages_stay_together(data: bytes) -> None:
-    assert list(records([data, data])) == [json.loads(data)] * 2
+    assert list(iter_records([data, data])) == [json.loads(data)] * 2
 
 
 def test_a_list_in_a_list_is_a_conversation() -> None:
-    assert list(records([b'[[{"role": "user"}], [{"role": "tool"}], [], [1]]'])) == [
+    assert list(iter_records([b'[[{"role": "user"}], [{"role": "tool"}], [], [1]]'])) == [
         {"messages": [{"role": "user"}]},
         {"messages": [{"role": "tool"}]},
         {},
@@ -99,23 +102,23 @@ def test_a_list_in_a_list_is_a_conversation() -> None:
         (b"[" * 100_000, "cannot be read"),
     ],
 )
-def test_what_is_wrong_is_named_with_its_place(data: bytes, reason: str) -> None:
+def test_syntax_error_reports_its_position(data: bytes, reason: str) -> None:
     with pytest.raises(CorruptionError, match=reason):
-        list(records([data]))
+        list(iter_records([data]))
 
 
-def test_a_record_that_never_ends_is_not_held(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_record_is_not_buffered(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(json_stream, "RECORD_CHARACTERS_MAX", 10_000)
-    taken = 0
+    read_bytes = 0
 
     def endless() -> Iterator[bytes]:
-        nonlocal taken
+        nonlocal read_bytes
         yield b'[{"a": "'
         while True:
-            taken += 1000
+            read_bytes += 1000
             yield b"a" * 1000
 
     with pytest.raises(CorruptionError, match="longer than 10000 characters"):
-        list(records(endless()))
+        list(iter_records(endless()))
 
-    assert taken < 30_000
+    assert read_bytes < 30_000

@@ -4,10 +4,10 @@ from typing import Any
 
 from engram.import_export.importers import letta
 from engram.import_export.importers.conversation import ForeignConversation
-from engram.import_export.importers.json_stream import records
+from engram.import_export.importers.json_stream import iter_records
 
 
-def said(role: str, text: str, *spoken: str) -> dict[str, Any]:
+def raw_message(role: str, text: str, *spoken: str) -> dict[str, Any]:
     calls = [{"function": {"name": "send_message", "arguments": json.dumps({"message": each})}} for each in spoken]
     return {"id": "message-0", "role": role, "content": [{"type": "text", "text": text}], "tool_calls": calls}
 
@@ -19,12 +19,12 @@ def read(*messages: dict[str, Any], files: Sequence[dict[str, Any]] = (), **agen
         "blocks": [{"id": "block-0", "value": "of another"}, {"id": "block-1", "label": "human", "value": "Ann rows."}],
         "created_at": "2026-05-01T09:00:00Z",
     }
-    assert letta.knows(record)
-    return next(letta.read(record))
+    assert letta.matches_format(record)
+    return next(letta.read_record(record))
 
 
 def test_an_agent_is_a_session_with_its_blocks_as_facts() -> None:
-    conversation = read(said("user", "Hi"), said("assistant", "Hello"))
+    conversation = read(raw_message("user", "Hi"), raw_message("assistant", "Hello"))
 
     assert (conversation.session_id, conversation.owner, conversation.at_ms) == ("letta", "Cook", 1_777_626_000_000)
     assert [fact.text for fact in conversation.facts] == ["Ann rows."]
@@ -34,45 +34,50 @@ def test_an_agent_is_a_session_with_its_blocks_as_facts() -> None:
     ]
 
 
-def test_what_was_wrapped_is_unwrapped_and_events_are_left_out() -> None:
+def test_wrapped_messages_are_unwrapped_and_events_are_skipped() -> None:
     conversation = read(
-        said("system", "You are Cook."),
-        said("user", '{"type": "login", "last_login": "never"}'),
-        said("user", '{"type": "user_message", "message": "Hi"}'),
-        said("assistant", "They greet me.", "Hello"),
-        said("tool", "OK"),
+        raw_message("system", "You are Cook."),
+        raw_message("user", '{"type": "login", "last_login": "never"}'),
+        raw_message("user", '{"type": "user_message", "message": "Hi"}'),
+        raw_message("assistant", "They greet me.", "Hello"),
+        raw_message("tool", "OK"),
     )
 
     assert [message.text for message in conversation.messages] == ["Hi", "Hello"]
     assert sum(conversation.left_out.values()) == 3
 
 
-def test_a_later_file_of_the_agent_has_the_same_ids_for_what_is_in_both() -> None:
-    first, second = read(said("user", "A"), said("user", "B")), read(said("user", "B"), said("user", "C"))
+def test_later_file_keeps_the_ids_of_shared_messages() -> None:
+    first, second = (
+        read(raw_message("user", "A"), raw_message("user", "B")),
+        read(raw_message("user", "B"), raw_message("user", "C")),
+    )
 
     ids = [{message.text: message.message_id for message in each.messages} for each in (first, second)]
     assert ids[0]["B"] == ids[1]["B"]
     assert len({*ids[0].values(), *ids[1].values()}) == 3
 
 
-def test_a_file_of_the_first_kind_is_one_agent() -> None:
+def test_first_format_version_is_one_agent() -> None:
     file = {
         "agent_type": "memgpt_agent",
         "core_memory": [{"label": "human", "value": "Ann rows."}],
         "created_at": "2025-04-01T03:40:00",
-        "messages": [said("user", "Hi") | {"created_at": "2025-04-01T03:47:27+00:00"}],
+        "messages": [raw_message("user", "Hi") | {"created_at": "2025-04-01T03:47:27+00:00"}],
         "name": "Cook",
     }
-    [record] = records([json.dumps(file).encode()])
+    [record] = iter_records([json.dumps(file).encode()])
 
-    assert letta.knows(record)
-    [conversation] = letta.read(record)
+    assert letta.matches_format(record)
+    [conversation] = letta.read_record(record)
     assert (conversation.owner, [fact.text for fact in conversation.facts]) == ("Cook", ["Ann rows."])
     assert [(message.text, message.at_ms) for message in conversation.messages] == [("Hi", 1_743_479_247_000)]
 
 
-def test_what_an_agent_thought_is_not_taken_for_what_it_said() -> None:
-    conversation = read(said("user", "Hi"), said("assistant", "They greet me."), agent_type="memgpt_v2_agent")
+def test_agent_thoughts_are_not_imported_as_replies() -> None:
+    conversation = read(
+        raw_message("user", "Hi"), raw_message("assistant", "They greet me."), agent_type="memgpt_v2_agent"
+    )
 
     assert [message.text for message in conversation.messages] == ["Hi"]
     assert conversation.left_out == {
@@ -80,10 +85,10 @@ def test_what_an_agent_thought_is_not_taken_for_what_it_said() -> None:
     }
 
 
-def test_times_are_found_in_what_was_wrapped() -> None:
+def test_times_are_read_from_wrapped_messages() -> None:
     wrapped = {"type": "user_message", "message": "Hi", "time": "2025-03-31 08:51:08 PM PDT-0700"}
 
-    assert read(said("user", json.dumps(wrapped))).messages[0].at_ms == 1_743_479_468_000
+    assert read(raw_message("user", json.dumps(wrapped))).messages[0].at_ms == 1_743_479_468_000
 
 
 def test_documents_of_an_agent_are_messages() -> None:

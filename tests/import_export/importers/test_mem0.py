@@ -4,7 +4,7 @@ import pytest
 
 from engram.import_export.importers import mem0
 from engram.import_export.importers.conversation import ForeignConversation, ForeignMessage
-from engram.import_export.importers.metadata import LOST
+from engram.import_export.importers.metadata import DROPPED_METADATA_REASON
 
 MEMORY = {
     "id": "9f0c",
@@ -19,13 +19,13 @@ MEMORY = {
 
 def read(**changed: Any) -> ForeignConversation:
     record = {**MEMORY, **changed}
-    assert mem0.knows(record)
-    [conversation] = mem0.read(record)
+    assert mem0.matches_format(record)
+    [conversation] = mem0.read_record(record)
     return conversation
 
 
 def test_a_memory_is_a_message_in_the_session_of_its_user() -> None:
-    said = ForeignMessage(
+    expected = ForeignMessage(
         message_id="9f0c",
         role="user",
         text="Rows on Sundays",
@@ -33,7 +33,7 @@ def test_a_memory_is_a_message_in_the_session_of_its_user() -> None:
         metadata={"categories": ("sport",), "place": "lake", "tags": ("boat", 2)},
     )
 
-    assert read() == ForeignConversation(session_id="mem0", is_of_user=True, user_id="ann", messages=[said])
+    assert read() == ForeignConversation(session_id="mem0", is_of_user=True, user_id="ann", messages=[expected])
 
 
 def test_a_memory_that_was_changed_since_is_another_message() -> None:
@@ -49,24 +49,24 @@ def test_a_memory_of_an_agent_has_no_user() -> None:
     assert (conversation.session_id, conversation.owner, conversation.user_id) == ("mem0", "cook", None)
 
 
-def test_metadata_that_cannot_be_stored_is_named() -> None:
+def test_unstorable_metadata_is_counted() -> None:
     conversation = read(metadata={"place": "lake", "more": {"deep": 1}, "mixed": [1, {}], "": "x", "big": "x" * 20_000})
 
     assert conversation.messages[0].metadata == {"categories": ("sport",), "place": "lake"}
-    assert conversation.left_out == {LOST: 4}
+    assert conversation.left_out == {DROPPED_METADATA_REASON: 4}
 
 
-def test_how_things_are_related_is_told() -> None:
+def test_relations_become_messages() -> None:
     relations = [{"source": "Ann", "relationship": "rows_on", "target": "the lake"}]
-    assert mem0.knows({"relations": relations})
+    assert mem0.matches_format({"relations": relations})
 
-    [conversation] = mem0.read({"relations": relations})
+    [conversation] = mem0.read_record({"relations": relations})
 
     assert [message.text for message in conversation.messages] == ["Ann rows_on the lake"]
 
 
 @pytest.mark.parametrize(("memories", "hints"), [(19, 0), (20, 1), (21, 0)])
-def test_as_many_memories_as_a_page_has_are_noticed(memories: int, hints: int) -> None:
-    found = mem0.read_all({**MEMORY, "id": str(number)} for number in range(memories))
+def test_exactly_one_page_of_memories_gives_a_hint(memories: int, hints: int) -> None:
+    conversations = mem0.read_records({**MEMORY, "id": str(number)} for number in range(memories))
 
-    assert sum(1 for conversation in found if "top_k" in conversation.hint) == hints
+    assert sum(1 for conversation in conversations if "top_k" in conversation.hint) == hints

@@ -5,17 +5,17 @@ import pytest
 
 from engram.import_export.importers import plain_messages
 from engram.import_export.importers.conversation import ForeignConversation
-from engram.import_export.importers.json_stream import records
+from engram.import_export.importers.json_stream import iter_records
 
 
 def read(*values: object, file: str = "chat.json") -> list[ForeignConversation]:
     """Return the conversations in a file with `values`, a line each."""
-    found = [*records([json.dumps(value).encode() + b"\n" for value in values])]
-    assert all(map(plain_messages.knows, found))
-    return [*plain_messages.read_all(found, file)]
+    parsed = [*iter_records([json.dumps(value).encode() + b"\n" for value in values])]
+    assert all(map(plain_messages.matches_format, parsed))
+    return [*plain_messages.read_records(parsed, file)]
 
 
-def said(conversations: list[ForeignConversation]) -> list[tuple[str, str]]:
+def roles_and_texts(conversations: list[ForeignConversation]) -> list[tuple[str, str]]:
     return [(message.role, message.text) for conversation in conversations for message in conversation.messages]
 
 
@@ -36,7 +36,7 @@ HI = [{"role": "user", "content": "Hi"}, {"role": "assistant", "content": "Hello
     ids=["list", "lines", "request", "lists", "share", "gemini", "langchain"],
 )
 def test_messages_are_read_in_the_forms_that_people_save(values: list[Any]) -> None:
-    assert said(read(*values)) == [("user", "Hi"), ("assistant", "Hello")]
+    assert roles_and_texts(read(*values)) == [("user", "Hi"), ("assistant", "Hello")]
 
 
 def test_a_list_is_one_session_and_adds_what_is_new_when_it_has_grown() -> None:
@@ -69,42 +69,48 @@ def test_the_name_of_the_file_is_in_no_id() -> None:
     assert "ann" not in plain
 
 
-def test_messages_may_say_their_session_user_and_time() -> None:
+def test_messages_may_specify_session_user_and_time() -> None:
     message = {"session_id": "s1", "user_id": "ann", "id": "m1", "created_at": "2026-05-01T09:00:00Z", **HI[0]}
 
     [conversation] = read(message)
 
     assert (conversation.session_id, conversation.user_id) == ("s1", "ann")
-    [found] = conversation.messages
-    assert (found.message_id, found.at_ms, found.original) == ("m1", 1_777_626_000_000, None)
+    [imported_message] = conversation.messages
+    assert (imported_message.message_id, imported_message.at_ms, imported_message.original) == (
+        "m1",
+        1_777_626_000_000,
+        None,
+    )
 
 
-def test_the_latest_first_is_turned_around() -> None:
+def test_newest_first_list_is_reversed() -> None:
     listed = [{"created_at": 2_000_000_002 - number, **message} for number, message in enumerate(reversed(HI))]
 
-    assert said(read({"data": listed})) == [("user", "Hi"), ("assistant", "Hello")]
+    assert roles_and_texts(read({"data": listed})) == [("user", "Hi"), ("assistant", "Hello")]
 
 
-def test_what_a_tool_was_asked_stays_with_its_message() -> None:
+def test_tool_calls_stay_with_their_message() -> None:
     call = {"id": "c1", "type": "function", "function": {"name": "look", "arguments": "{}"}}
-    asked = {"role": "assistant", "content": None, "tool_calls": [call]}
+    call_message = {"role": "assistant", "content": None, "tool_calls": [call]}
 
-    [conversation] = read({"messages": [HI[0], asked, {"role": "tool", "tool_call_id": "c1", "content": "A boat"}]})
+    [conversation] = read(
+        {"messages": [HI[0], call_message, {"role": "tool", "tool_call_id": "c1", "content": "A boat"}]}
+    )
 
     assert [message.role for message in conversation.messages] == ["user", "assistant", "tool"]
     assert json.loads(conversation.messages[1].original or "")["tool_calls"] == [call]
 
 
-def test_what_is_no_message_is_named() -> None:
+def test_invalid_message_is_counted_with_its_reason() -> None:
     [conversation] = read({"messages": [HI[0], {"role": "user", "content": " "}, {"role": "king", "content": "Hi"}]})
 
     assert len(conversation.messages) == 1
     assert sum(conversation.left_out.values()) == 2
 
 
-def test_halves_of_characters_are_replaced_wherever_they_stand() -> None:
+def test_unpaired_surrogates_are_replaced_everywhere() -> None:
     part = {"type": "text", "text": "Hi \ud83d", "more": ["\ud83d"]}
 
-    assert said(read([{"role": "user", "content": [part, {"type": "image_url", "image_url": {"url": "x"}}]}])) == [
-        ("user", "Hi \ufffd")
-    ]
+    assert roles_and_texts(
+        read([{"role": "user", "content": [part, {"type": "image_url", "image_url": {"url": "x"}}]}])
+    ) == [("user", "Hi \ufffd")]

@@ -1,6 +1,6 @@
 import pytest
 
-from engram.import_export.importers.times import UNREADABLE, time_ms
+from engram.import_export.importers.times import UNREADABLE_TIME, parse_time_ms
 
 NINE_MS = 1_777_626_000_000
 """1 May 2026, 09:00 UTC."""
@@ -26,25 +26,25 @@ NINE_MS = 1_777_626_000_000
     ],
 )
 def test_a_time_is_the_same_however_it_is_written(value: object) -> None:
-    assert time_ms(value) == NINE_MS
+    assert parse_time_ms(value) == NINE_MS
 
 
 @pytest.mark.parametrize(
-    ("text", "wanted"), [("25/12/2026", "2026-12-25"), ("12/25/2026, 1:00 PM", "2026-12-25 13:00")]
+    ("text", "expected"), [("25/12/2026", "2026-12-25"), ("12/25/2026, 1:00 PM", "2026-12-25 13:00")]
 )
-def test_a_day_in_numbers_is_read_where_only_one_can_be_meant(text: str, wanted: str) -> None:
-    assert time_ms(text) == time_ms(wanted)
+def test_unambiguous_numeric_date_is_parsed(text: str, expected: str) -> None:
+    assert parse_time_ms(text) == parse_time_ms(expected)
 
 
 @pytest.mark.parametrize("value", ["01/02/2026", "yesterday", "12:30"])
-def test_a_time_that_nobody_can_be_sure_of_is_not_guessed(value: str) -> None:
-    assert time_ms(value) == UNREADABLE
+def test_ambiguous_time_is_not_guessed(value: str) -> None:
+    assert parse_time_ms(value) == UNREADABLE_TIME
 
 
 @pytest.mark.parametrize("value", [None, "", 0, -5, True, float("nan"), [1], "1950-01-01"])
-def test_what_is_no_time_is_none(value: object) -> None:
-    assert time_ms(value) is None
+def test_value_that_is_not_a_time_gives_none(value: object) -> None:
+    assert parse_time_ms(value) is None
 
 
 def test_the_first_time_that_can_be_read_counts() -> None:
-    assert time_ms(None, "01/02/2026", "2026-05-01T09:00:00Z", 5) == NINE_MS
+    assert parse_time_ms(None, "01/02/2026", "2026-05-01T09:00:00Z", 5) == NINE_MS

@@ -3,19 +3,19 @@
 import pytest
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.files import folder_of
-from engram.inference.pretrained.sentence_model import MINILM, SentenceModel, sentence_model
+from engram.inference.pretrained.files import resolve_model_folder
+from engram.inference.pretrained.sentence_model import MINILM, SentenceModel, get_sentence_model
 
 
 def minilm() -> SentenceModel:
     """Return the model."""
-    need(MINILM)
-    return sentence_model(MINILM)
+    require_model(MINILM)
+    return get_sentence_model(MINILM)
 
 
-def need(name: str) -> None:
+def require_model(name: str) -> None:
     """Skip the test unless the hub gives the model."""
     try:
-        folder_of(name, ())
+        resolve_model_folder(name, ())
     except ConfigError as error:
         pytest.skip(f"NOT CHECKED: {error}")

@@ -8,9 +8,9 @@ import numpy as np
 import pytest
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.architectures import shape_of
-from engram.inference.pretrained.bert import Bert
-from engram.inference.pretrained.tensors import Tensors
+from engram.inference.pretrained.architectures import read_model_config
+from engram.inference.pretrained.bert import BertEncoder
+from engram.inference.pretrained.tensors import SafetensorsFile
 from tests.inference.pretrained.tiny import CONFIG, POSITIONS, WIDTH, Weights, weights, write_tensors
 
 DISTILBERT = {
@@ -34,19 +34,19 @@ DISTILBERT_CONFIG = {
 TEXTS = [[2, 7, 8, 3], [2, *range(9, 25), 3]]
 
 
-def encoder(folder: Path, tensors: Weights, config: dict[str, Any]) -> Bert:
+def encoder(folder: Path, tensors: Weights, config: dict[str, Any]) -> BertEncoder:
     folder.mkdir()
     write_tensors(folder / "model.safetensors", tensors)
     (folder / "config.json").write_text(json.dumps(config))
-    return Bert(Tensors(folder / "model.safetensors"), shape_of(folder / "config.json"))
+    return BertEncoder(SafetensorsFile(folder / "model.safetensors"), read_model_config(folder / "config.json"))
 
 
-def assert_alike(first: Bert, second: Bert) -> None:
-    for one, other in zip(first.read(TEXTS), second.read(TEXTS), strict=True):
+def assert_same_outputs(first: BertEncoder, second: BertEncoder) -> None:
+    for one, other in zip(first.encode(TEXTS), second.encode(TEXTS), strict=True):
         np.testing.assert_allclose(one, other, atol=1e-5)
 
 
-def test_distilbert_has_other_names_and_no_kinds_of_tokens(tmp_path: Path) -> None:
+def test_distilbert_matches_bert_with_other_names_and_no_token_types(tmp_path: Path) -> None:
     tensors = weights()
     tensors["embeddings.token_type_embeddings.weight"] = np.zeros((2, WIDTH), np.float32)
     renamed = {}
@@ -58,9 +58,9 @@ def test_distilbert_has_other_names_and_no_kinds_of_tokens(tmp_path: Path) -> No
     config = {DISTILBERT_CONFIG.get(name, name): value for name, value in CONFIG.items()}
     del config["type_vocab_size"], config["layer_norm_eps"]
 
-    found = encoder(tmp_path / "distilbert", renamed, config | {"model_type": "distilbert"})
+    model = encoder(tmp_path / "distilbert", renamed, config | {"model_type": "distilbert"})
 
-    assert_alike(found, encoder(tmp_path / "bert", tensors, dict(CONFIG)))
+    assert_same_outputs(model, encoder(tmp_path / "bert", tensors, dict(CONFIG)))
 
 
 @pytest.mark.parametrize("kind", ["roberta", "xlm-roberta"])
@@ -70,36 +70,36 @@ def test_roberta_keeps_two_positions_for_padding(tmp_path: Path, kind: str) -> N
     padded[f"roberta.{name}"] = np.concatenate([np.full((2, WIDTH), 9, np.float32), tensors[name]])
     config = dict(CONFIG) | {"model_type": kind, "max_position_embeddings": POSITIONS + 2}
 
-    found = encoder(tmp_path / "roberta", padded, config)
+    model = encoder(tmp_path / "roberta", padded, config)
 
-    assert shape_of(tmp_path / "roberta" / "config.json").tokens_max == POSITIONS
-    assert_alike(found, encoder(tmp_path / "bert", tensors, dict(CONFIG)))
+    assert read_model_config(tmp_path / "roberta" / "config.json").tokens_max == POSITIONS
+    assert_same_outputs(model, encoder(tmp_path / "bert", tensors, dict(CONFIG)))
 
 
 @pytest.mark.parametrize(
-    ("changed", "told"),
+    ("changed", "message"),
     [
         ({"model_type": "gpt2"}, "has the model_type 'gpt2'"),
         ({"hidden_act": "relu"}, r"'relu' - at `\$.hidden_act`"),
         ({"position_embedding_type": "relative_key"}, r"relative_key"),
     ],
 )
-def test_a_model_that_computes_otherwise_is_refused(tmp_path: Path, changed: dict[str, Any], told: str) -> None:
-    with pytest.raises(ConfigError, match=rf"cannot be used: .*config\.json.*{told}"):
+def test_unsupported_model_config_is_refused(tmp_path: Path, changed: dict[str, Any], message: str) -> None:
+    with pytest.raises(ConfigError, match=rf"cannot be used: .*config\.json.*{message}"):
         encoder(tmp_path / "other", weights(), dict(CONFIG) | changed)
 
 
-def test_the_first_outputs_alone_are_the_same_ones(tmp_path: Path) -> None:
+def test_first_token_outputs_match_the_full_encoding(tmp_path: Path) -> None:
     bert = encoder(tmp_path / "bert", weights(), dict(CONFIG))
 
-    np.testing.assert_allclose(bert.read_firsts(TEXTS), [rows[0] for rows in bert.read(TEXTS)], atol=1e-5)
+    np.testing.assert_allclose(bert.encode_first_tokens(TEXTS), [rows[0] for rows in bert.encode(TEXTS)], atol=1e-5)
 
 
-def test_a_second_text_has_the_second_kind_of_tokens(tmp_path: Path) -> None:
+def test_second_text_gets_the_second_token_type(tmp_path: Path) -> None:
     tensors = weights()
     name = "embeddings.token_type_embeddings.weight"
     swapped = tensors | {name: tensors[name][::-1].copy()}
     bert, other = (encoder(tmp_path / each, t, dict(CONFIG)) for each, t in (("one", tensors), ("two", swapped)))
 
-    np.testing.assert_allclose(bert.read_firsts(TEXTS, [0, 0]), other.read_firsts(TEXTS), atol=1e-5)
-    assert np.abs(bert.read_firsts(TEXTS, [2, 2]) - bert.read_firsts(TEXTS)).max() > 0.01
+    np.testing.assert_allclose(bert.encode_first_tokens(TEXTS, [0, 0]), other.encode_first_tokens(TEXTS), atol=1e-5)
+    assert np.abs(bert.encode_first_tokens(TEXTS, [2, 2]) - bert.encode_first_tokens(TEXTS)).max() > 0.01

@@ -11,22 +11,22 @@ import pytest
 from numpy.typing import NDArray
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.architectures import Shape
-from engram.inference.pretrained.bert import Bert, gelu
-from engram.inference.pretrained.tensors import Tensors
+from engram.inference.pretrained.architectures import ModelConfig
+from engram.inference.pretrained.bert import BertEncoder, gelu
+from engram.inference.pretrained.tensors import SafetensorsFile
 from tests.inference.pretrained.tiny import CONFIG, HEADS, LAYERS, WIDTH, Weights, weights, write_tensors
 
-SHAPE = msgspec.convert(CONFIG, Shape)
+SHAPE = msgspec.convert(CONFIG, ModelConfig)
 
 Rows = NDArray[np.floating[Any]]
 
 
-def loaded(folder: Path, tensors: Weights) -> Bert:
+def loaded(folder: Path, tensors: Weights) -> BertEncoder:
     write_tensors(folder / "model.safetensors", tensors)
-    return Bert(Tensors(folder / "model.safetensors"), SHAPE)
+    return BertEncoder(SafetensorsFile(folder / "model.safetensors"), SHAPE)
 
 
-def expected(tensors: Weights, tokens: Sequence[int]) -> Rows:
+def reference_outputs(tensors: Weights, tokens: Sequence[int]) -> Rows:
     """Return the outputs for one text, number by number where that is plainer."""
 
     def linear(rows: Rows, name: str) -> Rows:
@@ -40,16 +40,16 @@ def expected(tensors: Weights, tokens: Sequence[int]) -> Rows:
         query, key, value = (linear(rows, f"{name}.self.{part}") for part in ("query", "key", "value"))
         result = np.zeros_like(rows)
         for head in np.split(np.arange(WIDTH), HEADS):
-            for place in range(len(rows)):
-                shares = np.exp([query[place, head] @ other / math.sqrt(len(head)) for other in key[:, head]])
-                result[place, head] = shares / shares.sum() @ value[:, head]
+            for position in range(len(rows)):
+                shares = np.exp([query[position, head] @ other / math.sqrt(len(head)) for other in key[:, head]])
+                result[position, head] = shares / shares.sum() @ value[:, head]
         return linear(result, f"{name}.output.dense")
 
-    words, places, kinds = (
+    words, positions, kinds = (
         tensors[f"embeddings.{name}_embeddings.weight"] for name in ("word", "position", "token_type")
     )
     rows = norm(
-        np.array([words[token] + places[place] + kinds[0] for place, token in enumerate(tokens)]),
+        np.array([words[token] + positions[position] + kinds[0] for position, token in enumerate(tokens)]),
         "embeddings.LayerNorm",
     )
     for layer in range(LAYERS):
@@ -63,16 +63,16 @@ def expected(tensors: Weights, tokens: Sequence[int]) -> Rows:
 
 
 @pytest.mark.parametrize("prefix", ["", "bert."])
-def test_the_outputs_are_those_of_the_definition(tmp_path: Path, prefix: str) -> None:
+def test_encoder_matches_the_reference_implementation(tmp_path: Path, prefix: str) -> None:
     tensors = weights()
     bert = loaded(tmp_path, {f"{prefix}{name}": tensor for name, tensor in tensors.items()})
     texts = [[2, 7, 8, 3], [2, 3], [2, *range(9, 25), 3]]
 
-    outputs = bert.read(texts)
+    outputs = bert.encode(texts)
 
-    assert bert.read([]) == []
+    assert bert.encode([]) == []
     for text, rows in zip(texts, outputs, strict=True):
-        np.testing.assert_allclose(rows, expected(tensors, text), atol=3e-3)
+        np.testing.assert_allclose(rows, reference_outputs(tensors, text), atol=3e-3)
 
 
 def test_gelu_is_near_its_definition_everywhere() -> None:
@@ -83,16 +83,16 @@ def test_gelu_is_near_its_definition_everywhere() -> None:
     np.testing.assert_allclose(gelu(numbers.copy()), exact, atol=5e-4)
 
 
-def test_half_floats_are_read_too(tmp_path: Path) -> None:
+def test_float16_weights_are_supported(tmp_path: Path) -> None:
     halves = {name: tensor.astype(np.float16) for name, tensor in weights().items()}
     same = {name: tensor.astype(np.float32) for name, tensor in halves.items()}
 
-    (of_halves,) = loaded(tmp_path, halves).read([[2, 7, 3]])  # type: ignore[arg-type]
+    (of_halves,) = loaded(tmp_path, halves).encode([[2, 7, 3]])  # type: ignore[arg-type]
 
-    np.testing.assert_array_equal(of_halves, loaded(tmp_path, same).read([[2, 7, 3]])[0])
+    np.testing.assert_array_equal(of_halves, loaded(tmp_path, same).encode([[2, 7, 3]])[0])
 
 
-def test_a_tensor_that_does_not_fit_is_named(tmp_path: Path) -> None:
+def test_error_names_a_tensor_that_does_not_fit(tmp_path: Path) -> None:
     name = "encoder.layer.1.output.dense.weight"
     tensors = weights()
     path = tmp_path / "model.safetensors"
@@ -106,16 +106,16 @@ def test_a_tensor_that_does_not_fit_is_named(tmp_path: Path) -> None:
     write_tensors(path, tensors)
     path.write_bytes(path.read_bytes()[:-4])
     with pytest.raises(ConfigError, match="is cut off"):
-        Bert(Tensors(path), SHAPE)
+        BertEncoder(SafetensorsFile(path), SHAPE)
 
 
 @pytest.mark.parametrize(
     "content", [None, b"", b"\x04\0\0\0\0\0\0\0{,,}", b"version https://git-lfs.github.com/spec/v1\n"]
 )
-def test_what_is_no_safetensors_file_is_refused(tmp_path: Path, content: bytes | None) -> None:
+def test_invalid_safetensors_file_is_refused(tmp_path: Path, content: bytes | None) -> None:
     path = tmp_path / "model.safetensors"
     if content is not None:
         path.write_bytes(content)
 
     with pytest.raises(ConfigError, match=r"cannot read the tensors in .*model\.safetensors"):
-        Tensors(path)
+        SafetensorsFile(path)

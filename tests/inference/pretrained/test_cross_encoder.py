@@ -9,7 +9,7 @@ import pytest
 from engram.errors import ConfigError, UnavailableError
 from engram.inference.pretrained.cross_encoder import MINILM, QUERY_TOKENS_MAX, CrossEncoder
 from engram.inference.pretrained.reranker import SEARCHES_MAX, PretrainedReranker
-from tests.inference.pretrained.hub import need
+from tests.inference.pretrained.hub import require_model
 from tests.inference.pretrained.tiny import CONFIG, WIDTH, Weights, weights, write_model
 
 
@@ -21,8 +21,8 @@ def with_head(inner: str = "bert.pooler.dense", outer: str = "classifier", label
     return weights() | {name: random.normal(size=shape).astype(np.float32) for name, shape in shapes.items()}
 
 
-def test_texts_have_their_marks_in_any_company(tmp_path: Path) -> None:
-    model = CrossEncoder.loaded(write_model(tmp_path, with_head(), modules=None))
+def test_logits_do_not_depend_on_the_batch(tmp_path: Path) -> None:
+    model = CrossEncoder.load(write_model(tmp_path, with_head(), modules=None))
 
     alone = [model.logits("lake", [text])[0] for text in ("boat", "a query", "")]
 
@@ -35,9 +35,9 @@ def test_texts_have_their_marks_in_any_company(tmp_path: Path) -> None:
 def test_a_long_query_leaves_room_for_the_text(tmp_path: Path) -> None:
     config = dict(CONFIG) | {"max_position_embeddings": 100}
     tensors = with_head()
-    places = np.random.default_rng(3).normal(size=(100, WIDTH)).astype(np.float32)
-    model = CrossEncoder.loaded(
-        write_model(tmp_path, tensors | {"embeddings.position_embeddings.weight": places}, config=config)
+    positions = np.random.default_rng(3).normal(size=(100, WIDTH)).astype(np.float32)
+    model = CrossEncoder.load(
+        write_model(tmp_path, tensors | {"embeddings.position_embeddings.weight": positions}, config=config)
     )
     query = "lake " * QUERY_TOKENS_MAX
 
@@ -48,38 +48,38 @@ def test_a_long_query_leaves_room_for_the_text(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("inner", "outer"), [("classifier.dense", "classifier.out_proj"), ("pre_classifier", "classifier")]
 )
-def test_other_names_of_the_last_layers_are_known(tmp_path: Path, inner: str, outer: str) -> None:
-    model = CrossEncoder.loaded(write_model(tmp_path, with_head(inner, outer)))
+def test_classifier_layers_are_found_under_other_names(tmp_path: Path, inner: str, outer: str) -> None:
+    model = CrossEncoder.load(write_model(tmp_path, with_head(inner, outer)))
 
     assert len(model.logits("lake", ["boat", "query"])) == 2
 
 
-def test_a_model_that_does_not_compare_is_refused(tmp_path: Path) -> None:
+def test_model_that_is_not_a_cross_encoder_is_refused(tmp_path: Path) -> None:
     with pytest.raises(
         ConfigError, match=r"model\.safetensors is no cross-encoder: it has no layers like bert\.pooler\.dense"
     ):
-        CrossEncoder.loaded(write_model(tmp_path))
+        CrossEncoder.load(write_model(tmp_path))
     with pytest.raises(
         ConfigError, match=r"classifier\.weight in .* is F32 \[3, 12\]; it must be F32 or F16 or BF16 \[1, 12\]"
     ):
-        CrossEncoder.loaded(write_model(tmp_path, with_head(labels=3)))
+        CrossEncoder.load(write_model(tmp_path, with_head(labels=3)))
 
 
 @pytest.mark.thorough
-def test_the_marks_are_those_of_the_model_card() -> None:
-    need(MINILM)
+def test_logits_match_the_model_card() -> None:
+    require_model(MINILM)
     texts = [
         "Berlin had a population of 3,520,031 registered inhabitants in an area of 891.82 square kilometers.",
         "Berlin is well known for its museums.",
     ]
 
-    marks = CrossEncoder.loaded(MINILM).logits("How many people live in Berlin?", texts)
+    marks = CrossEncoder.load(MINILM).logits("How many people live in Berlin?", texts)
 
     np.testing.assert_allclose(marks, [8.607, -4.320], atol=0.01)
 
 
-async def test_threads_share_the_texts_and_keep_their_order(tmp_path: Path) -> None:
-    model = await asyncio.to_thread(lambda: CrossEncoder.loaded(write_model(tmp_path, with_head())))
+async def test_reranker_threads_share_the_texts_and_keep_their_order(tmp_path: Path) -> None:
+    model = await asyncio.to_thread(lambda: CrossEncoder.load(write_model(tmp_path, with_head())))
     reranker = PretrainedReranker(model)
     texts = ["boat", "a query", "lake", "", "passage"]
 
@@ -90,14 +90,14 @@ async def test_threads_share_the_texts_and_keep_their_order(tmp_path: Path) -> N
     reranker.close()
 
 
-async def test_more_searches_than_it_can_read_in_time_are_refused_at_once(tmp_path: Path) -> None:
-    model = await asyncio.to_thread(lambda: CrossEncoder.loaded(write_model(tmp_path, with_head())))
+async def test_reranker_refuses_searches_over_its_limit_at_once(tmp_path: Path) -> None:
+    model = await asyncio.to_thread(lambda: CrossEncoder.load(write_model(tmp_path, with_head())))
     reranker = PretrainedReranker(model)
 
-    found = await asyncio.gather(
+    outcomes = await asyncio.gather(
         *(reranker.logits("lake", ["boat"]) for _ in range(SEARCHES_MAX + 2)), return_exceptions=True
     )
 
-    assert sum(isinstance(each, UnavailableError) for each in found) == 2
-    assert await reranker.logits("lake", ["boat"]) == found[0]
+    assert sum(isinstance(each, UnavailableError) for each in outcomes) == 2
+    assert await reranker.logits("lake", ["boat"]) == outcomes[0]
     reranker.close()

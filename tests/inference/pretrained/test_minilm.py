@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM_DIMENSION, MINILM_NAME, SentenceModel
-from tests.inference.pretrained.hub import minilm, need
+from tests.inference.pretrained.hub import minilm, require_model
 
 pytestmark = pytest.mark.thorough
 
@@ -38,7 +38,7 @@ def model() -> SentenceModel:
     return minilm()
 
 
-def test_memories_of_earlier_versions_stay_usable(model: SentenceModel) -> None:
+def test_vectors_of_earlier_versions_stay_comparable(model: SentenceModel) -> None:
     cosines = np.einsum("ij,ij->i", model.embed(TEXTS), np.load(EARLIER).astype(np.float32))
 
     assert (model.name, model.dimension, model.chunk_bytes_max) == (MINILM_NAME, MINILM_DIMENSION, CHUNK_BYTES_MAX)
@@ -57,12 +57,12 @@ def test_texts_that_share_no_word_but_a_meaning_are_near(model: SentenceModel) -
 
 
 def test_a_word_of_a_query_pulls_towards_what_it_means(model: SentenceModel) -> None:
-    query = model.read("violin or lake")
+    query = model.encode_query("violin or lake")
     violin, lake = model.embed(["violin", "lake"])
 
     towards_violin, towards_lake = (
-        query.pooled({"violin": 5.0, "lake": 1.0}),
-        query.pooled({"violin": 1.0, "lake": 5.0}),
+        query.weighted_pool({"violin": 5.0, "lake": 1.0}),
+        query.weighted_pool({"violin": 1.0, "lake": 5.0}),
     )
 
     assert towards_violin @ violin > towards_lake @ violin
@@ -83,16 +83,16 @@ def test_a_chunk_of_english_is_read_to_its_end(model: SentenceModel) -> None:
 
 
 def test_another_model_of_the_family_works_too() -> None:
-    need(E5)
-    model = SentenceModel.loaded(E5)
+    require_model(E5)
+    model = SentenceModel.load(E5)
 
-    query = model.read("Which pills did the doctor prescribe?").pooled({})
+    query = model.encode_query("Which pills did the doctor prescribe?").weighted_pool({})
 
     near, far = model.embed(["A physician gave her medication", "The train to Hamburg was late"])
     assert query @ near > query @ far + 0.05
 
 
-def test_a_node_without_it_does_not_import_the_hubs_client() -> None:
+def test_hub_client_is_not_imported_without_a_pretrained_model() -> None:
     program = "import engram.node.server, sys; print('huggingface_hub' in sys.modules)"
 
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)

@@ -73,15 +73,15 @@ def write_onnx(path: Path, tensors: Mapping[str, NDArray[np.float32]], *, is_qua
 
 
 @pytest.mark.parametrize(("is_quantized", "least"), [(False, 0.99999), (True, 0.99)])
-def test_vectors_are_those_of_the_safetensors_file(tmp_path: Path, is_quantized: bool, least: float) -> None:  # noqa: FBT001
+def test_onnx_vectors_match_those_of_the_safetensors_file(tmp_path: Path, is_quantized: bool, least: float) -> None:  # noqa: FBT001
     for name in ("plain", "onnx"):
         (tmp_path / name).mkdir()
-    expected = SentenceModel.loaded(write_model(tmp_path / "plain")).embed(["boat on a lake", "query"])
+    expected = SentenceModel.load(write_model(tmp_path / "plain")).embed(["boat on a lake", "query"])
     folder = write_model(tmp_path / "onnx")
     (tmp_path / "onnx" / "model.safetensors").unlink()
     write_onnx(tmp_path / "onnx" / "model.onnx", weights(), is_quantized=is_quantized)
 
-    model = SentenceModel.loaded(folder)
+    model = SentenceModel.load(folder)
 
     assert (model.embed(["boat on a lake", "query"]) * expected).sum(axis=1).min() > least
     assert model.name.startswith("bert-")
@@ -92,17 +92,17 @@ def test_a_tensor_that_is_missing_or_of_another_shape_is_named(tmp_path: Path) -
     tensors = OnnxTensors(tmp_path / "model.onnx")
 
     with pytest.raises(ConfigError, match=r"model\.onnx has no tensor pooler\.dense\.weight"):
-        tensors.find("pooler.dense.weight", 12, 12)
+        tensors.get_tensor("pooler.dense.weight", 12, 12)
     with pytest.raises(
         ConfigError, match=r"encoder\.layer\.0\.output\.dense\.weight in .* is \[12, 20\]; it must be \[20, 12\]"
     ):
-        tensors.find("encoder.layer.0.output.dense.weight", 20, 12)
+        tensors.get_tensor("encoder.layer.0.output.dense.weight", 20, 12)
 
 
 @pytest.mark.parametrize(
     "content", [None, b"", b"\x0b", b"\x3a\xff\xff\x03short", b"version https://git-lfs.github.com/spec/v1\n"]
 )
-def test_what_is_no_onnx_file_is_refused(tmp_path: Path, content: bytes | None) -> None:
+def test_invalid_onnx_file_is_refused(tmp_path: Path, content: bytes | None) -> None:
     if content is not None:
         (tmp_path / "model.onnx").write_bytes(content)
 

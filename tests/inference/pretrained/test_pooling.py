@@ -6,16 +6,16 @@ from typing import Any
 import pytest
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.pooling import PoolingConfig, reading_of
+from engram.inference.pretrained.pooling import PoolingConfig, read_pooling_config
 from engram.inference.pretrained.sentence_model import SentenceModel
 from tests.inference.pretrained.tiny import CONFIG, MODULES, TOKENIZER, write_model
 
-E5 = {"before_queries": "query: ", "before_messages": "passage: "}
+E5 = {"query_prefix": "query: ", "message_prefix": "passage: "}
 
 
 def read(folder: Path, name: str = "mine", **files: Any) -> PoolingConfig:
     write_model(folder, **files)
-    return reading_of(folder, name, 512)
+    return read_pooling_config(folder, name, 512)
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ def read(folder: Path, name: str = "mine", **files: Any) -> PoolingConfig:
         ({"sentence_bert_config": None, "tokenizer_config": {"model_max_length": int(1e30)}}, {"tokens_max": 512}),
         ({"sentence_bert_config": {}, "tokenizer_config": {"model_max_length": float("inf")}}, {"tokens_max": 512}),
         ({"modules": None, "1_Pooling__config": None}, {}),
-        ({"modules": None, "1_Pooling__config": {"pooling_mode": "cls"}}, {"takes_first": True}),
+        ({"modules": None, "1_Pooling__config": {"pooling_mode": "cls"}}, {"uses_cls_pooling": True}),
         (
             {"config_sentence_transformers": {"prompts": {"query": "query: ", "document": "", "passage": "passage: "}}},
             E5,
@@ -36,23 +36,25 @@ def read(folder: Path, name: str = "mine", **files: Any) -> PoolingConfig:
         ({"sentence_bert_config": {"max_seq_length": 1024}}, {"tokens_max": 512}),
         (
             {"1_Pooling__config": {"pooling_mode_cls_token": True, "pooling_mode_mean_tokens": False}},
-            {"takes_first": True},
+            {"uses_cls_pooling": True},
         ),
         (
             {"1_Pooling__config": {"embedding_dimension": 12, "pooling_mode": "cls", "include_prompt": True}},
-            {"takes_first": True},
+            {"uses_cls_pooling": True},
         ),
         ({"1_Pooling__config": {"embedding_dimension": 12, "pooling_mode": "mean"}}, {}),
         ({"config_sentence_transformers": {"__version__": {"pytorch": "1"}}}, {}),
         ({"config_sentence_transformers": {"prompts": {"query": "query: ", "passage": "passage: "}}}, E5),
         (
             {"config_sentence_transformers": {"prompts": {"query": "Ask: ", "document": ""}}},
-            {"before_queries": "Ask: "},
+            {"query_prefix": "Ask: "},
         ),
     ],
 )
-def test_a_model_is_read_as_its_files_say(tmp_path: Path, files: dict[str, Any], differs: dict[str, Any]) -> None:
-    usual = PoolingConfig(tokens_max=16, takes_first=False, before_queries="", before_messages="")
+def test_pooling_config_is_read_from_the_model_files(
+    tmp_path: Path, files: dict[str, Any], differs: dict[str, Any]
+) -> None:
+    usual = PoolingConfig(tokens_max=16, uses_cls_pooling=False, query_prefix="", message_prefix="")
 
     assert read(tmp_path, **files) == usual._replace(**differs)
 
@@ -68,10 +70,10 @@ def test_a_model_is_read_as_its_files_say(tmp_path: Path, files: dict[str, Any],
     ],
 )
 def test_the_prefixes_of_e5_are_known_by_its_name(tmp_path: Path, name: str, before: str) -> None:
-    assert read(tmp_path, name).before_messages == before
+    assert read(tmp_path, name).message_prefix == before
     saved = {"prompts": {"query": "", "document": ""}}
-    assert read(tmp_path, name, config_sentence_transformers=saved).before_messages == before
-    assert read(tmp_path, name, config_sentence_transformers={"prompts": {"query": "q "}}).before_messages == ""
+    assert read(tmp_path, name, config_sentence_transformers=saved).message_prefix == before
+    assert read(tmp_path, name, config_sentence_transformers={"prompts": {"query": "q "}}).message_prefix == ""
 
 
 @pytest.mark.parametrize(
@@ -99,14 +101,14 @@ def test_the_prefixes_of_e5_are_known_by_its_name(tmp_path: Path, name: str, bef
         ({"tokenizer": {**TOKENIZER, "post_processor": None}}, r"tokenizer\.json puts 0 tokens around a text, not 2"),
     ],
 )
-def test_what_cannot_be_used_is_named(tmp_path: Path, files: dict[str, Any], why: str) -> None:
-    place = write_model(tmp_path, **files)
+def test_error_names_the_unsupported_setting(tmp_path: Path, files: dict[str, Any], why: str) -> None:
+    location = write_model(tmp_path, **files)
 
     with pytest.raises(ConfigError, match=why):
-        SentenceModel.loaded(place)
+        SentenceModel.load(location)
 
 
 def test_a_folder_in_the_hubs_cache_has_the_name_of_its_model(tmp_path: Path) -> None:
     snapshot = write_model(tmp_path / "models--intfloat--e5-small-v2" / "snapshots" / "ffb93f3b")
 
-    assert SentenceModel.loaded(snapshot).name == SentenceModel.loaded(write_model(tmp_path / "e5-small-v2")).name
+    assert SentenceModel.load(snapshot).name == SentenceModel.load(write_model(tmp_path / "e5-small-v2")).name

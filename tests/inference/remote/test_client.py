@@ -2,8 +2,8 @@
 
 import pytest
 
-from engram.inference.remote.base_url import with_version
-from engram.inference.remote.client import retry_after_s
+from engram.inference.remote.base_url import add_api_version
+from engram.inference.remote.client import parse_retry_after_s
 
 
 @pytest.mark.parametrize(
@@ -16,8 +16,8 @@ from engram.inference.remote.client import retry_after_s
         ({"retry-after-ms": "86400000"}, None),
     ],
 )
-def test_a_wait_in_milliseconds_comes_first(headers: dict[str, str], expected: float | None) -> None:
-    assert retry_after_s(headers, 0) == expected
+def test_retry_after_ms_takes_precedence(headers: dict[str, str], expected: float | None) -> None:
+    assert parse_retry_after_s(headers, 0) == expected
 
 
 @pytest.mark.parametrize(
@@ -28,5 +28,5 @@ def test_a_wait_in_milliseconds_comes_first(headers: dict[str, str], expected: f
         ("http://localhost:11434", "http://localhost:11434/v1"),
     ],
 )
-def test_a_bare_host_means_its_version_1(base_url: str, expected: str) -> None:
-    assert with_version(base_url) == expected
+def test_bare_host_gets_the_v1_path(base_url: str, expected: str) -> None:
+    assert add_api_version(base_url) == expected

@@ -12,16 +12,16 @@ import numpy as np
 import pytest
 from aiohttp import web
 
-from engram.inference.embedder import PROBE, EmbedderError
+from engram.inference.embedder import PROBE_TEXT, EmbedderError
 from engram.inference.remote.embedder import (
     BACKOFF_S,
-    PATIENCE_S,
     REQUEST_BYTES_MAX,
     REQUEST_TEXTS_MAX,
+    RETRY_WAIT_S_MAX,
     OpenAIEmbedder,
-    read_answer,
+    parse_embeddings_response,
 )
-from engram.inference.remote.prefixes import Prefixed, prefixed
+from engram.inference.remote.prefixes import PrefixedModel, parse_prefixed_model
 from engram.util import clock as clocks
 from engram.util.clock import SystemClock
 from tests.fake_openai import (
@@ -83,9 +83,9 @@ def naps() -> Naps:
 
 @pytest.fixture
 async def embedder(server: FakeOpenAI, naps: Naps) -> AsyncIterator[OpenAIEmbedder]:
-    made = connect(server.url, naps)
-    yield made
-    await made.close()
+    embedder = connect(server.url, naps)
+    yield embedder
+    await embedder.close()
 
 
 def connect(
@@ -118,17 +118,17 @@ def directions(texts: list[str]) -> np.ndarray[tuple[int, ...], np.dtype[np.floa
     return np.stack([row / np.linalg.norm(row) for row in rows])
 
 
-async def test_a_model_gets_what_it_wants_before_questions_and_texts(server: FakeOpenAI, naps: Naps) -> None:
-    wanted = Prefixed("fake-model", "query:", 'the "passage":')
-    made = connect(server.url, naps, model=wanted.name)
-    await made.embed(["I moved to Oslo."])
-    await made.embed_soon("Where do I live?", 5.0)
-    await made.close()
+async def test_prefixes_are_added_to_queries_and_texts(server: FakeOpenAI, naps: Naps) -> None:
+    prefixed_model = PrefixedModel("fake-model", "query:", 'the "passage":')
+    embedder = connect(server.url, naps, model=prefixed_model.name)
+    await embedder.embed(["I moved to Oslo."])
+    await embedder.embed_with_deadline("Where do I live?", 5.0)
+    await embedder.close()
 
     assert server.texts == ['the "passage": I moved to Oslo.', "query: Where do I live?"]
     assert {request.body["model"] for request in server.requests} == {"fake-model"}
-    assert prefixed(wanted.name) == wanted
-    assert prefixed("plain [model]") == Prefixed("plain [model]")
+    assert parse_prefixed_model(prefixed_model.name) == prefixed_model
+    assert parse_prefixed_model("plain [model]") == PrefixedModel("plain [model]")
 
 
 async def test_each_text_gets_its_normalized_vector(embedder: OpenAIEmbedder) -> None:
@@ -153,9 +153,9 @@ asyncio.run(embedder.prepare())
 print(before, "openai" in sys.modules)
 """
 
-    said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=PROJECT)
+    process = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=PROJECT)
 
-    assert said.stdout == "False True\n"
+    assert process.stdout == "False True\n"
 
 
 async def test_no_text_needs_no_request(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
@@ -163,16 +163,14 @@ async def test_no_text_needs_no_request(embedder: OpenAIEmbedder, server: FakeOp
     assert server.requests == []
 
 
-async def test_numbers_are_as_good_as_base64(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
+async def test_float_lists_are_accepted_like_base64(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
     server.form = as_numbers
 
     np.testing.assert_allclose(await embedder.embed(["one"]), directions(["one"]), atol=1e-6)
 
 
 @pytest.mark.parametrize("fault", [is_shuffled, has_no_index, leaves_out_index_0])
-async def test_the_index_says_which_text_a_vector_is_of(
-    fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI
-) -> None:
+async def test_vectors_are_ordered_by_their_index(fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
     server.faults.append(fault)
 
     np.testing.assert_allclose(await embedder.embed(["one", "two"]), directions(["one", "two"]), atol=1e-6)
@@ -213,7 +211,7 @@ async def test_a_key_is_sent_when_there_is_one(server: FakeOpenAI, naps: Naps) -
     assert with_key["Authorization"] == "Bearer sk-1"
 
 
-async def test_another_server_gets_nothing_that_the_environment_holds_for_the_first(
+async def test_other_server_gets_no_headers_from_the_environment(
     server: FakeOpenAI, naps: Naps, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OPENAI_CUSTOM_HEADERS", "X-Gateway-Key: secret\nauthorization: Bearer secret")
@@ -242,7 +240,7 @@ async def test_a_server_on_this_machine_is_reached_without_the_proxy(
     await embedder.close()
 
 
-async def test_a_server_does_not_send_texts_on_to_another_host(server: FakeOpenAI, naps: Naps) -> None:
+async def test_redirect_to_another_host_is_not_followed(server: FakeOpenAI, naps: Naps) -> None:
     async def redirects(_: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
         return web.Response(
             status=307, headers={"Location": f"{server.url.replace('127.0.0.1', 'localhost')}/v1/embeddings"}
@@ -260,7 +258,7 @@ async def test_a_server_does_not_send_texts_on_to_another_host(server: FakeOpenA
 
 
 @pytest.mark.parametrize("status", [408, 409, 429, 500, 502, 503])
-async def test_what_may_pass_is_tried_again(
+async def test_temporary_failures_are_retried(
     status: int, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
 ) -> None:
     server.faults.extend([refuses(status)] * 2)
@@ -272,7 +270,7 @@ async def test_what_may_pass_is_tried_again(
 
 
 @pytest.mark.parametrize("fault", [resets, is_malformed, is_a_page, is_short, is_long, repeats_an_index])
-async def test_a_broken_answer_is_asked_for_again(
+async def test_malformed_response_is_retried(
     fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
 ) -> None:
     server.faults.append(fault)
@@ -282,9 +280,7 @@ async def test_a_broken_answer_is_asked_for_again(
 
 
 @pytest.mark.parametrize("fault", [hangs, drips])
-async def test_a_server_that_takes_for_ever_is_left_at_the_deadline(
-    fault: Fault, server: FakeOpenAI, naps: Naps
-) -> None:
+async def test_request_to_a_hanging_server_ends_at_the_deadline(fault: Fault, server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.2)
     server.faults.append(fault)
 
@@ -294,7 +290,7 @@ async def test_a_server_that_takes_for_ever_is_left_at_the_deadline(
     await embedder.close()
 
 
-async def test_a_server_that_is_away_is_a_temporary_failure(free_port: int, naps: Naps) -> None:
+async def test_unreachable_server_is_a_temporary_failure(free_port: int, naps: Naps) -> None:
     embedder = connect(f"http://127.0.0.1:{free_port}", naps)
 
     with pytest.raises(EmbedderError, match="cannot be reached") as caught:
@@ -315,25 +311,25 @@ async def test_a_slow_server_gets_as_many_texts_as_it_embeds_in_time(
 
     np.testing.assert_allclose(await embedder.embed(texts), directions(texts), atol=1e-6)
 
-    assert PROBE not in server.texts
+    assert PROBE_TEXT not in server.texts
     assert len(server.texts) < 2 * len(texts)
     await embedder.close()
 
 
-async def test_a_query_that_was_left_is_not_followed_by_another_at_once(server: FakeOpenAI, naps: Naps) -> None:
+async def test_no_query_is_sent_right_after_one_timed_out(server: FakeOpenAI, naps: Naps) -> None:
     clock = MovedClock()
     embedder = connect(server.url, naps, clock=clock)
-    await embedder.prepare()
+    await embedder.load_client()
     server.always = hangs
     for _ in range(3):
         with pytest.raises(EmbedderError, match=r"did not answer within 0\.2 s"):
-            await embedder.embed_soon("one", 0.2)
+            await embedder.embed_with_deadline("one", 0.2)
     assert server.texts == ["one"]
 
     clock.now_s += 1
     server.always = None
 
-    np.testing.assert_allclose([await embedder.embed_soon("two", 10)], directions(["two"]), atol=1e-6)
+    np.testing.assert_allclose([await embedder.embed_with_deadline("two", 10)], directions(["two"]), atol=1e-6)
     await embedder.close()
 
 
@@ -345,7 +341,7 @@ async def test_a_text_that_takes_longer_gets_more_time(server: FakeOpenAI, naps:
     await embedder.close()
 
 
-async def test_a_timeout_says_how_long_it_was_waited(server: FakeOpenAI, naps: Naps) -> None:
+async def test_timeout_error_states_the_deadline(server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.05)
     server.always = hangs
 
@@ -356,7 +352,7 @@ async def test_a_timeout_says_how_long_it_was_waited(server: FakeOpenAI, naps: N
     await embedder.close()
 
 
-async def test_the_server_says_how_long_to_wait(embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps) -> None:
+async def test_retry_after_is_respected(embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps) -> None:
     date = format_datetime(datetime.fromtimestamp(NOW_MS / 1000 + 7, UTC), usegmt=True)
     past = format_datetime(datetime.fromtimestamp(NOW_MS / 1000 - 7, UTC), usegmt=True)
     server.faults.extend([refuses(429, "2"), refuses(503, date), refuses(429, past)])
@@ -367,7 +363,7 @@ async def test_the_server_says_how_long_to_wait(embedder: OpenAIEmbedder, server
 
 
 @pytest.mark.parametrize("retry_after", ["soon", "nan", "", "86400", "inf"])
-async def test_a_wait_that_cannot_be_meant_is_none(
+async def test_implausible_retry_after_is_ignored(
     retry_after: str, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
 ) -> None:
     server.faults.append(refuses(429, retry_after))
@@ -378,13 +374,13 @@ async def test_a_wait_that_cannot_be_meant_is_none(
 
 
 async def test_a_long_wait_is_left_to_the_caller(embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps) -> None:
-    server.faults.append(refuses(429, str(PATIENCE_S + 1)))
+    server.faults.append(refuses(429, str(RETRY_WAIT_S_MAX + 1)))
 
     with pytest.raises(EmbedderError) as caught:
         await embedder.embed(["one"])
 
     assert not caught.value.permanent
-    assert caught.value.retry_after_s == PATIENCE_S + 1
+    assert caught.value.retry_after_s == RETRY_WAIT_S_MAX + 1
     assert naps.taken_s == []
 
 
@@ -403,7 +399,7 @@ async def test_tries_are_bounded(embedder: OpenAIEmbedder, server: FakeOpenAI) -
     "fault",
     [refuses(400), refuses(401), refuses(403), refuses(404), refuses(413), refuses(418), is_too_wide, is_not_finite],
 )
-async def test_what_cannot_pass_is_not_tried_again(
+async def test_permanent_failures_are_not_retried(
     fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
 ) -> None:
     server.always = fault
@@ -417,7 +413,7 @@ async def test_what_cannot_pass_is_not_tried_again(
 
 
 @pytest.mark.parametrize("fault", [refuses(400), refuses(500), is_malformed, is_too_wide, resets])
-async def test_no_error_holds_the_text_or_the_answer(
+async def test_errors_contain_neither_the_text_nor_the_response(
     fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI
 ) -> None:
     server.always = fault
@@ -430,14 +426,14 @@ async def test_no_error_holds_the_text_or_the_answer(
     assert caught.value.__cause__ is None
 
 
-async def test_a_wrong_width_is_said_with_both_numbers(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
+async def test_wrong_dimension_error_states_both_numbers(embedder: OpenAIEmbedder, server: FakeOpenAI) -> None:
     server.faults.append(is_too_wide)
 
     with pytest.raises(EmbedderError, match="9 numbers; the dimension is set to 8"):
         await embedder.embed(["one"])
 
 
-def test_a_vector_of_zeros_stays_one() -> None:
+def test_zero_vector_stays_zero() -> None:
     body = b'{"data": [{"index": 0, "embedding": [0.0, 0.0]}, {"index": 1, "embedding": [3e38, 0.0]}]}'
 
-    assert read_answer(body, 2, 2).tolist() == [[0.0, 0.0], [1.0, 0.0]]
+    assert parse_embeddings_response(body, 2, 2).tolist() == [[0.0, 0.0], [1.0, 0.0]]

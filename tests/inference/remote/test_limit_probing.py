@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import numpy as np
 import pytest
 
-from engram.inference.embedder import PROBE, EmbedderError
+from engram.inference.embedder import PROBE_TEXT, EmbedderError
 from engram.inference.remote.embedder import OpenAIEmbedder
 from tests.fake_openai import FakeOpenAI, Limits, refuses, token_count, vector
 from tests.workers.memory import Clock, Naps
@@ -24,12 +24,12 @@ async def server() -> AsyncIterator[FakeOpenAI]:
 
 @pytest.fixture
 async def embedder(server: FakeOpenAI) -> AsyncIterator[OpenAIEmbedder]:
-    made = OpenAIEmbedder(
+    instance = OpenAIEmbedder(
         model="fake-model", dimension=8, sends_dimension=True, base_url=server.url, api_key=None, clock=Clock(),
         rng=random.Random(1), sleep=Naps(),
     )  # fmt: skip
-    yield made
-    await made.close()
+    yield instance
+    await instance.close()
 
 
 def chunks(sentence: str, count: int, *, size: int = 2000) -> list[str]:
@@ -37,28 +37,26 @@ def chunks(sentence: str, count: int, *, size: int = 2000) -> list[str]:
     return [f"{number}: " + sentence * (size // len(sentence.encode())) for number in range(count)]
 
 
-async def test_a_width_that_cannot_be_asked_for_is_left_out(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_unsupported_dimension_parameter_is_left_out(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(takes_dimensions=False)
 
     await embedder.embed(["one"])
-    asked = len(server.requests)
+    request_count = len(server.requests)
     await embedder.embed(["two"])
 
-    assert asked <= 4
-    assert len(server.requests) == asked + 1
+    assert request_count <= 4
+    assert len(server.requests) == request_count + 1
     assert "dimensions" not in server.requests[-1].body
 
 
-async def test_a_width_that_the_model_does_not_have_is_an_error_with_both(
-    server: FakeOpenAI, embedder: OpenAIEmbedder
-) -> None:
+async def test_wrong_dimension_error_states_both_numbers(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(takes_dimensions=False)
     server.dimension = 9
 
     with pytest.raises(EmbedderError, match="9 numbers; the dimension is set to 8") as caught:
         await embedder.embed(["one"])
 
-    assert caught.value.is_general
+    assert caught.value.is_outage
 
 
 @pytest.mark.thorough
@@ -70,14 +68,14 @@ async def test_a_server_gets_as_many_texts_as_it_takes(
     texts = [str(number) for number in range(128)]
 
     vectors = await embedder.embed(texts)
-    found_out = len(server.requests)
+    probing_requests = len(server.requests)
     await embedder.embed(texts)
 
-    wanted = np.stack([vector(text, 8) for text in texts])
-    np.testing.assert_allclose(vectors, wanted / np.linalg.norm(wanted, axis=1, keepdims=True), atol=1e-6)
-    again = [len(request.texts) for request in server.requests[found_out:]]
-    assert max(again) >= 0.6 * texts_max
-    assert found_out <= len(again) + 10
+    expected = np.stack([vector(text, 8) for text in texts])
+    np.testing.assert_allclose(vectors, expected / np.linalg.norm(expected, axis=1, keepdims=True), atol=1e-6)
+    later_batch_sizes = [len(request.texts) for request in server.requests[probing_requests:]]
+    assert max(later_batch_sizes) >= 0.6 * texts_max
+    assert probing_requests <= len(later_batch_sizes) + 10
 
 
 @pytest.mark.thorough
@@ -92,13 +90,13 @@ async def test_a_text_that_is_too_long_for_the_model_is_embedded_in_pieces(
     texts = chunks(sentence, 40)
 
     vectors = await embedder.embed(texts)
-    found_out = len(server.requests)
+    probing_requests = len(server.requests)
     await embedder.embed(texts)
 
     assert np.isfinite(vectors).all()
     np.testing.assert_allclose(np.linalg.norm(vectors, axis=1), 1.0, atol=1e-5)
-    assert found_out <= 12
-    assert len(server.requests) - found_out <= 2
+    assert probing_requests <= 12
+    assert len(server.requests) - probing_requests <= 2
     assert all(token_count(text) <= tokens_max for text in server.requests[-1].texts)
 
 
@@ -106,26 +104,26 @@ async def test_the_vector_of_a_text_in_pieces_is_their_mean(server: FakeOpenAI, 
     server.limits = Limits(tokens=512)
     (text,) = chunks(CHINESE, 1)
 
-    (made,) = await embedder.embed([text])
+    (actual,) = await embedder.embed([text])
 
     halves = server.requests[-1].texts
     assert "".join(halves) == text
     rows = np.stack([vector(half, 8) / np.linalg.norm(vector(half, 8)) for half in halves])
     mean = np.average(rows, axis=0, weights=[len(half) for half in halves])
-    np.testing.assert_allclose(made, mean / np.linalg.norm(mean), atol=1e-5)
+    np.testing.assert_allclose(actual, mean / np.linalg.norm(mean), atol=1e-5)
 
 
-async def test_all_at_once_is_found_out_too(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_several_limits_are_detected_together(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(texts=10, tokens=512, takes_dimensions=False, status=400)
     texts = chunks(CHINESE, 48)
 
     vectors = await embedder.embed(texts)
-    found_out = len(server.requests)
+    probing_requests = len(server.requests)
     await embedder.embed(texts)
 
     assert vectors.shape == (48, 8)
-    assert len(server.requests) - found_out <= 15
-    assert found_out <= 30
+    assert len(server.requests) - probing_requests <= 15
+    assert probing_requests <= 30
 
 
 async def test_a_request_that_is_too_large_as_a_whole_is_made_smaller(
@@ -135,30 +133,28 @@ async def test_a_request_that_is_too_large_as_a_whole_is_made_smaller(
     texts = chunks(ENGLISH, 100)
 
     await embedder.embed(texts)
-    found_out = len(server.requests)
+    probing_requests = len(server.requests)
     await embedder.embed(texts)
 
-    assert found_out <= 12
-    assert len(server.requests) - found_out <= 5
+    assert probing_requests <= 12
+    assert len(server.requests) - probing_requests <= 5
 
 
 @pytest.mark.thorough
-async def test_texts_of_many_kinds_fit_in_the_end(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_mixed_texts_fit_the_detected_limits(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(texts=10, tokens=256, status=500)
     mixed = [*chunks(ENGLISH, 8), *chunks(CHINESE, 8), *chunks(LOG_LINE, 8), *chunks("=-/.,;: ", 8), *chunks("é", 4)]
 
     for text in mixed:
         await embedder.embed([text])
-    found_out = len(server.requests)
+    probing_requests = len(server.requests)
     vectors = await embedder.embed(mixed)
 
     assert vectors.shape == (len(mixed), 8)
-    assert len(server.requests) - found_out <= 50
+    assert len(server.requests) - probing_requests <= 50
 
 
-async def test_a_server_that_failed_for_a_moment_gets_as_much_as_before(
-    server: FakeOpenAI, embedder: OpenAIEmbedder
-) -> None:
+async def test_transient_failure_lowers_no_limit(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.faults.extend([refuses(500)] * 2)
     texts = chunks(ENGLISH, 3)
 
@@ -177,28 +173,26 @@ async def test_a_long_query_costs_a_few_requests(server: FakeOpenAI, embedder: O
     assert len(server.requests) <= 6
 
 
-async def test_a_text_that_is_refused_for_what_it_says_lowers_no_limit(
-    server: FakeOpenAI, embedder: OpenAIEmbedder
-) -> None:
+async def test_text_refused_for_its_content_lowers_no_limit(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     texts = chunks(ENGLISH, 100)
     server.poison = "57: "
 
     with pytest.raises(EmbedderError) as caught:
         await embedder.embed(texts)
     server.poison = None
-    asked = len(server.requests)
+    request_count = len(server.requests)
     await embedder.embed(texts)
 
-    assert not caught.value.is_general
-    assert asked <= 16
-    assert len(server.requests) == asked + 1
+    assert not caught.value.is_outage
+    assert request_count <= 16
+    assert len(server.requests) == request_count + 1
 
 
-async def test_a_server_that_refuses_everything_is_asked_little(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_server_that_refuses_everything_gets_few_requests(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.poison, server.poison_status = "", 400
 
     with pytest.raises(EmbedderError) as caught:
         await embedder.embed(chunks(ENGLISH, 100))
 
-    assert caught.value.is_general
-    assert [request.texts for request in server.requests[1:]] == [[PROBE], [PROBE]]
+    assert caught.value.is_outage
+    assert [request.texts for request in server.requests[1:]] == [[PROBE_TEXT], [PROBE_TEXT]]

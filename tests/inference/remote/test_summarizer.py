@@ -28,9 +28,9 @@ async def server() -> AsyncIterator[FakeOpenAI]:
 
 @pytest.fixture
 async def summarizer(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
-    made = connect(server)
-    yield made
-    await made.close()
+    instance = connect(server)
+    yield instance
+    await instance.close()
 
 
 def connect(server: FakeOpenAI, *, api_key: str | None = None, deadline_s: float = 10.0) -> OpenAISummarizer:
@@ -39,7 +39,7 @@ def connect(server: FakeOpenAI, *, api_key: str | None = None, deadline_s: float
     )
 
 
-async def test_the_model_reads_who_said_what_on_which_day(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+async def test_transcript_has_day_speaker_and_text(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
     server.says = "\n Ann moved to Oslo. \n"
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
@@ -54,9 +54,7 @@ async def test_the_model_reads_who_said_what_on_which_day(server: FakeOpenAI, su
     assert summarizer.prompt_version == PROMPT_VERSION == "summarize_v2"
 
 
-async def test_a_long_message_is_read_to_a_point_and_the_model_told(
-    server: FakeOpenAI, summarizer: OpenAISummarizer
-) -> None:
+async def test_long_message_is_truncated_with_a_note(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
     server.says = "xxxxxxx"
 
     await summarizer.summarize([TranscriptLine("user", None, "x" * (MESSAGE_CHARACTERS_MAX + 7), AT_MS)])
@@ -74,7 +72,7 @@ async def test_a_long_message_is_read_to_a_point_and_the_model_told(
         "[THINK]Let me see.[/THINK]",
     ],
 )
-async def test_what_a_model_thinks_first_is_no_part_of_the_summary(
+async def test_reasoning_is_stripped_from_the_summary(
     thoughts: str, server: FakeOpenAI, summarizer: OpenAISummarizer
 ) -> None:
     server.says = f"{thoughts}\n\nAnn moved."
@@ -95,7 +93,7 @@ async def test_what_a_model_thinks_first_is_no_part_of_the_summary(
         (is_malformed, False, "bytes that are no answer"),
     ],
 )
-async def test_a_failure_is_told_in_our_own_words(
+async def test_failures_have_our_own_error_messages(
     server: FakeOpenAI, summarizer: OpenAISummarizer, fault: Fault, permanent: object, words: str
 ) -> None:
     server.chat_faults.append(fault)
@@ -122,30 +120,32 @@ async def test_a_server_that_does_not_answer_in_time_has_failed(server: FakeOpen
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("says", "words"),
+    ("reply", "words"),
     [(" \n", "without a text"), ("x" * (SUMMARY_BYTES_MAX + 1), f"wrote {SUMMARY_BYTES_MAX + 1} bytes")],
 )
-async def test_nothing_and_an_essay_are_no_summaries(
-    server: FakeOpenAI, summarizer: OpenAISummarizer, says: str, words: str
+async def test_empty_and_overlong_answers_are_rejected(
+    server: FakeOpenAI, summarizer: OpenAISummarizer, reply: str, words: str
 ) -> None:
-    server.says = says
+    server.says = reply
 
     with pytest.raises(SummarizerError, match=words):
         await summarizer.summarize(MESSAGES)
 
 
 @pytest.mark.parametrize(
-    "says", ["<think>\nLet me see.\n</think>\n", "<think>\nLet me see: Ann moved", "<thought>Ann moved"]
+    "reply", ["<think>\nLet me see.\n</think>\n", "<think>\nLet me see: Ann moved", "<thought>Ann moved"]
 )
-async def test_thoughts_alone_are_no_summary(server: FakeOpenAI, summarizer: OpenAISummarizer, says: str) -> None:
-    server.says = says
+async def test_answer_with_only_reasoning_is_rejected(
+    server: FakeOpenAI, summarizer: OpenAISummarizer, reply: str
+) -> None:
+    server.says = reply
 
     with pytest.raises(SummarizerError, match="without a text"):
         await summarizer.summarize(MESSAGES)
 
 
 @pytest.mark.parametrize("reason", ["length", "model_length", "error"])
-async def test_half_a_summary_is_none(server: FakeOpenAI, summarizer: OpenAISummarizer, reason: str) -> None:
+async def test_unfinished_summary_is_rejected(server: FakeOpenAI, summarizer: OpenAISummarizer, reason: str) -> None:
     server.says, server.finish_reason = "Ann moved to", reason
 
     with pytest.raises(SummarizerError, match="did not finish") as caught:
@@ -154,7 +154,7 @@ async def test_half_a_summary_is_none(server: FakeOpenAI, summarizer: OpenAISumm
     assert not caught.value.permanent
 
 
-async def test_a_server_may_not_say_why_it_stopped(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+async def test_missing_finish_reason_is_accepted(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
     server.finish_reason = None
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
@@ -162,7 +162,7 @@ async def test_a_server_may_not_say_why_it_stopped(server: FakeOpenAI, summarize
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("text", ["I moved to Oslo last week, and it rains. ", "我上周搬到了奥斯陆。", "17 of 4711 "])
-async def test_a_summary_of_a_part_of_the_prompt_is_none(
+async def test_summary_of_a_truncated_prompt_is_rejected(
     server: FakeOpenAI, summarizer: OpenAISummarizer, text: str
 ) -> None:
     messages = [TranscriptLine("user", None, text * (3500 // len(text)), AT_MS)] * 15
@@ -177,7 +177,7 @@ async def test_a_summary_of_a_part_of_the_prompt_is_none(
     assert caught.value.read_share < 0.75
 
 
-async def test_it_can_be_used_again_after_it_was_closed(server: FakeOpenAI) -> None:
+async def test_summarizer_can_be_used_after_close(server: FakeOpenAI) -> None:
     summarizer = connect(server, api_key="a-key")
     await summarizer.summarize(MESSAGES)
     await summarizer.close()
@@ -188,20 +188,24 @@ async def test_it_can_be_used_again_after_it_was_closed(server: FakeOpenAI) -> N
     await summarizer.close()
 
 
-async def test_the_mock_can_be_foretold() -> None:
+async def test_mock_summarizer_is_deterministic() -> None:
     messages = [TranscriptLine("user", "Ann", "a" * 100, AT_MS), TranscriptLine("assistant", None, "Nice!", AT_MS)]
 
     assert await MockSummarizer().summarize(messages) == f"Summary of 2 messages: user: {'a' * 80}; assistant: Nice!"
 
 
-async def test_of_an_answer_in_parts_the_text_is_the_summary(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+async def test_text_parts_of_a_multipart_answer_form_the_summary(
+    server: FakeOpenAI, summarizer: OpenAISummarizer
+) -> None:
     thoughts = {"type": "thinking", "thinking": [{"type": "text", "text": "Let me see."}]}
     server.says = [thoughts, {"type": "text", "text": "Ann moved "}, {"type": "text", "text": "to Oslo."}]
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
 
 
-async def test_a_filtered_answer_says_so_and_sets_no_limit(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
+async def test_filtered_answer_is_reported_and_sets_no_token_limit(
+    server: FakeOpenAI, summarizer: OpenAISummarizer
+) -> None:
     server.finish_reason = "content_filter"
     with pytest.raises(SummarizerError, match="content filter"):
         await summarizer.summarize(MESSAGES)
@@ -229,7 +233,7 @@ async def timed_out(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
     await summarizer.close()
 
 
-async def test_our_own_limit_grows_for_a_model_that_thinks(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+async def test_token_limit_grows_for_a_reasoning_model(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.thinks_tokens, server.refused_fields = 3000, {"max_tokens"}
 
     assert [await timed_out.summarize(MESSAGES) for _ in range(2)] == ["Ann moved to Oslo."] * 2
@@ -239,7 +243,7 @@ async def test_our_own_limit_grows_for_a_model_that_thinks(server: FakeOpenAI, t
     ]
 
 
-async def test_our_own_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+async def test_token_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.thinks_tokens = 20_000
     with pytest.raises(SummarizerError, match="did not finish"):
         await timed_out.summarize(MESSAGES)
@@ -248,7 +252,7 @@ async def test_our_own_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, ti
     assert sent_limits(server) == [*({"max_tokens": limit} for limit in (1000, 4000, 16_000)), {}]
 
 
-async def test_a_server_that_takes_no_limit_gets_none(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
+async def test_token_limit_is_omitted_if_the_server_refuses_it(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.refused_fields = {"max_tokens", "max_completion_tokens"}
 
     assert [await timed_out.summarize(MESSAGES) for _ in range(2)] == ["Ann moved to Oslo."] * 2

@@ -140,8 +140,8 @@ class Cluster:
         if (message.sender, message.to) not in self.cut and message.to in self.nodes:
             self.do(message.to, lambda raw: raw.step(message))
 
-    def deliver_next(self, place: int = 0) -> None:
-        self.deliver(self.messages.pop(place))
+    def deliver_next(self, position: int = 0) -> None:
+        self.deliver(self.messages.pop(position))
 
     def write(self, node_id: int) -> None:
         """Make the node's oldest write durable, and let go of what waited for it."""
@@ -171,14 +171,14 @@ class Cluster:
                 node.conf_state = node.raw.apply_conf_change(change)
         self._release(node, message.responses)
 
-    def compact(self, node_id: int, *, kept: int = 0) -> None:
-        """Make a snapshot of what the node has applied, and forget the entries before it but for the last `kept`."""
+    def compact(self, node_id: int, *, retained_entries: int = 0) -> None:
+        """Make a snapshot of what the node has applied, and forget the entries before it but for the last `retained_entries`."""
         node = self.nodes[node_id]
         index, storage = node.applied_index, node.storage
         if storage.snapshot().meta.index < index <= storage.last_index():
             storage.create_snapshot(index, b"", node.conf_state)
-        if storage.first_index() <= storage.snapshot().meta.index - kept:
-            storage.compact(storage.snapshot().meta.index - kept)
+        if storage.first_index() <= storage.snapshot().meta.index - retained_entries:
+            storage.compact(storage.snapshot().meta.index - retained_entries)
 
     def step_once(self) -> None:
         """Make the one move that is due: the oldest write, else what is to be applied, else the oldest message."""
@@ -295,8 +295,8 @@ class Referee:
 
     def applied(self, node: Node, entry: Entry) -> None:
         """State machine safety: what is applied at an index is the same everywhere, for ever."""
-        known = self.committed.setdefault(entry.index, entry)
-        assert known == entry, f"node {node.id} applied {entry}, another one {known}"
+        first_applied = self.committed.setdefault(entry.index, entry)
+        assert first_applied == entry, f"node {node.id} applied {entry}, another one {first_applied}"
         assert node.storage.last_index() >= entry.index, "applied before it was durable here"
 
     def sent(self, node: Node, message: Message) -> None:
@@ -304,8 +304,10 @@ class Referee:
         state = node.storage.initial_state()[0]
         if message.type is MessageType.VOTE_RESPONSE and not message.reject:
             assert (state.term, state.vote) == (message.term, message.to), "a vote left before it was durable"
-            given = self._votes.setdefault((message.term, node.id), message.to)
-            assert given == message.to, f"node {node.id} voted for {given} and for {message.to} in term {message.term}"
+            first_vote = self._votes.setdefault((message.term, node.id), message.to)
+            assert first_vote == message.to, (
+                f"node {node.id} voted for {first_vote} and for {message.to} in term {message.term}"
+            )
         if message.type is MessageType.APPEND_RESPONSE and not message.reject:
             assert state.term >= message.term, "an acknowledgement left before its term was durable"
             assert node.storage.last_index() >= message.index, "an acknowledgement left before the entries were durable"
@@ -334,10 +336,10 @@ class Referee:
         index = raft.log.committed
         term = raft.log.term(index)
         assert term == raft.term, "an entry of an older term was committed by counting"
-        held = {node.id: _holds(node.storage, index, term) for node in nodes.values()}
+        has_entry = {node.id: _holds(node.storage, index, term) for node in nodes.values()}
         members = raft.tracker.members
-        assert joint_vote(members.incoming, members.outgoing, held) is VoteResult.WON, (
-            f"entry {index} was committed though only {[node_id for node_id in held if held[node_id]]} hold it"
+        assert joint_vote(members.incoming, members.outgoing, has_entry) is VoteResult.WON, (
+            f"entry {index} was committed though only {[node_id for node_id in has_entry if has_entry[node_id]]} hold it"
         )
 
 

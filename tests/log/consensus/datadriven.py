@@ -65,33 +65,33 @@ def run(path: Path, handle: Callable[[Directive], str], *, semantic: bool = Fals
 
 def directives(path: Path) -> Iterator[Directive]:
     lines = path.read_text().split("\n")
-    place = 0
-    while place < len(lines):
-        line = lines[place].strip()
-        place += 1
+    position = 0
+    while position < len(lines):
+        line = lines[position].strip()
+        position += 1
         if not line or line.startswith("#"):
             continue
-        number = place
+        number = position
         while line.endswith("\\"):
-            line = line[:-1] + lines[place].strip()
-            place += 1
-        text, place = _until(lines, place, "----")
-        expected, place = _expectation(lines, place)
+            line = line[:-1] + lines[position].strip()
+            position += 1
+        text, position = _until(lines, position, "----")
+        expected, position = _expectation(lines, position)
         command, *arguments = _split(line)
         yield Directive(number, command, tuple(map(_argument, arguments)), "\n".join(text).strip(), expected)
 
 
-def _until(lines: list[str], place: int, end: str) -> tuple[list[str], int]:
-    found = lines.index(end, place)
-    return lines[place:found], found + 1
+def _until(lines: list[str], position: int, end: str) -> tuple[list[str], int]:
+    end_position = lines.index(end, position)
+    return lines[position:end_position], end_position + 1
 
 
-def _expectation(lines: list[str], place: int) -> tuple[str, int]:
-    if lines[place] == "----":  # blank lines are part of it: it ends at two such lines
-        start = place + 1
+def _expectation(lines: list[str], position: int) -> tuple[str, int]:
+    if lines[position] == "----":  # blank lines are part of it: it ends at two such lines
+        start = position + 1
         end = next(n for n in range(start, len(lines)) if lines[n : n + 2] == ["----", "----"])
         return "\n".join(lines[start:end]), end + 2
-    body, end = _until([*lines, ""], place, "")
+    body, end = _until([*lines, ""], position, "")
     return "\n".join(body), end
 
 

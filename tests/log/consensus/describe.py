@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable, Mapping
 
 from engram.log.consensus.rawnode import MemberStatus, Ready
-from engram.log.consensus.tracker import Members, Progress
+from engram.log.consensus.tracker import MemberConfig, Progress
 from engram.log.consensus.types import (
     LOCAL_APPEND_THREAD,
     LOCAL_APPLY_THREAD,
@@ -124,7 +124,7 @@ def describe_ready(ready: Ready) -> str:
     return f"Ready MustSync={str(ready.must_sync).lower()}:\n{text}" if text else "<empty Ready>"
 
 
-def describe_members(members: Members) -> str:
+def describe_members(members: MemberConfig) -> str:
     text = f"voters={_ids(members.incoming)}"
     if members.outgoing:
         text += f"&&{_ids(members.outgoing)}"

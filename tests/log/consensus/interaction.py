@@ -160,16 +160,16 @@ class Interaction:
 
     def do_deliver_msgs(self, directive: Directive) -> None:
         kind = directive.argument("type")
-        wanted = None if kind is None else _TYPES_OF_NAMES[kind.value]
+        message_type = None if kind is None else _TYPES_OF_NAMES[kind.value]
         delivered = 0
         for argument in directive.arguments:
             if argument.key == "drop":
                 for node_id in map(int, argument.values):
-                    delivered += self.deliver(node_id, kind=wanted, drop=True)
+                    delivered += self.deliver(node_id, kind=message_type, drop=True)
             elif not argument.values:
-                delivered += self.deliver(int(argument.key), kind=wanted)
+                delivered += self.deliver(int(argument.key), kind=message_type)
         if not delivered:
-            self._say("no messages")
+            self._add_output("no messages")
 
     def do_stabilize(self, directive: Directive) -> None:
         level, self.level = self.level, self.level
@@ -200,19 +200,19 @@ class Interaction:
         storage = self._node(directive).storage
         first, last = storage.first_index(), storage.last_index()
         if last < first:
-            self._say(f"log is empty: first index={first}, last index={last}")
+            self._add_output(f"log is empty: first index={first}, last index={last}")
         else:
-            self._say(describe_entries(storage.entries(first, last + 1)))
+            self._add_output(describe_entries(storage.entries(first, last + 1)))
 
     def do_raft_state(self, directive: Directive) -> None:
         for node_id, node in self.nodes.items():
             status = node.raw.status()
             kind = "Voter" if node_id in status.members.voters else "Non-Voter"
             role, leader_id = ROLE_NAMES[status.soft_state.role], status.soft_state.leader_id
-            self._say(f"{node_id}: {role} ({kind}) Term:{status.hard_state.term} Lead:{leader_id}")
+            self._add_output(f"{node_id}: {role} ({kind}) Term:{status.hard_state.term} Lead:{leader_id}")
 
     def do_status(self, directive: Directive) -> None:
-        self._say(describe_progress(self._node(directive).raw.status().progress))
+        self._add_output(describe_progress(self._node(directive).raw.status().progress))
 
     def do_compact(self, directive: Directive) -> None:
         self._node(directive).storage.compact(directive.ids()[1])
@@ -225,7 +225,7 @@ class Interaction:
             type=MessageType.SNAPSHOT, sender=sender, to=to, term=node.raw.term, snapshot=node.storage.history[-1]
         )
         self.messages.append(message)
-        self._say(describe_message(message))
+        self._add_output(describe_message(message))
 
     def do_report_unreachable(self, directive: Directive) -> None:
         reporter, lost = directive.ids()
@@ -245,7 +245,7 @@ class Interaction:
     def process_ready(self, node_id: int) -> None:
         node = self.nodes[node_id]
         ready = node.raw.ready()
-        self._say(describe_ready(ready))
+        self._add_output(describe_ready(ready))
         if not node.config.async_storage_writes:
             node.append(ready.hard_state, ready.entries, ready.snapshot)
             node.apply(ready.committed_entries)
@@ -262,7 +262,7 @@ class Interaction:
     def process_append(self, node_id: int) -> None:
         node = self.nodes[node_id]
         if not node.append_work:
-            self._say("no append work to perform")
+            self._add_output("no append work to perform")
             return
         message = node.append_work.pop(0)
         hard_state = HardState(message.term, message.vote, message.commit) if message.term else None
@@ -272,26 +272,26 @@ class Interaction:
     def process_apply(self, node_id: int) -> None:
         node = self.nodes[node_id]
         if not node.apply_work:
-            self._say("no apply work to perform")
+            self._add_output("no apply work to perform")
             return
         message = node.apply_work.pop(0)
         node.apply(message.entries)
         self._respond(message)
 
     def deliver(self, node_id: int, *, kind: MessageType | None = None, drop: bool = False) -> int:
-        taken = [message for message in self.messages if self._is_for(message, node_id, kind, drop=drop)]
-        self.messages = [message for message in self.messages if message not in taken]
-        for message in taken:
-            self._say(f"{'dropped: ' if drop else ''}{describe_message(message)}")
+        matching = [message for message in self.messages if self._is_for(message, node_id, kind, drop=drop)]
+        self.messages = [message for message in self.messages if message not in matching]
+        for message in matching:
+            self._add_output(f"{'dropped: ' if drop else ''}{describe_message(message)}")
             if drop:
                 continue
             try:
                 self.nodes[node_id].raw.step(message)
             except MessageRefusedError:
-                self._say("raft: cannot step as peer not found")
+                self._add_output("raft: cannot step as peer not found")
             except ProposalDroppedError:
-                self._say("raft proposal dropped")
-        return len(taken)
+                self._add_output("raft proposal dropped")
+        return len(matching)
 
     # What the above needs.
 
@@ -303,11 +303,11 @@ class Interaction:
         return message.to == node_id and not (drop and is_local) and kind in {None, message.type}
 
     def _respond(self, message: Message) -> None:
-        self._say("Processing:")
-        self._say(describe_message(msgspec.structs.replace(message, responses=())))
-        self._say("Responses:")
+        self._add_output("Processing:")
+        self._add_output(describe_message(msgspec.structs.replace(message, responses=())))
+        self._add_output("Responses:")
         for response in message.responses:
-            self._say(describe_message(response))
+            self._add_output(describe_message(response))
         self.messages.extend(message.responses)
 
     def _for_each(self, directive: Directive, what: str, move: Callable[[int], None]) -> None:
@@ -355,12 +355,12 @@ class Interaction:
 
     @contextmanager
     def _under(self, heading: str) -> Iterator[None]:
-        self._say(heading)
+        self._add_output(heading)
         before, self._indent = self._indent, self._indent + "  "
         yield
         self._indent = before
 
-    def _say(self, text: str) -> None:
+    def _add_output(self, text: str) -> None:
         self._lines.extend(self._indent + line for line in text.rstrip("\n").split("\n"))
 
 
@@ -379,7 +379,7 @@ def _config_maker(word: Words) -> Callable[[int, ScriptStorage], RaftConfig]:
             check_quorum=word("checkquorum") == "true",
             pre_vote=word("prevote") == "true",
             step_down_on_removal=word("step-down-on-removal") == "true",
-            refusals_tell_commit=False,
+            send_commit_with_vote_rejection=False,
             conf_change_validation=word("disable-conf-change-validation") != "true",
         )
 

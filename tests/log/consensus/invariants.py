@@ -46,7 +46,7 @@ def _claims_of_log(raft: Raft) -> Iterator[tuple[str, bool]]:
     )
     yield (
         "unstable entries are numbered by their place",
-        all(entry.index == unstable.offset + place for place, entry in enumerate(unstable.entries)),
+        all(entry.index == unstable.offset + position for position, entry in enumerate(unstable.entries)),
     )
     yield (
         "terms never fall",

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from engram.log.consensus.storage import CompactedError, EntryUnavailableError, fitting
+from engram.log.consensus.storage import CompactedError, EntryUnavailableError, limit_entries_by_size
 from engram.log.consensus.types import ConfState, Entry, HardState, InvariantViolation, Snapshot, SnapshotMeta
 
 
@@ -42,7 +42,7 @@ class MemoryStorage:
             raise CompactedError
         if high > self._entries[-1].index + 1:
             raise EntryUnavailableError
-        return fitting(self._entries[low - offset : high - offset], max_bytes)
+        return limit_entries_by_size(self._entries[low - offset : high - offset], max_bytes)
 
     def snapshot(self) -> Snapshot:
         return self._snapshot
@@ -59,11 +59,13 @@ class MemoryStorage:
         """
         if not entries or entries[-1].index < self.first_index():
             return
-        kept = entries[max(self.first_index() - entries[0].index, 0) :]
-        place = kept[0].index - self._entries[0].index
-        if place > len(self._entries):
-            raise InvariantViolation(f"entry {kept[0].index} appended after {self.last_index()} would leave a gap")
-        self._entries[place:] = kept
+        uncompacted = entries[max(self.first_index() - entries[0].index, 0) :]
+        position = uncompacted[0].index - self._entries[0].index
+        if position > len(self._entries):
+            raise InvariantViolation(
+                f"entry {uncompacted[0].index} appended after {self.last_index()} would leave a gap"
+            )
+        self._entries[position:] = uncompacted
 
     def apply_snapshot(self, snapshot: Snapshot) -> None:
         """Replace the whole log by `snapshot`.

@@ -19,12 +19,12 @@ def handle(directive: Directive) -> str:
     in_order = list(dict.fromkeys([*incoming, *outgoing]))
     if len(words) != len(in_order):
         return "error: mismatched input"
-    given = {node_id: word for node_id, word in zip(in_order, words, strict=True) if word != "_"}
+    word_by_node = {node_id: word for node_id, word in zip(in_order, words, strict=True) if word != "_"}
     if directive.command == "vote":
-        votes = {node_id: word == "y" for node_id, word in given.items()}
+        votes = {node_id: word == "y" for node_id, word in word_by_node.items()}
         return _vote(set(incoming), set(outgoing), votes, is_joint=is_joint)
-    held = {node_id: int(word) for node_id, word in given.items()}
-    return _committed(set(incoming), set(outgoing), held, is_joint=is_joint)
+    match_indexes = {node_id: int(word) for node_id, word in word_by_node.items()}
+    return _committed(set(incoming), set(outgoing), match_indexes, is_joint=is_joint)
 
 
 def _vote(incoming: set[int], outgoing: set[int], votes: Mapping[int, bool], *, is_joint: bool) -> str:
@@ -35,24 +35,30 @@ def _vote(incoming: set[int], outgoing: set[int], votes: Mapping[int, bool], *, 
     return f"{result.value}\n"
 
 
-def _committed(incoming: set[int], outgoing: set[int], held: Mapping[int, int], *, is_joint: bool) -> str:
-    index = joint_committed_index(incoming, outgoing, held)
+def _committed(incoming: set[int], outgoing: set[int], match_indexes: Mapping[int, int], *, is_joint: bool) -> str:
+    index = joint_committed_index(incoming, outgoing, match_indexes)
     if not is_joint:
-        assert index == majority_committed_index(incoming, held) == joint_committed_index(incoming, incoming, held)
-    assert index == joint_committed_index(outgoing, incoming, held)
-    shown = "∞" if index == UNLIMITED else str(index)
-    return f"{_drawing(incoming | outgoing, held)}{shown}\n"
+        assert (
+            index
+            == majority_committed_index(incoming, match_indexes)
+            == joint_committed_index(incoming, incoming, match_indexes)
+        )
+    assert index == joint_committed_index(outgoing, incoming, match_indexes)
+    formatted = "∞" if index == UNLIMITED else str(index)
+    return f"{_drawing(incoming | outgoing, match_indexes)}{formatted}\n"
 
 
-def _drawing(voters: set[int], held: Mapping[int, int]) -> str:
+def _drawing(voters: set[int], match_indexes: Mapping[int, int]) -> str:
     if not voters:
         return "<empty majority quorum>"
     size = len(voters)
-    bars = {voter: sum(held.get(other, 0) < held.get(voter, 0) for other in voters) for voter in voters}
+    bars = {
+        voter: sum(match_indexes.get(other, 0) < match_indexes.get(voter, 0) for other in voters) for voter in voters
+    }
     lines = [" " * size + "    idx\n"]
     for voter in sorted(voters):
-        bar = "?" + " " * size if voter not in held else "x" * bars[voter] + ">" + " " * (size - bars[voter])
-        lines.append(f"{bar} {held.get(voter, 0):5d}    (id={voter})\n")
+        bar = "?" + " " * size if voter not in match_indexes else "x" * bars[voter] + ">" + " " * (size - bars[voter])
+        lines.append(f"{bar} {match_indexes.get(voter, 0):5d}    (id={voter})\n")
     return "".join(lines)
 
 

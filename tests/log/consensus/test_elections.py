@@ -6,7 +6,7 @@ from itertools import combinations
 import msgspec
 import pytest
 
-from engram.log.consensus.elections import TRANSFER
+from engram.log.consensus.elections import TRANSFER_CONTEXT
 from engram.log.consensus.raft import RaftConfig, Role
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.types import (
@@ -33,7 +33,7 @@ def vote(sender: int, to: int, *, term: int, index: int = 100, log_term: int = 1
     return Message(type=MessageType.VOTE, sender=sender, to=to, term=term, index=index, log_term=log_term)
 
 
-def answers(cluster: Cluster, to: int) -> list[Message]:
+def vote_responses(cluster: Cluster, to: int) -> list[Message]:
     """Return the votes on their way to `to`."""
     kinds = {MessageType.VOTE_RESPONSE, MessageType.PRE_VOTE_RESPONSE}
     return [message for message in cluster.messages if message.to == to and message.type in kinds]
@@ -85,7 +85,7 @@ def test_a_node_votes_once_in_a_term() -> None:
     cluster.deliver(vote(3, 1, term=1))
     cluster.settle(only=[1])
 
-    assert [answer.reject for answer in [*answers(cluster, 2), *answers(cluster, 3)]] == [False, True]
+    assert [response.reject for response in [*vote_responses(cluster, 2), *vote_responses(cluster, 3)]] == [False, True]
 
 
 def test_a_node_repeats_its_vote_to_the_same_candidate() -> None:
@@ -96,7 +96,7 @@ def test_a_node_repeats_its_vote_to_the_same_candidate() -> None:
     cluster.write(1)
     cluster.write(1)
 
-    assert [answer.reject for answer in answers(cluster, 2)] == [False, False]
+    assert [response.reject for response in vote_responses(cluster, 2)] == [False, False]
 
 
 def test_a_candidate_that_steps_down_within_its_term_does_not_vote_again() -> None:
@@ -110,7 +110,7 @@ def test_a_candidate_that_steps_down_within_its_term_does_not_vote_again() -> No
     while cluster[1].appends:
         cluster.write(1)
 
-    assert [answer.reject for answer in answers(cluster, 3)] == [True]
+    assert [response.reject for response in vote_responses(cluster, 3)] == [True]
 
 
 def test_a_node_that_knows_the_leader_of_its_term_votes_for_no_other_in_it() -> None:
@@ -120,17 +120,17 @@ def test_a_node_that_knows_the_leader_of_its_term_votes_for_no_other_in_it() -> 
     cluster.deliver(vote(3, 1, term=1))
     cluster.settle(only=[1])
 
-    assert [answer.reject for answer in answers(cluster, 3)] == [True]
+    assert [response.reject for response in vote_responses(cluster, 3)] == [True]
 
 
 def test_a_vote_leaves_only_when_it_is_durable() -> None:
     cluster = Cluster(3, configure=BARE)
 
     cluster.deliver(vote(2, 1, term=1))
-    assert not answers(cluster, 2)
+    assert not vote_responses(cluster, 2)
     cluster.write(1)
 
-    assert len(answers(cluster, 2)) == 1
+    assert len(vote_responses(cluster, 2)) == 1
 
 
 def test_a_crash_does_not_make_a_node_vote_twice() -> None:
@@ -142,7 +142,7 @@ def test_a_crash_does_not_make_a_node_vote_twice() -> None:
     cluster.deliver(vote(3, 1, term=1))
     cluster.write(1)
 
-    assert [answer.reject for answer in answers(cluster, 3)] == [True]
+    assert [response.reject for response in vote_responses(cluster, 3)] == [True]
 
 
 def test_the_own_vote_counts_only_when_it_is_durable() -> None:
@@ -182,7 +182,7 @@ def test_a_longer_but_older_log_is_not_voted_for() -> None:
     for _ in range(3):
         cluster.write(1)
 
-    assert [answer.reject for answer in answers(cluster, 2)] == [True, True, False]
+    assert [response.reject for response in vote_responses(cluster, 2)] == [True, True, False]
 
 
 def test_entries_that_are_not_durable_yet_count_for_the_comparison_of_logs() -> None:
@@ -194,10 +194,10 @@ def test_entries_that_are_not_durable_yet_count_for_the_comparison_of_logs() -> 
     for _ in range(2):
         cluster.write(1)
 
-    assert [answer.reject for answer in answers(cluster, 2)] == [True]
+    assert [response.reject for response in vote_responses(cluster, 2)] == [True]
 
 
-def test_an_answer_counts_once_however_often_it_comes() -> None:
+def test_duplicate_vote_response_counts_once() -> None:
     cluster = Cluster(5, configure=BARE)
     cluster.do(1, RawNode.campaign)
     cluster.write(1)
@@ -271,7 +271,7 @@ def test_a_pre_vote_changes_no_term_and_is_no_vote() -> None:
     cluster.settle(only=[1])
 
     assert (cluster[1].raft.term, cluster[1].raft.vote) == (0, NO_NODE)
-    assert [(answer.term, answer.reject) for answer in answers(cluster, 2)] == [(7, False)]
+    assert [(response.term, response.reject) for response in vote_responses(cluster, 2)] == [(7, False)]
 
 
 def test_a_refused_pre_vote_is_answered_with_the_own_term() -> None:
@@ -286,7 +286,7 @@ def test_a_refused_pre_vote_is_answered_with_the_own_term() -> None:
     cluster.deliver(Message(type=MessageType.PRE_VOTE, sender=3, to=2, term=7, index=1, log_term=1))
     cluster.settle(only=[2])
 
-    assert [(answer.term, answer.reject) for answer in answers(cluster, 3)] == [(1, True)]
+    assert [(response.term, response.reject) for response in vote_responses(cluster, 3)] == [(1, True)]
 
 
 def test_a_pre_vote_from_an_older_term_is_answered_so_that_nobody_waits_in_vain() -> None:
@@ -298,7 +298,7 @@ def test_a_pre_vote_from_an_older_term_is_answered_so_that_nobody_waits_in_vain(
     cluster.deliver(Message(type=MessageType.PRE_VOTE, sender=2, to=1, term=2, index=9, log_term=1))
     cluster.settle(only=[1])
 
-    assert [(answer.term, answer.reject) for answer in answers(cluster, 2)] == [(5, True)]
+    assert [(response.term, response.reject) for response in vote_responses(cluster, 2)] == [(5, True)]
 
 
 def test_a_node_that_was_cut_off_does_not_raise_its_term() -> None:
@@ -318,24 +318,24 @@ def test_a_node_that_was_cut_off_does_not_raise_its_term() -> None:
 # Leaders that are heard of, and leaders that are not.
 
 
-def test_nobody_votes_against_a_leader_that_is_heard_of() -> None:
+def test_votes_are_refused_during_the_leader_lease() -> None:
     cluster = Cluster(3, configure=WITHOUT_PRE_VOTE)
     cluster.elect(1)
 
     cluster.deliver(vote(3, 2, term=9))
 
     assert cluster[2].raft.term == 1
-    assert not answers(cluster, 3)
+    assert not vote_responses(cluster, 3)
 
 
-def test_a_leader_that_hands_over_overrides_the_belief_in_it() -> None:
+def test_leadership_transfer_overrides_the_leader_lease() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
 
-    cluster.deliver(msgspec.structs.replace(vote(3, 2, term=2), context=TRANSFER))
+    cluster.deliver(msgspec.structs.replace(vote(3, 2, term=2), context=TRANSFER_CONTEXT))
     cluster.settle(only=[2])
 
-    assert [answer.reject for answer in answers(cluster, 3)] == [False]
+    assert [response.reject for response in vote_responses(cluster, 3)] == [False]
 
 
 def test_a_leader_that_hears_of_no_majority_steps_down() -> None:
@@ -388,7 +388,7 @@ def test_a_partly_cut_network_does_not_keep_a_cluster_from_leading() -> None:
     assert max(node.raft.term for node in cluster.nodes.values()) == term
 
 
-def test_a_node_that_forgot_its_leader_helps_another_to_power() -> None:
+def test_node_that_forgot_its_leader_votes_for_another() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.isolate(1)
@@ -419,14 +419,14 @@ def test_when_both_followers_lost_their_leader_one_is_elected_without_a_tick() -
     assert (cluster[3].leads, cluster[3].raft.term, cluster[2].raft.leader_id) == (True, 2, 3)
 
 
-def test_who_alone_lost_the_leader_gets_no_vote_and_follows_again_at_its_next_heartbeat() -> None:
+def test_only_follower_that_lost_the_leader_gets_no_vote_and_follows_again_at_the_next_heartbeat() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.cut = {(1, 3), (3, 1)}
 
     forget_and_campaign(cluster, 3)
     cluster.settle()
-    assert not answers(cluster, 3)
+    assert not vote_responses(cluster, 3)
     before = cluster[3].raft.role
     cluster.heal()
     cluster.pass_time(1)
@@ -436,7 +436,7 @@ def test_who_alone_lost_the_leader_gets_no_vote_and_follows_again_at_its_next_he
     assert (before, cluster[3].raft.role) == (Role.PRE_CANDIDATE, Role.FOLLOWER)
 
 
-def test_who_lost_the_leader_first_is_granted_nothing_and_helps_who_loses_it_later() -> None:
+def test_first_follower_to_lose_the_leader_is_refused_and_later_votes_for_the_second() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.isolate(1)
@@ -450,7 +450,7 @@ def test_who_lost_the_leader_first_is_granted_nothing_and_helps_who_loses_it_lat
     assert (cluster[3].leads, cluster[3].raft.term) == (True, 2)
 
 
-def test_who_lost_the_leader_and_has_the_older_log_falls_back_and_elects_the_other() -> None:
+def test_follower_with_the_older_log_falls_back_and_elects_the_other() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.isolate(3)
@@ -552,7 +552,7 @@ def test_a_leader_that_steps_down_follows_nobody_in_the_same_term() -> None:
     assert MessageType.HEARTBEAT not in {message.type for message in cluster.messages}
 
 
-def test_a_leader_that_stepped_down_neither_takes_back_what_it_gave_nor_leads_on_acknowledgements() -> None:
+def test_leader_that_stepped_down_keeps_its_vote_and_ignores_acknowledgements() -> None:
     cluster = Cluster(3, configure=BARE)
     cluster.elect(1)
     cluster.propose(1, b"x")
@@ -563,7 +563,7 @@ def test_a_leader_that_stepped_down_neither_takes_back_what_it_gave_nor_leads_on
     cluster.settle(only=[1])
 
     assert cluster[1].raft.log.committed == 1
-    assert [answer.reject for answer in answers(cluster, 3)] == [True]
+    assert [response.reject for response in vote_responses(cluster, 3)] == [True]
 
 
 def test_the_others_elect_a_leader_when_one_has_stepped_down() -> None:
@@ -630,7 +630,7 @@ def test_a_learner_that_hears_nothing_of_its_leader_any_more_follows_nobody() ->
     assert cluster[3].raft.leader_id == NO_NODE
 
 
-def test_a_node_does_not_campaign_before_it_goes_by_a_membership_that_is_committed() -> None:
+def test_node_does_not_campaign_before_a_committed_membership_change_is_applied() -> None:
     storage = MemoryStorage(conf_state=ConfState(voters=(1,)))
     storage.append([Entry(1, 1, EntryKind.CONF_CHANGE_V2, b"")])
     storage.set_hard_state(HardState(term=1, commit=1))
@@ -683,7 +683,7 @@ def test_a_heartbeat_puts_off_an_election() -> None:
     assert cluster[1].raft.role is Role.FOLLOWER
 
 
-def test_a_role_that_cannot_follow_from_another_is_a_bug() -> None:
+def test_invalid_role_transition_is_an_invariant_violation() -> None:
     cluster = Cluster(1)
     with pytest.raises(InvariantViolation, match="FOLLOWER in term 0"):
         cluster[1].raft.become_leader()
@@ -705,7 +705,7 @@ def test_a_role_that_cannot_follow_from_another_is_a_bug() -> None:
         ({"max_committed_bytes_per_ready": 0}, "max_committed_bytes_per_ready"),
     ],
 )
-def test_options_that_make_no_sense_are_refused(change: dict[str, int], complaint: str) -> None:
+def test_invalid_raft_config_is_refused(change: dict[str, int], complaint: str) -> None:
     good = RaftConfig(id=1, storage=MemoryStorage(), rng=random.Random(1))
 
     with pytest.raises(ValueError, match=complaint):

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from engram.log.consensus.raft import Raft, Role
-from engram.log.consensus.tracker import Members
+from engram.log.consensus.tracker import MemberConfig
 from engram.log.consensus.types import Entry, InvariantViolation, Message, MessageType
 from tests.log.consensus import invariants
 from tests.log.consensus.cluster import Cluster
@@ -63,7 +63,7 @@ def share_a_session(raft: Raft) -> None:
     raft.tracker.progress[2].session = raft.tracker.progress[3].session
 
 
-def say_no_session(raft: Raft) -> None:
+def clear_session(raft: Raft) -> None:
     raft.tracker.progress[2].session = 0
 
 
@@ -92,7 +92,7 @@ def hand_over_without_leading(raft: Raft) -> None:
 
 
 def demote_who_stays(raft: Raft) -> None:
-    raft.tracker.members = Members(frozenset({1, 2, 3}), frozenset(), frozenset(), frozenset({2}))
+    raft.tracker.members = MemberConfig(frozenset({1, 2, 3}), frozenset(), frozenset(), frozenset({2}))
 
 
 BROKEN = [
@@ -108,7 +108,7 @@ BROKEN = [
     send_before_the_snapshot,
     probe_with_many,
     share_a_session,
-    say_no_session,
+    clear_session,
     forget_a_member,
     follow_while_leading,
     lead_without_leading,
@@ -120,7 +120,7 @@ BROKEN = [
 
 
 @pytest.mark.parametrize("damage", BROKEN)
-def test_a_damaged_node_is_found_out(damage: Callable[[Raft], None]) -> None:
+def test_invariant_check_detects_each_corruption_of_a_node(damage: Callable[[Raft], None]) -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     invariants.check(cluster[1].raft)

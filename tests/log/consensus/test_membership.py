@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from engram.log.consensus.confchange import Changer, ConfChangeError, check_configuration, restore
+from engram.log.consensus.confchange import ConfChangeError, ConfChanger, check_configuration, restore_configuration
 from engram.log.consensus.raft import RaftConfig, Role
 from engram.log.consensus.rawnode import RawNode
-from engram.log.consensus.tracker import Members, Tracker
+from engram.log.consensus.tracker import MemberConfig, ProgressTracker
 from engram.log.consensus.types import (
     Change,
     ChangeKind,
@@ -36,7 +36,7 @@ def change(cluster: Cluster, *changes: Change, transition: Transition = Transiti
     cluster.do(by, lambda raw: raw.propose_conf_change(ConfChange(changes, transition)))
 
 
-def members(cluster: Cluster, node_id: int) -> Members:
+def members(cluster: Cluster, node_id: int) -> MemberConfig:
     return cluster[node_id].raft.tracker.members
 
 
@@ -49,7 +49,7 @@ def test_a_new_voter_gets_the_whole_log_and_votes() -> None:
     cluster.settle()
     cluster.pass_time(2)
 
-    assert members(cluster, 2) == Members(incoming=frozenset({1, 2}))
+    assert members(cluster, 2) == MemberConfig(incoming=frozenset({1, 2}))
     assert cluster[2].log() == cluster[1].log()
     cluster.isolate(2)
     cluster.propose(1, b"needs both")
@@ -88,7 +88,7 @@ def test_a_second_change_is_refused_while_the_first_is_under_way() -> None:
     ]
 
 
-def test_a_new_leader_takes_no_change_before_it_has_applied_what_it_found() -> None:
+def test_new_leader_refuses_changes_until_it_has_applied_its_log() -> None:
     cluster = Cluster(3)
     for node_id in cluster.nodes:
         storage = MemoryStorage(conf_state=ConfState(voters=(1, 2, 3)))
@@ -116,7 +116,7 @@ def test_several_changes_go_through_a_joint_configuration_that_is_left_by_itself
     cluster.settle()
     cluster.pass_time(2)
 
-    assert [members(cluster, node_id) for node_id in (1, 4, 5)] == [Members(incoming=frozenset({1, 4, 5}))] * 3
+    assert [members(cluster, node_id) for node_id in (1, 4, 5)] == [MemberConfig(incoming=frozenset({1, 4, 5}))] * 3
     kinds = [entry.kind for entry in cluster.referee.committed.values()]
     assert kinds.count(EntryKind.CONF_CHANGE_V2) == 2
 
@@ -133,7 +133,7 @@ def test_a_joint_configuration_is_left_once_however_much_is_applied_meanwhile() 
     data = [entry.data for entry in cluster.referee.committed.values() if entry.kind is EntryKind.NORMAL]
     assert data == [b"", *[b"x"] * 4]
     assert cluster[1].raft.log.last_index == 7
-    assert members(cluster, 1) == Members(incoming=frozenset({1, 2}), learners=frozenset({3}))
+    assert members(cluster, 1) == MemberConfig(incoming=frozenset({1, 2}), learners=frozenset({3}))
 
 
 def test_while_it_is_joint_both_majorities_must_agree() -> None:
@@ -171,7 +171,7 @@ def test_an_explicit_joint_configuration_is_left_by_an_empty_change() -> None:
     change(cluster)
     cluster.settle()
 
-    assert members(cluster, 1) == Members(incoming=frozenset({1, 2}))
+    assert members(cluster, 1) == MemberConfig(incoming=frozenset({1, 2}))
 
 
 def test_a_new_leader_leaves_a_joint_configuration_that_it_finds() -> None:
@@ -187,10 +187,10 @@ def test_a_new_leader_leaves_a_joint_configuration_that_it_finds() -> None:
     cluster.pass_time(6 * ELECTION_TICKS)
 
     assert cluster.leader.id != 1
-    assert cluster.leader.raft.tracker.members == Members(incoming=frozenset({2, 3, 4}))
+    assert cluster.leader.raft.tracker.members == MemberConfig(incoming=frozenset({2, 3, 4}))
 
 
-def found_joint(cluster: Cluster) -> None:
+def start_in_joint_configuration(cluster: Cluster) -> None:
     """Let all nodes start from a snapshot in the middle of a joint change that is to be left by itself."""
     state = ConfState(voters=(1, 2), voters_outgoing=(1, 2, 3), learners=(4,), auto_leave=True)
     for node_id in list(cluster.nodes):
@@ -202,7 +202,7 @@ def found_joint(cluster: Cluster) -> None:
 
 def test_a_new_leader_leaves_a_joint_configuration_that_was_applied_before_once_it_commits_in_its_term() -> None:
     cluster = Cluster(4)
-    found_joint(cluster)
+    start_in_joint_configuration(cluster)
     cluster.do(1, RawNode.campaign)
     while not cluster.leaders:
         cluster.step_once()
@@ -215,13 +215,13 @@ def test_a_new_leader_leaves_a_joint_configuration_that_was_applied_before_once_
     kinds = [entry.kind for entry in cluster.referee.committed.values()]
     assert kinds == [EntryKind.NORMAL, EntryKind.CONF_CHANGE_V2]  # nobody but the leader, and once
     assert [members(cluster, node_id) for node_id in (1, 2, 4)] == [
-        Members(incoming=frozenset({1, 2}), learners=frozenset({4}))
+        MemberConfig(incoming=frozenset({1, 2}), learners=frozenset({4}))
     ] * 3
 
 
 def test_only_a_leader_leaves_a_joint_configuration() -> None:
     cluster = Cluster(4)
-    found_joint(cluster)
+    start_in_joint_configuration(cluster)
     entry = Entry(2, 7, data=b"x")
 
     cluster.deliver(
@@ -257,7 +257,7 @@ def test_a_joint_configuration_that_could_not_be_left_during_a_hand_over_is_left
         ConfChange((Change(ChangeKind.UPDATE, 2), Change(ChangeKind.UPDATE, 3)), context=b"address book"),
     ],
 )
-def test_what_the_application_adds_to_a_change_reaches_every_node(sent: ConfChange) -> None:
+def test_context_of_a_change_reaches_every_node(sent: ConfChange) -> None:
     cluster = Cluster(3)
     cluster.elect(1)
 
@@ -277,7 +277,7 @@ def test_an_update_of_a_member_changes_no_membership_and_needs_no_joint_configur
     cluster.do(1, lambda raw: raw.propose_conf_change(ConfChange((Change(ChangeKind.UPDATE, 2),), context=b"book")))
     cluster.settle()
 
-    assert members(cluster, 1) == Members(incoming=frozenset({1, 2, 3}))
+    assert members(cluster, 1) == MemberConfig(incoming=frozenset({1, 2, 3}))
     assert cluster[1].raft.log.last_index == 2
 
 
@@ -374,7 +374,7 @@ def test_a_removed_node_does_not_disturb_those_that_stay() -> None:
     assert (cluster.leader.id, cluster.leader.raft.term) == (1, 1)
 
 
-def test_fewer_voters_commit_at_once_what_waited_for_the_one_that_left() -> None:
+def test_removing_a_voter_commits_entries_that_waited_for_it() -> None:
     cluster = Cluster(3, conf_state=ConfState(voters=(1, 2), learners=(3,)))
     cluster.elect(1)
     change(cluster, Change(REMOVE, 2))
@@ -407,7 +407,7 @@ def test_a_change_that_does_not_decode_is_dropped_by_the_leader() -> None:
     assert caught.value.reason is DropReason.MALFORMED
 
 
-def test_a_dropped_change_does_not_stand_in_the_way_of_the_next() -> None:
+def test_dropped_change_does_not_block_the_next() -> None:
     cluster = Cluster(3, configure=options(max_uncommitted_bytes=10))
     cluster.elect(1)
     cluster.propose(1, b"x" * 10)
@@ -437,7 +437,7 @@ def test_a_change_that_the_application_decided_against_changes_nothing() -> None
 # Handing over.
 
 
-def test_leadership_goes_to_whom_it_is_handed() -> None:
+def test_leadership_is_transferred_to_the_target() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
 
@@ -448,7 +448,7 @@ def test_leadership_goes_to_whom_it_is_handed() -> None:
     assert cluster[2].raft.term == 2
 
 
-def test_a_follower_passes_the_wish_to_hand_over_on() -> None:
+def test_follower_forwards_a_transfer_request() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
 
@@ -458,7 +458,7 @@ def test_a_follower_passes_the_wish_to_hand_over_on() -> None:
     assert cluster.leaders == [3]
 
 
-def test_a_node_that_is_behind_first_gets_what_it_lacks() -> None:
+def test_lagging_transfer_target_first_gets_the_missing_entries() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.isolate(2)
@@ -534,9 +534,9 @@ def test_a_leader_does_not_heed_a_hand_over_to_itself() -> None:
     ],
 )
 def test_a_stored_configuration_comes_back_as_it_was(state: ConfState) -> None:
-    tracker = Tracker(inflight_messages_max=1, inflight_bytes_max=1)
+    tracker = ProgressTracker(inflight_messages_max=1, inflight_bytes_max=1)
 
-    assert restore(tracker, state, 10).members.conf_state() == state
+    assert restore_configuration(tracker, state, 10).members.conf_state() == state
 
 
 @pytest.mark.parametrize("state", [ConfState(learners=(1,)), ConfState(voters=(1, 1)), ConfState((1,), (), (), (2,))])
@@ -548,17 +548,17 @@ def test_a_node_does_not_start_with_a_stored_membership_that_makes_no_sense(stat
 @pytest.mark.parametrize(
     ("broken", "complaint"),
     [
-        (Members(incoming=frozenset({1, 9})), "no progress for 9"),
-        (Members(incoming=frozenset({1}), learners_next=frozenset({2})), "not Voters"),
-        (Members(frozenset({1}), frozenset({3}), frozenset(), frozenset({3})), "already marked as learner"),
-        (Members(incoming=frozenset({1, 3}), learners=frozenset({3})), "in Learners and in Voters"),
-        (Members(incoming=frozenset({1}), learners=frozenset({2})), "not marked as learner"),
-        (Members(incoming=frozenset({1}), auto_leave=True), "AutoLeave"),
+        (MemberConfig(incoming=frozenset({1, 9})), "no progress for 9"),
+        (MemberConfig(incoming=frozenset({1}), learners_next=frozenset({2})), "not Voters"),
+        (MemberConfig(frozenset({1}), frozenset({3}), frozenset(), frozenset({3})), "already marked as learner"),
+        (MemberConfig(incoming=frozenset({1, 3}), learners=frozenset({3})), "in Learners and in Voters"),
+        (MemberConfig(incoming=frozenset({1}), learners=frozenset({2})), "not marked as learner"),
+        (MemberConfig(incoming=frozenset({1}), auto_leave=True), "AutoLeave"),
     ],
 )
-def test_a_configuration_that_makes_no_sense_is_found_out(broken: Members, complaint: str) -> None:
-    tracker = Tracker(inflight_messages_max=1, inflight_bytes_max=1)
-    progress = restore(tracker, ConfState(voters=(1, 2), learners=(3,)), 10).progress
+def test_inconsistent_configuration_is_detected(broken: MemberConfig, complaint: str) -> None:
+    tracker = ProgressTracker(inflight_messages_max=1, inflight_bytes_max=1)
+    progress = restore_configuration(tracker, ConfState(voters=(1, 2), learners=(3,)), 10).progress
 
     with pytest.raises(ConfChangeError, match=complaint):
         check_configuration(broken, progress)
@@ -581,12 +581,12 @@ def test_of_several_entries_only_the_changes_are_refused() -> None:
 
 
 def test_a_change_leaves_the_configuration_that_it_was_computed_from_alone() -> None:
-    tracker = Tracker(inflight_messages_max=1, inflight_bytes_max=1)
-    before = restore(tracker, ConfState(voters=(1, 2, 3)), 10)
+    tracker = ProgressTracker(inflight_messages_max=1, inflight_bytes_max=1)
+    before = restore_configuration(tracker, ConfState(voters=(1, 2, 3)), 10)
     tracker.members, tracker.progress = before.members, before.progress
 
-    Changer(tracker, 10).enter_joint([Change(LEARN, 2), Change(ADD, 4)], auto_leave=True)
+    ConfChanger(tracker, 10).enter_joint([Change(LEARN, 2), Change(ADD, 4)], auto_leave=True)
 
-    assert tracker.members == Members(incoming=frozenset({1, 2, 3}))
+    assert tracker.members == MemberConfig(incoming=frozenset({1, 2, 3}))
     assert sorted(tracker.progress) == [1, 2, 3]
     assert not tracker.progress[2].is_learner

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.log.consensus.storage import CompactedError, EntryUnavailableError, fitting
+from engram.log.consensus.storage import CompactedError, EntryUnavailableError, limit_entries_by_size
 from engram.log.consensus.types import (
     ENTRY_OVERHEAD_BYTES,
     ConfState,
@@ -38,7 +38,7 @@ def test_a_new_log_is_empty_and_begins_at_1() -> None:
     assert storage.initial_state() == (HardState(), MEMBERS)
 
 
-def test_what_was_set_comes_back() -> None:
+def test_stored_state_is_read_back() -> None:
     storage = MemoryStorage()
 
     storage.set_hard_state(HardState(term=3, vote=2, commit=1))
@@ -64,11 +64,11 @@ def test_older_entries_are_compacted_and_newer_ones_unavailable() -> None:
         storage.entries(4, 8)
 
 
-@pytest.mark.parametrize(("room", "expected"), [(0, [4]), (2, [4, 5]), (3, [4, 5, 6]), (99, [4, 5, 6])])
-def test_a_read_is_limited_but_never_empty(room: int, expected: list[int]) -> None:
+@pytest.mark.parametrize(("entry_limit", "expected"), [(0, [4]), (2, [4, 5]), (3, [4, 5, 6]), (99, [4, 5, 6])])
+def test_a_read_is_limited_but_never_empty(entry_limit: int, expected: list[int]) -> None:
     size_bytes = ENTRY_OVERHEAD_BYTES + 1
 
-    assert [entry.index for entry in compacted().entries(4, 7, room * size_bytes)] == expected
+    assert [entry.index for entry in compacted().entries(4, 7, entry_limit * size_bytes)] == expected
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_a_read_is_limited_but_never_empty(room: int, expected: list[int]) -> No
         (1, 3, [4, 5, 6]),
     ],
 )
-def test_an_append_replaces_what_is_at_its_place_and_beyond(first: int, last: int, expected: list[int]) -> None:
+def test_append_replaces_entries_from_its_index_on(first: int, last: int, expected: list[int]) -> None:
     storage = compacted()
 
     storage.append([Entry(9, index) for index in range(first, last + 1)])
@@ -102,7 +102,7 @@ def test_an_append_of_nothing_changes_nothing() -> None:
     assert indexes(storage) == [4, 5, 6]
 
 
-def test_compacting_leaves_what_comes_after() -> None:
+def test_compaction_keeps_later_entries() -> None:
     storage = compacted()
 
     storage.compact(5)
@@ -110,7 +110,7 @@ def test_compacting_leaves_what_comes_after() -> None:
     assert (storage.first_index(), storage.term(5), indexes(storage)) == (6, 5, [6])
 
 
-def test_compacting_what_is_gone_or_not_there_is_refused() -> None:
+def test_compacting_compacted_or_missing_entries_is_refused() -> None:
     with pytest.raises(CompactedError):
         compacted().compact(3)
     with pytest.raises(EntryUnavailableError):
@@ -133,15 +133,15 @@ def test_a_snapshot_that_comes_in_replaces_the_log() -> None:
 def test_a_snapshot_that_is_made_leaves_the_log() -> None:
     storage = compacted()
 
-    made = storage.create_snapshot(5, b"state", MEMBERS)
+    snapshot = storage.create_snapshot(5, b"state", MEMBERS)
 
-    assert made == storage.snapshot() == Snapshot(SnapshotMeta(5, 5, MEMBERS), b"state")
+    assert snapshot == storage.snapshot() == Snapshot(SnapshotMeta(5, 5, MEMBERS), b"state")
     assert indexes(storage) == [4, 5, 6]
     with pytest.raises(SnapshotOutOfDateError):
         storage.create_snapshot(5, b"")
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_copy_of_the_storage_is_independent() -> None:
     storage = compacted()
     copy = storage.copy()
 
@@ -154,7 +154,7 @@ def test_a_copy_goes_its_own_way() -> None:
 def test_as_many_entries_as_fit_are_returned_and_never_fewer_than_one(payloads: list[bytes], limit: int) -> None:
     entries = [Entry(1, index, data=data) for index, data in enumerate(payloads, start=1)]
 
-    chosen = list(fitting(entries, limit))
+    chosen = list(limit_entries_by_size(entries, limit))
 
     def size(count: int) -> int:
         return sum(len(entry.data) + ENTRY_OVERHEAD_BYTES for entry in entries[:count])

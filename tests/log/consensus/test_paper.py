@@ -47,12 +47,12 @@ ELSEWHERE = {
     "5.3: a rejected AppendEntries costs one try for a term, not for an entry": (
         test_replication.test_a_follower_is_probed_at_most_once_for_each_term_of_its_log,
     ),
-    "5.3: State Machine Safety": (test_safety.test_nothing_that_was_promised_is_broken_on_a_bad_day,),
+    "5.3: State Machine Safety": (test_safety.test_safety_holds_under_random_faults,),
     "5.5: what a crashed follower missed is sent until it has it": (
         test_replication.test_a_lost_append_is_sent_again_once_it_is_known_to_be_lost,
     ),
     "5.6: heartbeats are more frequent than elections": (
-        test_elections.test_options_that_make_no_sense_are_refused,
+        test_elections.test_invalid_raft_config_is_refused,
         test_elections.test_a_heartbeat_puts_off_an_election,
     ),
 }
@@ -106,7 +106,7 @@ def vote(sender: int, *, term: int, index: int = 9, log_term: int = 9) -> Messag
     return Message(type=MessageType.VOTE, sender=sender, to=1, term=term, index=index, log_term=log_term)
 
 
-def answers(cluster: Cluster, kind: MessageType) -> list[Message]:
+def flush_responses(cluster: Cluster, kind: MessageType) -> list[Message]:
     """Let the first node write all it has to, and return what it then says."""
     while cluster[1].appends:
         cluster.write(1)
@@ -179,7 +179,9 @@ def test_reply_false_if_term_is_below_current_term() -> None:
 
     cluster.deliver(append(Entry(4, 2), term=4, index=1, log_term=1, commit=1))
 
-    assert [(answer.term, answer.index) for answer in answers(cluster, MessageType.APPEND_RESPONSE)] == [(5, 0)]
+    assert [(response.term, response.index) for response in flush_responses(cluster, MessageType.APPEND_RESPONSE)] == [
+        (5, 0)
+    ]
     assert (cluster[1].log(), cluster[1].raft.log.committed, cluster[1].raft.leader_id) == ([(1, 1)], 0, NO_NODE)
 
 
@@ -189,7 +191,7 @@ def test_reply_false_if_no_entry_at_prev_log_index_has_prev_log_term(index: int,
 
     cluster.deliver(append(Entry(2, index + 1), term=2, index=index, log_term=log_term))
 
-    assert [answer.reject for answer in answers(cluster, MessageType.APPEND_RESPONSE)] == [True]
+    assert [response.reject for response in flush_responses(cluster, MessageType.APPEND_RESPONSE)] == [True]
     assert cluster[1].log() == [(1, 1), (1, 2)]
 
 
@@ -200,8 +202,8 @@ def test_append_any_new_entries_not_already_in_the_log() -> None:
 
     assert cluster[1].log() == [(1, 1), (1, 2), (1, 3), (2, 4), (2, 5)]
     assert [entry.index for message in cluster[1].appends for entry in message.entries] == [4, 5]
-    (answer,) = answers(cluster, MessageType.APPEND_RESPONSE)
-    assert (answer.reject, answer.index) == (False, 5)
+    (response,) = flush_responses(cluster, MessageType.APPEND_RESPONSE)
+    assert (response.reject, response.index) == (False, 5)
 
 
 @pytest.mark.parametrize(("leader_commit", "commit"), [(1, 2), (2, 2), (3, 3), (4, 4), (5, 4), (9, 4)])
@@ -223,7 +225,7 @@ def test_grant_no_vote_if_term_is_below_current_term() -> None:
 
     cluster.deliver(vote(2, term=4))
 
-    assert answers(cluster, MessageType.VOTE_RESPONSE) == []
+    assert flush_responses(cluster, MessageType.VOTE_RESPONSE) == []
     assert (cluster[1].raft.term, cluster[1].raft.vote) == (5, NO_NODE)
 
 
@@ -238,7 +240,7 @@ def test_grant_a_vote_if_the_candidates_log_is_at_least_as_up_to_date(
 
     cluster.deliver(vote(2, term=4, index=index, log_term=log_term))
 
-    assert [not answer.reject for answer in answers(cluster, MessageType.VOTE_RESPONSE)] == [granted]
+    assert [not response.reject for response in flush_responses(cluster, MessageType.VOTE_RESPONSE)] == [granted]
     assert cluster[1].storage.initial_state()[0].vote == (2 if granted else NO_NODE)
 
 
@@ -265,7 +267,7 @@ def test_a_message_with_a_higher_term_makes_any_server_a_follower_in_it(role: Ro
     cluster.deliver(Message(type=kind, sender=2, to=1, term=7, index=9, log_term=6))
 
     assert (cluster[1].raft.term, cluster[1].raft.role) == (7, Role.FOLLOWER)
-    answers(cluster, kind)
+    flush_responses(cluster, kind)
     assert cluster[1].storage.initial_state()[0].term == 7
 
 
@@ -286,7 +288,7 @@ def test_a_follower_responds_to_candidates_and_leaders(request_kind: MessageType
 
     cluster.deliver(Message(type=request_kind, sender=2, to=1, term=1))
 
-    assert [answer.to for answer in answers(cluster, response_kind)] == [2]
+    assert [response.to for response in flush_responses(cluster, response_kind)] == [2]
 
 
 @pytest.mark.parametrize(
@@ -321,8 +323,8 @@ def test_on_conversion_to_candidate_a_server_starts_an_election() -> None:
 
     raft = cluster[1].raft
     assert (raft.role, raft.term, raft.vote, raft.election_elapsed) == (Role.CANDIDATE, 4, 1, 0)
-    asked = [(message.to, message.term, message.index, message.log_term) for message in cluster.messages]
-    assert asked == [(2, 4, 2, 2), (3, 4, 2, 2)]
+    requests = [(message.to, message.term, message.index, message.log_term) for message in cluster.messages]
+    assert requests == [(2, 4, 2, 2), (3, 4, 2, 2)]
     cluster.write(1)
     assert cluster[1].storage.initial_state()[0] == HardState(4, 1, 0)
 
@@ -496,7 +498,7 @@ def test_log_matching_equal_index_and_term_mean_equal_logs_up_to_there_after_eve
     while cluster.messages or any(node.appends or node.applies for node in cluster.nodes.values()):
         cluster.step_once()
         for one, other in pairwise(node.log() for node in cluster.nodes.values()):
-            shared = max((place + 1 for place, pair in enumerate(one) if pair in other), default=0)
+            shared = max((position + 1 for position, pair in enumerate(one) if pair in other), default=0)
             assert one[:shared] == other[:shared]
 
 
@@ -589,10 +591,10 @@ def test_requests_are_idempotent() -> None:
     for message in (request, request, vote(3, term=3), vote(3, term=3)):
         cluster.deliver(message)
 
-    said = [(answer.reject, answer.index) for answer in answers(cluster, MessageType.APPEND_RESPONSE)]
-    assert said == [(False, 3)] * 2
+    outcomes = [(response.reject, response.index) for response in flush_responses(cluster, MessageType.APPEND_RESPONSE)]
+    assert outcomes == [(False, 3)] * 2
     assert cluster[1].log() == [(1, 1), (2, 2), (2, 3)]
-    assert [answer.reject for answer in answers(cluster, MessageType.VOTE_RESPONSE)] == [False] * 2
+    assert [response.reject for response in flush_responses(cluster, MessageType.VOTE_RESPONSE)] == [False] * 2
 
 
 def test_a_server_that_crashes_after_it_took_entries_takes_them_again() -> None:

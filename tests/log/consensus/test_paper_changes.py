@@ -46,7 +46,7 @@ ELSEWHERE = {
     ),
     "6: removed servers do not disrupt; a server that hears of a leader grants no vote": (
         test_membership.test_a_removed_node_does_not_disturb_those_that_stay,
-        test_elections.test_nobody_votes_against_a_leader_that_is_heard_of,
+        test_elections.test_votes_are_refused_during_the_leader_lease,
     ),
     "InstallSnapshot 5: discard a snapshot with a smaller index": (
         test_snapshots.test_a_snapshot_of_what_is_committed_already_is_ignored,
@@ -63,13 +63,13 @@ ELSEWHERE = {
     ),
     "7: the leader sends a snapshot when it has discarded what it would send next": (
         test_snapshots.test_a_follower_that_needs_what_was_compacted_gets_a_snapshot_and_then_the_rest,
-        test_snapshots.test_only_who_needs_entries_older_than_the_kept_ones_gets_a_snapshot,
+        test_snapshots.test_snapshot_is_sent_only_to_a_follower_that_needs_compacted_entries,
     ),
     "7: the last included term is kept for the check of the first entry that follows": (
         test_snapshots.test_the_term_of_a_snapshots_entry_is_known_before_and_after_it_is_installed,
     ),
     "8: a leader commits a blank entry at the start of its term, and answers no read before": (
-        test_replication.test_a_leader_says_that_it_leads_by_an_empty_entry_of_its_term,
+        test_replication.test_new_leader_appends_an_empty_entry_of_its_term,
         test_reads.test_a_new_leader_answers_only_when_it_has_committed_an_entry_of_its_term,
     ),
     "8: a leader exchanges heartbeats with a majority before it answers a read": (
@@ -252,8 +252,8 @@ def test_entries_follow_a_snapshot_where_it_ends() -> None:
         )
     cluster.settle(only=[1])
 
-    answers = [(message.index, message.reject) for message in cluster.messages]
-    assert answers[0] == (5, False)
+    responses = [(message.index, message.reject) for message in cluster.messages]
+    assert responses[0] == (5, False)
     assert cluster[1].log() == [(4, 6)]
 
 
@@ -296,11 +296,11 @@ def test_a_read_needs_the_heartbeats_of_a_majority_and_no_entry() -> None:
     heartbeats = [message for message in cluster.messages if message.type is MessageType.HEARTBEAT]
     cluster.messages.clear()
 
-    answered = []
+    read_counts = []
     for message in heartbeats[:3]:
         cluster.deliver(message)
         cluster.deliver_next()
-        answered.append(len(cluster[1].read_states))
+        read_counts.append(len(cluster[1].read_states))
 
-    assert answered == [0, 1, 1]
+    assert read_counts == [0, 1, 1]
     assert cluster[1].raft.log.last_index == last_index

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.log.consensus.raftlog import RaftLog, Unstable
+from engram.log.consensus.raftlog import RaftLog, UnstableLog
 from engram.log.consensus.storage import CompactedError, EntryUnavailableError
 from engram.log.consensus.types import UNLIMITED, Entry, InvariantViolation, Snapshot, SnapshotMeta
 from tests.log.consensus.memory_storage import MemoryStorage
@@ -27,8 +27,8 @@ def log_of(stored: int, unstable: int, *, compacted: int = 0) -> RaftLog:
     return log
 
 
-def test_what_is_durable_is_forgotten_here() -> None:
-    unstable = Unstable(1)
+def test_durable_entries_leave_the_unstable_log() -> None:
+    unstable = UnstableLog(1)
     unstable.truncate_and_append(entries(1, 5))
 
     unstable.stable_to(3, 1)
@@ -36,8 +36,8 @@ def test_what_is_durable_is_forgotten_here() -> None:
     assert (unstable.offset, unstable.entries) == (4, entries(4, 5))
 
 
-def test_a_late_answer_about_entries_that_were_replaced_says_nothing_about_those_in_their_place() -> None:
-    unstable = Unstable(1)
+def test_late_storage_response_does_not_stabilize_replacement_entries() -> None:
+    unstable = UnstableLog(1)
     unstable.truncate_and_append(entries(1, 3, term=1))
     unstable.accept_in_progress()
     unstable.truncate_and_append(entries(2, 3, term=2))
@@ -48,7 +48,7 @@ def test_a_late_answer_about_entries_that_were_replaced_says_nothing_about_those
 
 
 def test_entries_are_handed_out_to_be_written_once() -> None:
-    unstable = Unstable(1)
+    unstable = UnstableLog(1)
     unstable.truncate_and_append(entries(1, 3))
     first = list(unstable.next_entries())
     unstable.accept_in_progress()
@@ -61,7 +61,7 @@ def test_entries_are_handed_out_to_be_written_once() -> None:
 
 
 def test_a_snapshot_is_handed_out_to_be_written_once() -> None:
-    unstable, snapshot = Unstable(1), Snapshot(SnapshotMeta(4, 2))
+    unstable, snapshot = UnstableLog(1), Snapshot(SnapshotMeta(4, 2))
     unstable.restore(snapshot)
     first, due = unstable.next_snapshot(), unstable.has_next
     unstable.accept_in_progress()
@@ -74,8 +74,8 @@ def test_a_snapshot_is_handed_out_to_be_written_once() -> None:
     assert unstable.snapshot is None
 
 
-def test_what_replaces_entries_is_handed_out_again() -> None:
-    unstable = Unstable(1)
+def test_replacement_entries_are_handed_out_to_be_written() -> None:
+    unstable = UnstableLog(1)
     unstable.truncate_and_append(entries(1, 5))
     unstable.accept_in_progress()
 
@@ -95,14 +95,14 @@ def test_entries_may_replace_what_is_on_disk() -> None:
 
 
 def test_entries_that_leave_a_gap_are_a_bug() -> None:
-    unstable = Unstable(1)
+    unstable = UnstableLog(1)
 
     with pytest.raises(InvariantViolation, match="gap"):
         unstable.truncate_and_append(entries(3, 3))
 
 
-def test_entries_outside_the_unstable_ones_are_not_asked_of_them() -> None:
-    unstable = Unstable(5)
+def test_slice_outside_the_unstable_entries_is_refused() -> None:
+    unstable = UnstableLog(5)
     unstable.truncate_and_append(entries(5, 6))
 
     with pytest.raises(InvariantViolation):
@@ -111,7 +111,7 @@ def test_entries_outside_the_unstable_ones_are_not_asked_of_them() -> None:
         unstable.slice(5, 8)
 
 
-def test_a_snapshot_stands_for_all_that_went_before() -> None:
+def test_snapshot_replaces_all_earlier_entries() -> None:
     log = log_of(3, 5)
 
     log.restore(Snapshot(SnapshotMeta(9, 4)))
@@ -119,10 +119,10 @@ def test_a_snapshot_stands_for_all_that_went_before() -> None:
     assert (log.first_index, log.last_index, log.last_term, log.committed) == (10, 9, 4, 9)
     with pytest.raises(CompactedError):
         log.term(5)
-    assert not log.has(5, 1)
+    assert not log.matches_term(5, 1)
 
 
-def test_the_whole_log_can_be_read_across_the_disk_and_what_is_not_there_yet() -> None:
+def test_log_is_read_across_stable_and_unstable_entries() -> None:
     log = log_of(6, 9, compacted=2)
 
     assert log.slice(3, 10, UNLIMITED) == entries(3, 9)
@@ -148,7 +148,7 @@ def test_a_limited_read_is_a_beginning_of_the_full_one(low: int, count: int, lim
 def test_pages_hold_every_entry_once() -> None:
     log = log_of(6, 9)
 
-    assert [entry for page in log.pages(2, 10, 40) for entry in page] == entries(2, 9)
+    assert [entry for page in log.iter_pages(2, 10, 40) for entry in page] == entries(2, 9)
 
 
 @pytest.mark.parametrize(

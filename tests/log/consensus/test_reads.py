@@ -124,9 +124,9 @@ def test_a_read_is_answered_once_however_often_it_is_confirmed() -> None:
     cluster.elect(1)
     read(cluster, 1, b"r")
     cluster.settle(only=[2, 3])
-    answers = [message for message in cluster.messages if message.to == 1]
+    responses = [message for message in cluster.messages if message.to == 1]
 
-    for message in answers * 2:
+    for message in responses * 2:
         cluster.deliver(message)
 
     assert len(cluster[1].read_states) == 1

@@ -70,7 +70,7 @@ def reason_of(raw: RawNode) -> DropReason:
 # What counts as committed.
 
 
-def test_a_leader_takes_no_answer_for_true_that_no_member_can_give() -> None:
+def test_leader_ignores_an_acknowledgement_beyond_its_log() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     leader = cluster[1].raw
@@ -97,7 +97,7 @@ def test_what_is_proposed_is_applied_by_all() -> None:
     assert [cluster.referee.committed[index].data for index in range(2, 7)] == [b"0", b"1", b"2", b"3", b"4"]
 
 
-def test_a_leader_says_that_it_leads_by_an_empty_entry_of_its_term() -> None:
+def test_new_leader_appends_an_empty_entry_of_its_term() -> None:
     cluster = Cluster(3)
 
     cluster.elect(1)
@@ -133,9 +133,9 @@ def test_the_leader_does_not_count_itself_before_its_entry_is_durable() -> None:
     cluster.propose(1, b"x")
 
     cluster.settle(only=[2])
-    answer = Message(type=MessageType.APPEND_RESPONSE, sender=2, to=1, term=1, index=2)
+    response = Message(type=MessageType.APPEND_RESPONSE, sender=2, to=1, term=1, index=2)
     cluster[2].storage.append([Entry(1, 2, data=b"x")])
-    cluster.deliver(answer)
+    cluster.deliver(response)
     assert cluster[1].raft.log.committed == 1
     cluster.write(1)
 
@@ -358,7 +358,7 @@ def test_a_restart_hands_out_what_is_committed_and_was_not_applied() -> None:
 # What a leader makes of the answers.
 
 
-def test_a_late_acknowledgement_takes_nothing_back() -> None:
+def test_late_acknowledgement_does_not_lower_the_match_index() -> None:
     cluster = Cluster(3)
     cluster.elect(1)
     cluster.propose(1, b"x")
@@ -373,7 +373,7 @@ def test_a_late_acknowledgement_takes_nothing_back() -> None:
     assert progress.state is ProgressState.REPLICATE
 
 
-def answers_of_an_earlier_stay() -> tuple[Cluster, list[Message]]:
+def responses_of_an_earlier_session() -> tuple[Cluster, list[Message]]:
     """Return a cluster whose third member was replaced, in one term, by one with an empty disk; and what is late."""
     cluster = Cluster(3)
     cluster.elect(1)
@@ -393,22 +393,22 @@ def answers_of_an_earlier_stay() -> tuple[Cluster, list[Message]]:
 
 
 @pytest.mark.parametrize("kind", [MessageType.APPEND_RESPONSE, MessageType.HEARTBEAT_RESPONSE])
-def test_an_answer_of_an_earlier_stay_in_the_cluster_says_nothing_about_the_present_one(kind: MessageType) -> None:
-    cluster, late = answers_of_an_earlier_stay()
+def test_response_of_an_earlier_session_is_ignored(kind: MessageType) -> None:
+    cluster, late = responses_of_an_earlier_session()
     progress = cluster[1].raft.tracker.progress[3]
     progress.recent_active = False
     before = (progress.match, progress.next_index, progress.append_paused, progress.recent_active)
-    answers = [message for message in late if message.type is kind]
-    assert answers
+    responses = [message for message in late if message.type is kind]
+    assert responses
 
-    for message in answers:
+    for message in responses:
         cluster.deliver(message)
 
     assert (progress.match, progress.next_index, progress.append_paused, progress.recent_active) == before
 
 
 def test_a_member_that_comes_back_with_an_empty_disk_gets_the_whole_log_whatever_is_late() -> None:
-    cluster, late = answers_of_an_earlier_stay()
+    cluster, late = responses_of_an_earlier_session()
     for message in late:
         cluster.deliver(message)
 
@@ -418,7 +418,7 @@ def test_a_member_that_comes_back_with_an_empty_disk_gets_the_whole_log_whatever
     assert cluster[1].raft.tracker.progress[3].state is ProgressState.REPLICATE
 
 
-def test_an_answer_brings_back_the_session_of_what_it_answers() -> None:
+def test_response_echoes_the_session_of_its_request() -> None:
     cluster = Cluster(3)
     cluster.boot(1, stored(Entry(1, 1), Entry(1, 2), term=3, commit=1))
     snapshot = Snapshot(SnapshotMeta(1, 1, VOTERS))
@@ -440,7 +440,7 @@ def test_an_answer_brings_back_the_session_of_what_it_answers() -> None:
     assert sorted(message.session for message in cluster.messages) == list(range(11, 18))
 
 
-def test_an_answer_that_says_no_session_is_believed() -> None:
+def test_response_without_a_session_is_accepted() -> None:
     """It comes from a version that knew none."""
     cluster = Cluster(3)
     cluster.elect(1)
@@ -490,7 +490,7 @@ def test_a_window_that_is_full_stops_appends_until_one_is_acknowledged() -> None
     assert cluster[2].raft.log.last_index == 6
 
 
-def test_a_window_is_full_when_its_bytes_are() -> None:
+def test_inflight_window_is_limited_by_bytes() -> None:
     cluster = Cluster(3, configure=options(max_inflight_bytes=250, max_bytes_per_message=100))
     cluster.elect(1)
 
@@ -558,7 +558,7 @@ def test_sending_into_a_full_window_is_a_bug() -> None:
         window.add(2, 1)
 
 
-def test_appends_are_no_larger_than_they_may_be() -> None:
+def test_appends_respect_the_message_size_limit() -> None:
     cluster = Cluster(3, configure=options(max_bytes_per_message=300))
     cluster.elect(1)
     cluster.isolate(2)
@@ -668,7 +668,7 @@ def test_a_new_leader_counts_what_its_predecessor_left_uncommitted() -> None:
 
 
 @pytest.mark.parametrize("kind", [MessageType.HUP, MessageType.BEAT, MessageType.CHECK_QUORUM, MessageType.UNREACHABLE])
-def test_what_is_local_is_not_taken_from_the_network(kind: MessageType) -> None:
+def test_local_messages_are_refused_from_the_network(kind: MessageType) -> None:
     cluster = Cluster(3)
 
     with pytest.raises(MessageRefusedError, match=kind.name):

@@ -70,15 +70,15 @@ class BadDay:
 
     def deliver(self) -> None:
         if self.cluster.messages:
-            self.cluster.deliver_next(self.place())
+            self.cluster.deliver_next(self.pick_message_position())
 
     def lose(self) -> None:
         if self.cluster.messages:
-            del self.cluster.messages[self.place()]
+            del self.cluster.messages[self.pick_message_position()]
 
     def repeat(self) -> None:
         if self.cluster.messages:
-            self.cluster.deliver(self.cluster.messages[self.place()])
+            self.cluster.deliver(self.cluster.messages[self.pick_message_position()])
 
     def write(self) -> None:
         if waiting := [node.id for node in self.cluster.nodes.values() if node.appends]:
@@ -118,7 +118,7 @@ class BadDay:
         self.cluster.heal()
 
     def compact(self) -> None:
-        self.cluster.compact(self.someone(), kept=self.rng.choice([0, 0, 2, 10]))
+        self.cluster.compact(self.someone(), retained_entries=self.rng.choice([0, 0, 2, 10]))
 
     def transfer(self) -> None:
         to = self.someone()
@@ -159,7 +159,7 @@ class BadDay:
     def someone(self) -> int:
         return self.rng.randrange(SIZE) + 1
 
-    def place(self) -> int:
+    def pick_message_position(self) -> int:
         """Return the place of a message that is, most often, one of the oldest."""
         return min(int(self.rng.expovariate(0.5)), len(self.cluster.messages) - 1)
 
@@ -174,13 +174,13 @@ def keeps_voters(voters: frozenset[int], changes: tuple[Change, ...]) -> bool:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
-def test_nothing_that_was_promised_is_broken_on_a_bad_day(seed: int) -> None:
+def test_safety_holds_under_random_faults(seed: int) -> None:
     BadDay(seed).run(MOVES)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_cluster_recovers_from_a_bad_day(seed: int) -> None:
+def test_cluster_recovers_from_random_faults(seed: int) -> None:
     day = BadDay(seed, as_in_production=True)
     day.run(MOVES // 2)
     cluster = day.cluster

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from engram.log.consensus.confchange import Changer, ConfChangeError, Configuration
-from engram.log.consensus.tracker import Tracker
+from engram.log.consensus.confchange import ConfChangeError, ConfChanger, Configuration
+from engram.log.consensus.tracker import ProgressTracker
 from tests.log.consensus import quorums
 from tests.log.consensus.datadriven import Directive, run, scripts
 from tests.log.consensus.describe import describe_members, describe_progress, parse_changes
@@ -31,7 +31,7 @@ class Changes:
     """A configuration that is changed step by step; the log grows by an entry with each."""
 
     def __init__(self) -> None:
-        self.tracker = Tracker(inflight_messages_max=10, inflight_bytes_max=10)
+        self.tracker = ProgressTracker(inflight_messages_max=10, inflight_bytes_max=10)
         self.last_index = 0
 
     def handle(self, directive: Directive) -> str:
@@ -45,9 +45,9 @@ class Changes:
         return f"{describe_members(self.tracker.members)}\n{describe_progress(self.tracker.progress)}"
 
     def change(self, directive: Directive) -> Configuration:
-        changer, changes = Changer(self.tracker, self.last_index), parse_changes(directive.text)
+        changer, changes = ConfChanger(self.tracker, self.last_index), parse_changes(directive.text)
         if directive.command == "simple":
-            return changer.simple(changes)
+            return changer.apply_simple(changes)
         if directive.command == "leave-joint":
             return changer.leave_joint()
         assert directive.command == "enter-joint"

@@ -22,7 +22,7 @@ def leader() -> RawNode:
     return raw
 
 
-def added_again(raw: RawNode, node_id: int) -> tuple[int, int]:
+def remove_and_re_add(raw: RawNode, node_id: int) -> tuple[int, int]:
     """Let a node leave and come back, and return the sessions of both stays."""
     first = raw.raft.tracker.progress[node_id].session
     for kind in (ChangeKind.REMOVE, ChangeKind.ADD_VOTER):
@@ -31,10 +31,10 @@ def added_again(raw: RawNode, node_id: int) -> tuple[int, int]:
 
 
 def test_what_a_removed_node_acknowledged_does_not_count_for_its_successor(leader: RawNode) -> None:
-    first, second = added_again(leader, 3)
-    answer = Message(type=MessageType.APPEND_RESPONSE, to=1, sender=3, term=1, index=1, session=first)
+    first, second = remove_and_re_add(leader, 3)
+    response = Message(type=MessageType.APPEND_RESPONSE, to=1, sender=3, term=1, index=1, session=first)
 
-    leader.step(answer)
+    leader.step(response)
 
     assert first != second
     assert leader.raft.tracker.progress[3].match == 0
@@ -45,7 +45,7 @@ def test_what_a_removed_node_acknowledged_does_not_count_for_its_successor(leade
 
 
 def test_what_a_removed_node_confirmed_does_not_count_for_its_successor(leader: RawNode) -> None:
-    first, _ = added_again(leader, 3)
+    first, _ = remove_and_re_add(leader, 3)
     leader.raft.tracker.progress[3].recent_active = False
 
     leader.step(Message(type=MessageType.HEARTBEAT_RESPONSE, to=1, sender=3, term=1, session=first))

@@ -155,7 +155,7 @@ def test_a_snapshot_that_is_installed_late_is_not_forgotten_in_a_newer_term() ->
     assert cluster[1].raft.log.applied == 5
 
 
-def test_no_snapshot_is_sent_to_a_node_that_is_not_heard_of() -> None:
+def test_no_snapshot_is_sent_to_an_inactive_node() -> None:
     cluster = behind()
     cluster.do(1, lambda raw: raw.report_unreachable(3))
     cluster[1].raft.tracker.progress[3].recent_active = False
@@ -220,24 +220,24 @@ def test_an_acknowledgement_from_before_the_log_begins_does_not_end_the_wait_for
     assert (before, progress.state) == (ProgressState.SNAPSHOT, ProgressState.REPLICATE)
 
 
-def with_window(held: int) -> Cluster:
+def with_window(entry_count: int) -> Cluster:
     """Return a cluster whose leader, node 1, has a snapshot at entry 9 and still the entries from 5 on.
 
-    The third node holds `held` entries.
+    The third node holds `entry_count` entries.
     """
     cluster = Cluster(3)
     cluster.elect(1)
     for number in range(2, 10):
-        if number > held:
+        if number > entry_count:
             cluster.isolate(3)
         cluster.propose(1, b"%d" % number)
         cluster.settle()
-    cluster.compact(1, kept=5)
+    cluster.compact(1, retained_entries=5)
     assert (cluster[1].storage.first_index(), cluster[1].storage.snapshot().meta.index) == (5, 9)
     cluster.isolate(3)
     cluster.propose(1, b"after")
     cluster.settle()
-    assert cluster[3].raft.log.last_index == held
+    assert cluster[3].raft.log.last_index == entry_count
     return cluster
 
 
@@ -252,10 +252,12 @@ def sent_to_third(cluster: Cluster) -> set[MessageType]:
     return kinds
 
 
-@pytest.mark.parametrize(("held", "needs_snapshot"), [(3, True), (4, False), (6, False), (9, False)])
-def test_only_who_needs_entries_older_than_the_kept_ones_gets_a_snapshot(held: int, *, needs_snapshot: bool) -> None:
+@pytest.mark.parametrize(("entry_count", "needs_snapshot"), [(3, True), (4, False), (6, False), (9, False)])
+def test_snapshot_is_sent_only_to_a_follower_that_needs_compacted_entries(
+    entry_count: int, *, needs_snapshot: bool
+) -> None:
     """Entries may be kept from before the snapshot: then they, and not the snapshot, are what a follower is sent."""
-    cluster = with_window(held)
+    cluster = with_window(entry_count)
     cluster.heal()
 
     kinds = sent_to_third(cluster)
@@ -269,7 +271,7 @@ def test_only_who_needs_entries_older_than_the_kept_ones_gets_a_snapshot(held: i
 def test_an_acknowledgement_that_reaches_the_kept_entries_ends_the_wait_for_a_snapshot(
     acknowledged: int, state: ProgressState
 ) -> None:
-    cluster = with_window(held=1)
+    cluster = with_window(entry_count=1)
     cluster.heal()
     progress = waiting_for_snapshot(cluster)
     cluster.messages.clear()
@@ -282,7 +284,7 @@ def test_an_acknowledgement_that_reaches_the_kept_entries_ends_the_wait_for_a_sn
 
 
 def test_a_restart_on_entries_from_before_the_snapshot_hands_out_only_what_came_after_it() -> None:
-    cluster = with_window(held=9)
+    cluster = with_window(entry_count=9)
 
     cluster.crash(1)
     assert cluster[1].applied_index == cluster[1].raft.log.applied == 9

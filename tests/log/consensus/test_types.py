@@ -40,7 +40,7 @@ def test_a_change_that_cannot_be_read_is_never_skipped(data: bytes) -> None:
         decode_conf_change(Entry(1, 7, EntryKind.CONF_CHANGE_V2, data))
 
 
-def test_an_entry_is_shown_without_what_somebody_said() -> None:
+def test_entry_repr_omits_the_payload() -> None:
     assert "secret" not in repr(Entry(1, 2, data=b"secret"))
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from engram.disk import files
-from engram.disk.database import Connection, file_format, wal_of
+from engram.disk.database import Connection, get_wal_path, read_file_format
 from engram.errors import ConfigError, CorruptionError
 from engram.log.consensus.types import ConfState, HardState
 from engram.log.disk import rows, startup
-from engram.log.disk.rows import State
+from engram.log.disk.rows import LogState
 from engram.log.disk.sqlite import SqliteLog
 from tests.log.logs import (
     committed,
@@ -26,7 +26,7 @@ from tests.log.logs import (
     written_in_the_old_format,
 )
 
-OLD_STATE = State(
+OLD_STATE = LogState(
     store_id="old",
     node_id=1,
     term=3,
@@ -47,22 +47,22 @@ def path(tmp_path: Path) -> Path:
 
 def format_version(path: Path) -> int:
     with closing(sqlite3.connect(path)) as connection:
-        return file_format(connection).version
+        return read_file_format(connection).version
 
 
 async def epochs(path: Path, openings: int) -> Sequence[int]:
-    found: list[int] = []
+    boot_epochs: list[int] = []
     for _ in range(openings):
         async with opened(path) as log:
-            found.append(log.state.boot_epoch)
-    return found
+            boot_epochs.append(log.state.boot_epoch)
+    return boot_epochs
 
 
 async def test_each_opening_has_an_epoch_of_its_own(path: Path) -> None:
     assert await epochs(path, 3) == [1, 2, 3]
 
 
-async def test_looking_at_a_log_is_no_epoch(path: Path) -> None:
+async def test_read_only_opening_does_not_start_an_epoch(path: Path) -> None:
     await epochs(path, 1)
     async with opened(path, read_only=True) as log:
         assert log.state.boot_epoch == 1
@@ -82,16 +82,16 @@ async def test_a_log_that_is_refused_has_no_new_epoch(path: Path) -> None:
         assert log.state.boot_epoch == 1
 
 
-async def test_where_sqlite_reads_less_of_the_last_writes_than_is_there_they_stay(
+async def test_wal_is_kept_if_sqlite_recovers_fewer_frames_than_it_has(
     path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed = tmp_path / "killed.db"
     async with opened(path) as log:
         await log.append(committed(run(1, 3)))
-        for name, copy in ((path, killed), (wal_of(path), wal_of(killed))):
+        for name, copy in ((path, killed), (get_wal_path(path), get_wal_path(killed))):
             shutil.copyfile(name, copy)
     with monkeypatch.context() as patch:
-        patch.setattr(startup, "recovered_frames", lambda _: 0)
+        patch.setattr(startup, "count_recovered_frames", lambda _: 0)
         with pytest.raises(CorruptionError, match=r"SQLite read 0 frames of .*killed\.db-wal, which has [1-9]"):
             await SqliteLog.open(killed)
 
@@ -106,8 +106,8 @@ async def test_where_sqlite_reads_less_of_the_last_writes_than_is_there_they_sta
 async def test_a_new_log_is_its_own_cluster_unless_it_is_told_otherwise(
     path: Path, members: ConfState | None, expected: ConfState
 ) -> None:
-    for again in (members, ConfState(voters=(9,))):  # what is on disk counts
-        log = await SqliteLog.open(path, node_id=7, members=again)
+    for reopen_members in (members, ConfState(voters=(9,))):  # what is on disk counts
+        log = await SqliteLog.open(path, node_id=7, members=reopen_members)
         assert log.initial_state() == (HardState(), expected)
         assert log.state.cluster_id == ""
         await log.close()
@@ -127,10 +127,10 @@ async def test_a_log_of_the_old_format_is_brought_up_to_date_and_loses_nothing(p
         assert await log.verify() == []
     async with opened(path) as log:
         await log.append(committed(run(10, 12, term=3)))
-        await log.stage(run(13, 14, term=3))
+        await log.stage_snapshot_entries(run(13, 14, term=3))
 
 
-async def test_a_log_of_the_old_format_can_be_looked_at_as_it_is(path: Path) -> None:
+async def test_old_format_log_can_be_read_without_migration(path: Path) -> None:
     await asyncio.to_thread(written_in_the_old_format, path, run(1, 9), OLD_STATE)
     before = await asyncio.to_thread(file_bytes, path)
 
@@ -166,11 +166,11 @@ async def test_a_crash_while_a_log_is_brought_up_to_date_is_harmless(
 ) -> None:
     await asyncio.to_thread(written_in_the_old_format, path, run(1, 9), OLD_STATE)
 
-    def crash(connection: Connection, wanted: object) -> None:
+    def crash(connection: Connection, file_format: object) -> None:
         raise RuntimeError("a crash")
 
     with monkeypatch.context() as patch:
-        patch.setattr(rows, "stamp", crash)  # the last step
+        patch.setattr(rows, "write_file_format", crash)  # the last step
         with pytest.raises(RuntimeError, match="a crash"):
             await SqliteLog.open(path)
 
@@ -188,12 +188,12 @@ async def written_and_erased(path: Path, entries: int) -> None:
         await log.rewrite(dict.fromkeys(range(1, log.last_index() + 1), b"gone"))
 
 
-async def test_a_start_gives_back_the_room_of_what_was_erased(path: Path) -> None:
+async def test_startup_reclaims_the_space_of_erased_entries(path: Path) -> None:
     await written_and_erased(path, 6000)
-    before_bytes = await asyncio.to_thread(files.size_bytes, path)
+    before_bytes = await asyncio.to_thread(files.file_size_bytes, path)
 
     async with opened(path) as log:
-        assert await asyncio.to_thread(files.size_bytes, path) < before_bytes / 10
+        assert await asyncio.to_thread(files.file_size_bytes, path) < before_bytes / 10
         assert {one.data for one in await retained(log)} == {b"gone"}
         await log.append(committed(run(6001, 6002)))
     async with opened(path, read_only=True) as log:
@@ -201,19 +201,19 @@ async def test_a_start_gives_back_the_room_of_what_was_erased(path: Path) -> Non
         assert await log.verify() == []
 
 
-async def test_a_log_that_holds_what_it_takes_is_left_as_it_is(path: Path) -> None:
+async def test_log_without_much_free_space_is_not_rebuilt(path: Path) -> None:
     await written(path, [entry(index, data=b"x" * 2000) for index in range(1, 3001)])
-    before_bytes = await asyncio.to_thread(files.size_bytes, path)
+    before_bytes = await asyncio.to_thread(files.file_size_bytes, path)
 
     async with opened(path):
-        assert await asyncio.to_thread(files.size_bytes, path) == before_bytes
+        assert await asyncio.to_thread(files.file_size_bytes, path) == before_bytes
 
 
 async def test_a_start_on_a_full_disk_leaves_the_log_as_it_is(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     await written_and_erased(path, 6000)
-    before_bytes = await asyncio.to_thread(files.size_bytes, path)
+    before_bytes = await asyncio.to_thread(files.file_size_bytes, path)
     monkeypatch.setattr(files, "free_bytes", lambda _: 100_000)
 
     async with opened(path) as log:
-        assert await asyncio.to_thread(files.size_bytes, path) == before_bytes
+        assert await asyncio.to_thread(files.file_size_bytes, path) == before_bytes
         assert log.last_index() == 6000

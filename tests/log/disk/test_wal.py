@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, Ending, WalPlace, examine
+from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, WalEnd, WalPosition, find_wal_end
 
 PAGE_BYTES = 1024
 FRAME_BYTES = FRAME_HEADER_BYTES + PAGE_BYTES
@@ -43,17 +43,17 @@ class Written:
     @property
     def commits(self) -> list[int]:
         """The numbers of the frames that end a transaction."""
-        places = range(HEADER_BYTES, len(self.wal), FRAME_BYTES)
-        return [number for number, place in enumerate(places, 1) if any(self.wal[place + 4 : place + 8])]
+        offsets = range(HEADER_BYTES, len(self.wal), FRAME_BYTES)
+        return [number for number, offset in enumerate(offsets, 1) if any(self.wal[offset + 4 : offset + 8])]
 
-    def examined(self, wal: bytes, mark: WalPlace | None = None) -> Ending:
-        return examine(Image(wal), Image(self.database), mark)
+    def examined(self, wal: bytes, mark: WalPosition | None = None) -> WalEnd:
+        return find_wal_end(Image(wal), Image(self.database), mark)
 
-    def place(self, frames: int) -> WalPlace:
+    def position_after(self, frames: int) -> WalPosition:
         """The place behind so many frames."""
         salts = struct.unpack_from(">2I", self.wal, 16)
         total = struct.unpack_from(">2I", self.wal, HEADER_BYTES + frames * FRAME_BYTES - PAGE_BYTES - 8)
-        return WalPlace((salts[0], salts[1]), frames, (total[0], total[1]))
+        return WalPosition((salts[0], salts[1]), frames, (total[0], total[1]))
 
 
 @pytest.fixture
@@ -90,7 +90,7 @@ def recovered(folder: Path, database: bytes, wal: bytes) -> int:
 
 
 @pytest.mark.parametrize("page_bytes", [512, 1024, 4096, 65536])
-def test_a_sound_file_ends_where_sqlite_ends_it(tmp_path: Path, page_bytes: int) -> None:
+def test_intact_wal_ends_where_sqlite_ends_it(tmp_path: Path, page_bytes: int) -> None:
     one = Written(tmp_path, page_bytes)
 
     ending = one.examined(one.wal)
@@ -111,8 +111,8 @@ def test_wherever_a_file_is_cut_short_it_ends_where_sqlite_ends_it(tmp_path: Pat
 
 def test_a_transaction_of_which_some_frames_never_came_was_not_durable(tmp_path: Path, written: Written) -> None:
     start = HEADER_BYTES + written.commits[-2] * FRAME_BYTES
-    for place in range(start, len(written.wal), 256):
-        torn = (written.wal[:place] + b"?" * 256 + written.wal[place + 256 :])[: len(written.wal)]
+    for offset in range(start, len(written.wal), 256):
+        torn = (written.wal[:offset] + b"?" * 256 + written.wal[offset + 256 :])[: len(written.wal)]
 
         ending = written.examined(torn)
 
@@ -137,15 +137,15 @@ def test_a_bit_in_the_last_transaction_is_found_by_the_mark(written: Written) ->
         for bit in bits_of_frame(number):
             wal = flipped(written.wal, bit)
 
-            assert written.examined(wal, written.place(last)).damage
+            assert written.examined(wal, written.position_after(last)).damage
             assert not written.examined(wal).damage
-            assert not written.examined(wal, written.place(written.commits[-2])).damage
+            assert not written.examined(wal, written.position_after(written.commits[-2])).damage
 
 
 def test_a_lost_sector_is_found_too(written: Written) -> None:
     """If it has the header of a frame, what is in that one and the next tells nothing: one transaction more is needed."""
-    for place in range(512, HEADER_BYTES + written.commits[-3] * FRAME_BYTES - 512, 512):
-        wal = written.wal[:place] + bytes(512) + written.wal[place + 512 :]
+    for offset in range(512, HEADER_BYTES + written.commits[-3] * FRAME_BYTES - 512, 512):
+        wal = written.wal[:offset] + bytes(512) + written.wal[offset + 512 :]
 
         assert wal == written.wal or written.examined(wal).damage
 
@@ -155,10 +155,10 @@ def test_a_bit_in_the_header_matters_unless_the_database_has_everything(written:
         wal = flipped(written.wal, bit)
 
         assert written.examined(wal).damage.startswith("its header is damaged, and frame ")
-        assert examine(Image(wal), Image(written.checkpointed), None) == Ending(None, 0)
+        assert find_wal_end(Image(wal), Image(written.checkpointed), None) == WalEnd(None, 0)
 
 
-def test_frames_of_an_older_generation_mean_nothing(written: Written) -> None:
+def test_frames_of_an_older_generation_are_ignored(written: Written) -> None:
     """After a checkpoint SQLite begins at the first frame again, under other salts."""
     newer = bytearray(written.wal)
     newer[16:24] = b"otherone"
@@ -168,17 +168,17 @@ def test_frames_of_an_older_generation_mean_nothing(written: Written) -> None:
         second = (second + other + first) & 0xFFFFFFFF
     newer[24:32] = struct.pack(">2I", first, second)
 
-    ending = written.examined(bytes(newer), written.place(written.commits[-1]))
+    ending = written.examined(bytes(newer), written.position_after(written.commits[-1]))
 
-    assert ending == Ending(struct.unpack(">2I", b"otherone"), 0)
-    assert ending.starts_over
+    assert ending == WalEnd(struct.unpack(">2I", b"otherone"), 0)
+    assert ending.restarts_from_first_frame
 
 
 def test_a_file_that_was_put_back_to_an_older_state_is_found_by_the_mark(written: Written) -> None:
     older = written.wal[: HEADER_BYTES + written.commits[3] * FRAME_BYTES]
 
-    assert written.examined(older, written.place(written.commits[4])).damage
-    assert not written.examined(older, written.place(written.commits[3])).damage
+    assert written.examined(older, written.position_after(written.commits[4])).damage
+    assert not written.examined(older, written.position_after(written.commits[3])).damage
 
 
 def test_checksums_in_the_other_order_of_bytes_are_understood(tmp_path: Path, written: Written) -> None:
@@ -187,12 +187,12 @@ def test_checksums_in_the_other_order_of_bytes_are_understood(tmp_path: Path, wr
     wal[0:4] = struct.pack(">I", 0x377F0683)
     first, second = 0, 0
 
-    def put(place: int, data: bytes) -> None:
+    def put(offset: int, data: bytes) -> None:
         nonlocal first, second
         for one, other in struct.iter_unpack(">2I", data):
             first = (first + one + second) & 0xFFFFFFFF
             second = (second + other + first) & 0xFFFFFFFF
-        wal[place : place + 8] = struct.pack(">2I", first, second)
+        wal[offset : offset + 8] = struct.pack(">2I", first, second)
 
     put(24, bytes(wal[:24]))
     for start in range(HEADER_BYTES, len(wal), FRAME_BYTES):
@@ -205,5 +205,5 @@ def test_checksums_in_the_other_order_of_bytes_are_understood(tmp_path: Path, wr
         assert written.examined(flipped(data, (HEADER_BYTES + number * FRAME_BYTES) * 8 - 9)).damage
 
 
-def test_nothing_is_lost_with_a_file_that_is_not_there_yet() -> None:
-    assert examine(Image(b""), Image(b""), None) == Ending(None, 0)
+def test_missing_wal_is_no_damage() -> None:
+    assert find_wal_end(Image(b""), Image(b""), None) == WalEnd(None, 0)

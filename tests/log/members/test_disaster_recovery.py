@@ -8,7 +8,7 @@ from engram.errors import ConfigError
 from engram.log.address_book import Member
 from engram.log.consensus.types import ConfState, Entry
 from engram.log.disk.sqlite import SqliteLog
-from engram.log.members.disaster_recovery import check_lost, check_recoverable, recover
+from engram.log.members.disaster_recovery import check_no_survivors, check_recoverable, recover_cluster
 from engram.log.wire.codec import Introduction
 from tests.log.clusters import formed
 
@@ -33,7 +33,7 @@ async def test_the_last_node_leads_again_with_all_it_has_and_takes_others_in(tmp
             await node.stop()
 
         log = await SqliteLog.open(tmp_path / f"{last.id}.db", node_id=last.id, members=ConfState())
-        done = await recover(log, Member(address=last.address, store_id=log.state.store_id), NOBODY)
+        done = await recover_cluster(log, Member(address=last.address, store_id=log.state.store_id), NOBODY)
         await log.close()
         await last.start()
         await cluster.until_led()
@@ -45,19 +45,19 @@ async def test_the_last_node_leads_again_with_all_it_has_and_takes_others_in(tmp
         await last.cluster.change_membership([1, 2, 3], retain=False)
         await cluster.until_equal()
 
-        assert done.others.keys() == {node.id for node in lost}
+        assert done.former_members.keys() == {node.id for node in lost}
         assert last.log.state.cluster_id == done.cluster_id != before
         assert await lost[0].payloads() == [b"one", b"two", b"three"]
 
 
-async def test_what_is_on_its_way_from_the_cluster_before_is_dropped(tmp_path: Path) -> None:
+async def test_recovery_drops_staged_entries_of_the_old_cluster(tmp_path: Path) -> None:
     async with formed(tmp_path, 1) as cluster:
         last = cluster[1]
         await last.stop()
         log = await SqliteLog.open(tmp_path / "1.db", members=ConfState())
-        await log.stage([Entry(term=9, index=log.last_index() + 1, data=b"of another history")])
+        await log.stage_snapshot_entries([Entry(term=9, index=log.last_index() + 1, data=b"of another history")])
 
-        await recover(log, Member(address=last.address), NOBODY)
+        await recover_cluster(log, Member(address=last.address), NOBODY)
 
         assert log.staged_index == log.last_index()
         await log.close()
@@ -74,17 +74,17 @@ async def test_while_another_node_of_the_cluster_answers_nothing_is_recovered(tm
         with pytest.raises(
             ConfigError, match=f"node {alive.id} at .* answers, and with node {last.id} that is a majority"
         ):
-            await recover(log, Member(address=last.address), NOBODY)
+            await recover_cluster(log, Member(address=last.address), NOBODY)
 
         assert log.state == before
         await log.close()
 
 
-def test_of_several_that_are_left_the_one_with_the_longest_log_is_to_be_recovered() -> None:
+def test_recovery_error_points_to_the_node_with_the_longest_log() -> None:
     with pytest.raises(ConfigError, match=r"node 2 .* up to entry 7 answers; node 1 has the log up to entry 9"):
-        check_lost(1, 9, [member(2)], size=5)
+        check_no_survivors(1, 9, [member(2)], cluster_size=5)
 
-    check_lost(1, 9, [], size=5)
+    check_no_survivors(1, 9, [], cluster_size=5)
 
 
 def test_a_node_that_lost_no_cluster_or_has_nothing_is_not_recovered() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from engram.errors import TimedOutError
 from engram.log.members.changes import MembershipChanges
-from engram.log.members.join_checks import is_emptied
+from engram.log.members.join_checks import has_lost_disk
 from engram.log.wire.codec import Introduction
 from tests.log.clusters import Node, Nodes, formed
 from tests.log.nodes import until
@@ -39,24 +39,24 @@ async def test_a_voter_that_comes_back_with_an_empty_disk_gets_the_log_and_its_v
         await lost.crash()
         lost.wipe()
         await lost.start()
-        await until(lambda: lost.replica.roster.voters == {1, 2, 3}, within_s=60)
+        await until(lambda: lost.replica.membership.voters == {1, 2, 3}, within_s=60)
         await cluster.until_equal()
 
         assert await lost.payloads() == [b"one"]
-        assert lost.replica.roster.book[lost.id].store_id == lost.log.state.store_id
-        assert not cluster.leader.replica.roster.book[lost.id].is_due
+        assert lost.replica.membership.address_book[lost.id].store_id == lost.log.state.store_id
+        assert not cluster.leader.replica.membership.address_book[lost.id].is_due
 
 
 @pytest.fixture
 def interrupted(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
     """Let no member be added again until this is called: the leader dies between the two entries."""
-    adds = MembershipChanges.add_returning
+    adds = MembershipChanges.add_pending_rejoins
 
     async def dies(_: MembershipChanges) -> None:
         raise TimedOutError("killed between the two entries")
 
-    monkeypatch.setattr(MembershipChanges, "add_returning", dies)
-    return lambda: monkeypatch.setattr(MembershipChanges, "add_returning", adds)
+    monkeypatch.setattr(MembershipChanges, "add_pending_rejoins", dies)
+    return lambda: monkeypatch.setattr(MembershipChanges, "add_pending_rejoins", adds)
 
 
 async def removed(cluster: Nodes) -> Node:
@@ -69,19 +69,21 @@ async def removed(cluster: Nodes) -> Node:
     lost.heals = False
     await lost.start()
     others = [node for node in cluster.running if node is not lost]
-    await until(lambda: all(lost.id in node.replica.roster.returning for node in others), within_s=60)
+    await until(lambda: all(lost.id in node.replica.membership.pending_rejoins for node in others), within_s=60)
     return lost
 
 
 @pytest.mark.thorough
-async def test_the_next_leader_ends_what_the_last_one_began(tmp_path: Path, interrupted: Callable[[], None]) -> None:
+async def test_next_leader_completes_an_interrupted_replacement(
+    tmp_path: Path, interrupted: Callable[[], None]
+) -> None:
     async with formed(tmp_path, 1, 2, 3, 4, 5) as cluster:
         lost = await removed(cluster)
         first = cluster.leader
         interrupted()
         await first.crash()
 
-        await until(lambda: lost.replica.roster.voters == {1, 2, 3, 4, 5}, within_s=60)
+        await until(lambda: lost.replica.membership.voters == {1, 2, 3, 4, 5}, within_s=60)
 
 
 @pytest.mark.thorough
@@ -91,14 +93,14 @@ async def test_a_member_returns_though_all_nodes_restart_after_its_removal(
     async with formed(tmp_path) as cluster:
         lost = await removed(cluster)
         others = [node for node in cluster.running if node is not lost]
-        await until(lambda: all(node.log.state.base_index >= node.replica.changed_index for node in others))
+        await until(lambda: all(node.log.state.base_index >= node.replica.last_conf_change_index for node in others))
         for node in cluster.running:
             await node.crash()
         interrupted()
         for node in (*others, lost):
             await node.start()
 
-        await until(lambda: lost.replica.roster.voters == {1, 2, 3}, within_s=60)
+        await until(lambda: lost.replica.membership.voters == {1, 2, 3}, within_s=60)
 
 
 @pytest.mark.thorough
@@ -108,23 +110,30 @@ async def test_a_member_that_an_operator_removes_meanwhile_stays_out(
     async with formed(tmp_path) as cluster:
         lost = await removed(cluster)
         leader = cluster.leader
-        voters = sorted(leader.replica.roster.voters)
+        voters = sorted(leader.replica.membership.voters)
 
         await leader.cluster.change_membership(voters, retain=False, remove=[lost.id])
         interrupted()
-        await MembershipChanges(leader.replica, leader.exchange).add_returning()
+        await MembershipChanges(leader.replica, leader.exchange).add_pending_rejoins()
 
-        assert leader.replica.roster.ids == set(voters)
-        assert not leader.replica.roster.returning
+        assert leader.replica.membership.ids == set(voters)
+        assert not leader.replica.membership.pending_rejoins
 
 
-async def test_who_has_memories_or_is_no_member_is_not_replaced() -> None:
-    def node(**said: str | int) -> Introduction:
-        known = {"store_id": "new", "cluster_id": "", "address": "", "http_address": "", "claimed_by": "c", **said}
-        return Introduction(node_id=2, **known)  # type: ignore[arg-type]
+async def test_node_with_memories_or_non_member_is_not_replaced() -> None:
+    def node(**overrides: str | int) -> Introduction:
+        fields = {
+            "store_id": "new",
+            "cluster_id": "",
+            "address": "",
+            "http_address": "",
+            "claimed_by": "c",
+            **overrides,
+        }
+        return Introduction(node_id=2, **fields)  # type: ignore[arg-type]
 
-    assert is_emptied(node(), "c", "old")
-    assert not is_emptied(node(), "c", "new")
-    assert not is_emptied(node(last_index=1), "c", "old")
-    assert not is_emptied(node(claimed_by="d"), "c", "old")
-    assert not is_emptied(node(cluster_id="c"), "c", "old")
+    assert has_lost_disk(node(), "c", "old")
+    assert not has_lost_disk(node(), "c", "new")
+    assert not has_lost_disk(node(last_index=1), "c", "old")
+    assert not has_lost_disk(node(claimed_by="d"), "c", "old")
+    assert not has_lost_disk(node(cluster_id="c"), "c", "old")

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from engram.log.consensus.types import (
     LOCAL_APPEND_THREAD,
     LOCAL_APPLY_THREAD,
-    LOCAL_ONLY,
+    LOCAL_ONLY_TYPES,
     ConfState,
     Entry,
     EntryKind,
@@ -23,27 +23,27 @@ from engram.log.consensus.types import (
 )
 from engram.log.wire import raft_pb2 as wire
 from engram.log.wire.codec import (
-    Batch,
     Hello,
     Introduction,
     MalformedMessageError,
-    SnapshotAnswer,
+    MessageBatch,
     SnapshotFrame,
     SnapshotPart,
+    SnapshotResponse,
     Welcome,
-    decode_answer,
     decode_batch,
-    decode_frame,
     decode_introduction,
     decode_rows,
+    decode_snapshot_frame,
+    decode_snapshot_response,
     decode_welcome,
-    encode_answer,
     encode_batch,
-    encode_frame,
     encode_introduction,
     encode_rows,
+    encode_snapshot_frame,
+    encode_snapshot_response,
     encode_welcome,
-    message_bytes,
+    estimate_message_bytes,
 )
 from tests.log.generate import GENERATED, PROJECT, generate
 
@@ -62,7 +62,7 @@ CONF_STATES = st.builds(
 SNAPSHOTS = st.builds(Snapshot, st.builds(SnapshotMeta, NUMBERS, NUMBERS, CONF_STATES), st.binary(max_size=50))
 MESSAGES = st.builds(
     Message,
-    type=st.sampled_from(sorted(set(MessageType) - LOCAL_ONLY)),
+    type=st.sampled_from(sorted(set(MessageType) - LOCAL_ONLY_TYPES)),
     to=NODE_IDS,
     sender=NODE_IDS,
     term=NUMBERS,
@@ -102,14 +102,16 @@ INTRODUCTIONS = st.builds(
 )
 PARTS = st.builds(SnapshotPart, rows=st.binary(max_size=50), sha256=st.binary(max_size=32), is_last=st.booleans())
 FRAMES = st.builds(SnapshotFrame, hello=st.none() | HELLOS, offer=st.none() | MESSAGES, part=st.none() | PARTS)
-ANSWERS = st.builds(SnapshotAnswer, welcome=st.none() | WELCOMES, after=st.none() | NUMBERS, is_installed=st.booleans())
+SNAPSHOT_RESPONSES = st.builds(
+    SnapshotResponse, welcome=st.none() | WELCOMES, after=st.none() | NUMBERS, is_installed=st.booleans()
+)
 
 VOTE = Message(type=MessageType.VOTE, to=2, sender=1, term=3)
 
 
 @given(st.lists(MESSAGES, max_size=5), st.none() | HELLOS)
 def test_a_batch_comes_back_as_it_was_sent(messages: list[Message], hello: Hello | None) -> None:
-    assert decode_batch(encode_batch(messages, hello)) == Batch(hello, messages)
+    assert decode_batch(encode_batch(messages, hello)) == MessageBatch(hello, messages)
 
 
 @given(WELCOMES)
@@ -124,12 +126,12 @@ def test_an_introduction_comes_back_as_it_was_sent(introduction: Introduction) -
 
 @given(FRAMES)
 def test_a_frame_of_a_snapshot_comes_back_as_it_was_sent(frame: SnapshotFrame) -> None:
-    assert decode_frame(encode_frame(frame)) == frame
+    assert decode_snapshot_frame(encode_snapshot_frame(frame)) == frame
 
 
-@given(ANSWERS)
-def test_an_answer_to_a_snapshot_comes_back_as_it_was_sent(answer: SnapshotAnswer) -> None:
-    assert decode_answer(encode_answer(answer)) == answer
+@given(SNAPSHOT_RESPONSES)
+def test_an_answer_to_a_snapshot_comes_back_as_it_was_sent(answer: SnapshotResponse) -> None:
+    assert decode_snapshot_response(encode_snapshot_response(answer)) == answer
 
 
 @given(st.lists(ENTRIES, max_size=5))
@@ -139,14 +141,14 @@ def test_rows_come_back_as_they_were_sent(entries: list[Entry]) -> None:
 
 def test_a_part_with_a_flipped_bit_is_refused() -> None:
     rows = encode_rows([Entry(1, 1, data=b"a row of the log")])
-    frame = bytearray(encode_frame(SnapshotFrame(part=SnapshotPart(rows=rows, sha256=b"", is_last=False))))
+    frame = bytearray(encode_snapshot_frame(SnapshotFrame(part=SnapshotPart(rows=rows, sha256=b"", is_last=False))))
     frame[frame.index(b"a row")] ^= 1
 
     with pytest.raises(MalformedMessageError, match=f"a part of {len(rows)} bytes fails its checksum"):
-        decode_frame(bytes(frame))
+        decode_snapshot_frame(bytes(frame))
 
 
-def test_every_field_of_a_message_but_the_local_one_has_a_place_on_the_wire() -> None:
+def test_every_non_local_message_field_is_encoded() -> None:
     """So that a field which the core gains is not lost between nodes."""
     assert set(Message.__struct_fields__) - {"responses"} == {field.name for field in wire.Message.DESCRIPTOR.fields}
     assert set(Entry.__struct_fields__) == {field.name for field in wire.Entry.DESCRIPTOR.fields}
@@ -155,18 +157,25 @@ def test_every_field_of_a_message_but_the_local_one_has_a_place_on_the_wire() ->
 
 @given(MESSAGES)
 def test_the_size_of_a_message_is_never_underestimated(message: Message) -> None:
-    assert len(encode_batch([message])) <= message_bytes(message)
+    assert len(encode_batch([message])) <= estimate_message_bytes(message)
 
 
 def test_the_size_of_a_large_message_is_nearly_exact() -> None:
     message = msgspec.structs.replace(VOTE, entries=tuple(Entry(1, index, data=bytes(4_000)) for index in range(250)))
 
-    assert message_bytes(message) < 1.01 * len(encode_batch([message]))
+    assert estimate_message_bytes(message) < 1.01 * len(encode_batch([message]))
 
 
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_are_read_or_refused(data: bytes) -> None:
-    for decode in (decode_batch, decode_welcome, decode_introduction, decode_frame, decode_answer, decode_rows):
+    for decode in (
+        decode_batch,
+        decode_welcome,
+        decode_introduction,
+        decode_snapshot_frame,
+        decode_snapshot_response,
+        decode_rows,
+    ):
         with contextlib.suppress(MalformedMessageError):
             decode(data)
 
@@ -174,13 +183,13 @@ def test_arbitrary_bytes_are_read_or_refused(data: bytes) -> None:
 @given(st.lists(MESSAGES, min_size=1, max_size=3), st.data())
 def test_damaged_bytes_are_read_or_refused(messages: list[Message], data: st.DataObject) -> None:
     frame = bytearray(encode_batch(messages))
-    place = data.draw(st.integers(0, len(frame) - 1))
-    frame[place] = data.draw(st.integers(0, 255))
+    offset = data.draw(st.integers(0, len(frame) - 1))
+    frame[offset] = data.draw(st.integers(0, 255))
     with contextlib.suppress(MalformedMessageError):
         decode_batch(bytes(frame))
 
 
-@pytest.mark.parametrize("kind", [*LOCAL_ONLY, 24, 99])
+@pytest.mark.parametrize("kind", [*LOCAL_ONLY_TYPES, 24, 99])
 def test_a_type_that_must_not_come_from_a_network_is_refused(kind: int) -> None:
     batch = wire.Batch(messages=[wire.Message(type=kind, to=2, sender=1)])
 
@@ -189,7 +198,7 @@ def test_a_type_that_must_not_come_from_a_network_is_refused(kind: int) -> None:
 
 
 @pytest.mark.parametrize("node_id", [0, LOCAL_APPEND_THREAD, LOCAL_APPLY_THREAD])
-def test_nobody_speaks_in_the_name_of_a_disk(node_id: int) -> None:
+def test_local_thread_ids_are_refused_on_the_wire(node_id: int) -> None:
     batch = wire.Batch(messages=[wire.Message(type=MessageType.VOTE, to=2, sender=node_id)])
 
     with pytest.raises(MalformedMessageError, match=f"sender {node_id} is no node"):
@@ -206,7 +215,7 @@ def test_an_entry_of_an_unknown_kind_is_never_skipped() -> None:
 @pytest.mark.parametrize(
     "message",
     [
-        *(Message(type=kind, to=2, sender=1) for kind in sorted(LOCAL_ONLY)),
+        *(Message(type=kind, to=2, sender=1) for kind in sorted(LOCAL_ONLY_TYPES)),
         msgspec.structs.replace(VOTE, to=LOCAL_APPEND_THREAD),
         msgspec.structs.replace(VOTE, sender=0),
         msgspec.structs.replace(VOTE, responses=(VOTE,)),

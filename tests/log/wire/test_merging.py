@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from engram.log.consensus.types import Entry, Message, MessageType
-from engram.log.wire.outbox import merged
+from engram.log.wire.outbox import merge_messages
 
 
 def entries(*indexes: int, term: int = 3) -> tuple[Entry, ...]:
@@ -25,28 +25,28 @@ def append(index: int, *indexes: int, commit: int = 0, log_term: int = 3, sessio
     )
 
 
-def answer(index: int, *, reject: bool = False, term: int = 3, session: int = 1) -> Message:
+def append_response(index: int, *, reject: bool = False, term: int = 3, session: int = 1) -> Message:
     return Message(
         type=MessageType.APPEND_RESPONSE, to=1, sender=2, term=term, index=index, reject=reject, session=session
     )
 
 
-def test_an_append_goes_on_where_the_one_before_it_ends() -> None:
-    both = merged(append(7, 8, 9, commit=5), append(9, 10, commit=7))
+def test_contiguous_appends_are_merged() -> None:
+    both = merge_messages(append(7, 8, 9, commit=5), append(9, 10, commit=7))
 
     assert both == append(7, 8, 9, 10, commit=7)
 
 
-def test_news_of_a_commit_joins_the_append_before_it() -> None:
-    assert merged(append(7, 8, commit=5), append(8, commit=8)) == append(7, 8, commit=8)
+def test_commit_notice_merges_into_the_previous_append() -> None:
+    assert merge_messages(append(7, 8, commit=5), append(8, commit=8)) == append(7, 8, commit=8)
 
 
-def test_entries_join_the_news_of_a_commit_before_them() -> None:
-    assert merged(append(7, commit=7), append(7, 8, commit=7)) == append(7, 8, commit=7)
+def test_entries_merge_into_the_previous_commit_notice() -> None:
+    assert merge_messages(append(7, commit=7), append(7, 8, commit=7)) == append(7, 8, commit=7)
 
 
-def test_an_older_commit_does_not_take_back_a_newer_one() -> None:
-    assert merged(append(7, 8, commit=6), append(8, 9, commit=5)) == append(7, 8, 9, commit=6)
+def test_merging_keeps_the_higher_commit_index() -> None:
+    assert merge_messages(append(7, 8, commit=6), append(8, 9, commit=5)) == append(7, 8, 9, commit=6)
 
 
 @pytest.mark.parametrize(
@@ -57,33 +57,33 @@ def test_an_older_commit_does_not_take_back_a_newer_one() -> None:
         pytest.param(append(8, 9, log_term=2), id="behind an entry of another term"),
         pytest.param(append(8, 9, session=2), id="another stay of the member"),
         pytest.param(msgspec.structs.replace(append(8, 9), term=4), id="another term"),
-        pytest.param(answer(8), id="another kind"),
+        pytest.param(append_response(8), id="another kind"),
     ],
 )
-def test_an_append_that_does_not_follow_is_a_message_of_its_own(later: Message) -> None:
-    assert merged(append(7, 8), later) is None
+def test_non_contiguous_append_is_not_merged(later: Message) -> None:
+    assert merge_messages(append(7, 8), later) is None
 
 
-def test_an_acknowledgement_holds_for_all_below_it() -> None:
-    assert merged(answer(7), answer(9)) == answer(9)
+def test_acknowledgement_replaces_lower_ones() -> None:
+    assert merge_messages(append_response(7), append_response(9)) == append_response(9)
 
 
 @pytest.mark.parametrize(
     ("earlier", "later"),
     [
-        pytest.param(answer(9), answer(7), id="an older one"),
-        pytest.param(answer(7, reject=True), answer(9), id="after a rejection"),
-        pytest.param(answer(7), answer(9, reject=True), id="before a rejection"),
-        pytest.param(answer(7, term=2), answer(9), id="another term"),
-        pytest.param(answer(7), answer(9, session=2), id="another stay of the member"),
+        pytest.param(append_response(9), append_response(7), id="an older one"),
+        pytest.param(append_response(7, reject=True), append_response(9), id="after a rejection"),
+        pytest.param(append_response(7), append_response(9, reject=True), id="before a rejection"),
+        pytest.param(append_response(7, term=2), append_response(9), id="another term"),
+        pytest.param(append_response(7), append_response(9, session=2), id="another stay of the member"),
     ],
 )
-def test_other_answers_are_messages_of_their_own(earlier: Message, later: Message) -> None:
-    assert merged(earlier, later) is None
+def test_other_responses_are_not_merged(earlier: Message, later: Message) -> None:
+    assert merge_messages(earlier, later) is None
 
 
 @pytest.mark.parametrize("kind", [MessageType.HEARTBEAT, MessageType.VOTE, MessageType.SNAPSHOT])
 def test_no_other_kind_is_merged(kind: MessageType) -> None:
     message = Message(type=kind, to=2, sender=1, term=3)
 
-    assert merged(message, message) is None
+    assert merge_messages(message, message) is None

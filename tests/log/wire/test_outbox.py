@@ -3,7 +3,7 @@
 import pytest
 
 from engram.log.consensus.types import Message, MessageType
-from engram.log.wire.codec import message_bytes
+from engram.log.wire.codec import estimate_message_bytes
 from engram.log.wire.outbox import MERGED_BYTES_MAX, RESERVE_MESSAGES, Outbox
 from tests.log.nodes import append, vote
 
@@ -28,9 +28,9 @@ def test_messages_are_taken_in_order_and_by_size() -> None:
     for index in (1, 3, 5, 7, 9):  # none goes on where another one ends
         assert box.add(append(2, index, 10 * KIB))
 
-    assert [message.index for message in box.take(25 * KIB)] == [1, 3]
-    assert [message.index for message in box.take(100 * KIB)] == [5, 7, 9]
-    assert box.take(100 * KIB) == []
+    assert [message.index for message in box.pop_batch(25 * KIB)] == [1, 3]
+    assert [message.index for message in box.pop_batch(100 * KIB)] == [5, 7, 9]
+    assert box.pop_batch(100 * KIB) == []
     assert (len(box), box.bytes, box.dropped) == (0, 0, 0)
 
 
@@ -47,7 +47,7 @@ def test_appends_are_dropped_beyond_the_bytes() -> None:
     assert [box.add(append(2, index, 40 * KIB)) for index in range(3)] == [True, True, False]
 
 
-def test_votes_still_fit_when_appends_do_not_but_not_without_end() -> None:
+def test_votes_use_a_bounded_reserve_when_appends_fill_the_queue() -> None:
     box = outbox(messages_max=1)
     box.add(append(2, 0, 1))
 
@@ -59,7 +59,7 @@ def test_one_message_over_the_limit_fits_when_nothing_else_waits() -> None:
 
     assert box.add(append(2, 0, 500 * KIB))
     assert not box.add(append(2, 1, 1))
-    assert len(box.take(1)) == 1
+    assert len(box.pop_batch(1)) == 1
     assert box.add(append(2, 1, 1))
 
 
@@ -70,7 +70,7 @@ def test_a_message_that_the_other_end_would_refuse_is_dropped() -> None:
     assert box.dropped == 1
 
 
-def test_heartbeats_that_say_the_same_are_sent_once() -> None:
+def test_equal_heartbeats_are_sent_once() -> None:
     box = outbox()
 
     assert box.add(heartbeat())
@@ -78,7 +78,7 @@ def test_heartbeats_that_say_the_same_are_sent_once() -> None:
     assert len(box) == 1
     assert box.add(heartbeat(term=2))
     assert box.add(heartbeat(context=b"read"))
-    assert len(box.take(100 * KIB)) == 3
+    assert len(box.pop_batch(100 * KIB)) == 3
     assert box.add(heartbeat())
     assert (len(box), box.dropped) == (1, 0)
 
@@ -94,42 +94,42 @@ def test_nothing_is_left_once_all_is_dropped() -> None:
     assert len(box) == 1
 
 
-def test_appends_that_go_on_where_the_last_one_ends_are_one_message() -> None:
+def test_contiguous_appends_become_one_message() -> None:
     box = outbox(messages_max=2)
     for index in range(50):
         assert box.add(append(2, index, 10))
 
-    [message] = box.take(100 * KIB)
+    [message] = box.pop_batch(100 * KIB)
 
     assert [entry.index for entry in message.entries] == list(range(1, 51))
     assert (box.bytes, box.dropped) == (0, 0)
 
 
-def test_a_message_does_not_grow_beyond_what_the_other_end_can_soon_begin_with() -> None:
+def test_merged_message_is_limited_in_size() -> None:
     box = outbox(bytes_max=10 * MERGED_BYTES_MAX)
     for index in range(20):
         assert box.add(append(2, index, MERGED_BYTES_MAX // 8))
 
-    sizes = [message_bytes(message) for message in box.take(10 * MERGED_BYTES_MAX)]
+    sizes = [estimate_message_bytes(message) for message in box.pop_batch(10 * MERGED_BYTES_MAX)]
 
     assert 1 < len(sizes) < 20
     assert max(sizes) <= MERGED_BYTES_MAX
 
 
-def test_what_is_said_in_one_message_counts_towards_the_bytes() -> None:
+def test_merged_messages_count_towards_the_byte_limit() -> None:
     box = outbox(bytes_max=100 * KIB)
 
     assert [box.add(append(2, index, 40 * KIB)) for index in range(3)] == [True, True, False]
     assert box.dropped == 1
 
 
-def test_an_acknowledgement_repeats_the_one_before_that_has_left() -> None:
+def test_acknowledgement_equal_to_the_last_sent_one_is_a_repeat() -> None:
     box = outbox()
     box.add(acknowledgement(7))
-    waiting = box.repeats(acknowledgement(7))
-    box.take(KIB)
+    waiting = box.is_repeated_acknowledgement(acknowledgement(7))
+    box.pop_batch(KIB)
 
-    assert (waiting, box.repeats(acknowledgement(7))) == (False, True)
+    assert (waiting, box.is_repeated_acknowledgement(acknowledgement(7))) == (False, True)
 
 
 @pytest.mark.parametrize(
@@ -143,18 +143,18 @@ def test_an_acknowledgement_repeats_the_one_before_that_has_left() -> None:
         heartbeat(),
     ],
 )
-def test_what_says_something_else_repeats_nothing(message: Message) -> None:
+def test_different_message_is_not_a_repeat(message: Message) -> None:
     box = outbox()
     box.add(acknowledgement(7))
-    box.take(KIB)
+    box.pop_batch(KIB)
 
-    assert not box.repeats(message)
+    assert not box.is_repeated_acknowledgement(message)
 
 
-def test_what_left_on_a_stream_that_broke_may_not_have_arrived() -> None:
+def test_acknowledgement_is_not_a_repeat_after_the_stream_broke() -> None:
     box = outbox()
     box.add(acknowledgement(7))
-    box.take(KIB)
+    box.pop_batch(KIB)
     box.drop_all()
 
-    assert not box.repeats(acknowledgement(7))
+    assert not box.is_repeated_acknowledgement(acknowledgement(7))

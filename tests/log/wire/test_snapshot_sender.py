@@ -13,19 +13,19 @@ import pytest
 from engram.log.consensus.types import ConfState, Entry, Message, MessageType, Snapshot, SnapshotMeta
 from engram.log.wire.codec import (
     Hello,
-    SnapshotAnswer,
     SnapshotFrame,
     SnapshotPart,
+    SnapshotResponse,
     Welcome,
-    decode_answer,
-    encode_answer,
-    encode_frame,
+    decode_snapshot_response,
     encode_rows,
+    encode_snapshot_frame,
+    encode_snapshot_response,
 )
-from engram.log.wire.handshake import Refusal
+from engram.log.wire.handshake import RefusalReason
 from engram.log.wire.peer import PeerOptions
 from engram.log.wire.snapshot_sender import PART_BYTES_MAX, PART_ROWS_MAX
-from tests.log.nodes import CLUSTER_ID, HOST, Mailbox, address_of, make_hello, make_transport, running, until, vote
+from tests.log.nodes import CLUSTER_ID, HOST, Mailbox, get_address, make_hello, make_transport, running, until, vote
 
 pytestmark = pytest.mark.usefixtures("channels_end_here")
 
@@ -61,18 +61,18 @@ class Leader:
 
     @property
     def sent_rows(self) -> int:
-        progress = self.transport.snapshots().get(2)
+        progress = self.transport.snapshot_progress().get(2)
         return 0 if progress is None else progress.sent_rows
 
     @property
     def error(self) -> str:
-        return self.transport.snapshots()[2].last_error
+        return self.transport.snapshot_progress()[2].last_error
 
 
 @asynccontextmanager
 async def leading(leader: Leader) -> AsyncIterator[Leader]:
     async with running(leader.transport, leader.follower):
-        leader.transport.add_peer(2, address_of(leader.follower))
+        leader.transport.add_peer(2, get_address(leader.follower))
         yield leader
 
 
@@ -86,7 +86,7 @@ async def test_the_rows_arrive_before_the_message_and_then_the_sender_knows() ->
         leader.transport.send([message])
 
         assert await leader.until_sent() == [True]
-        inbox, progress = leader.follower_mailbox, leader.transport.snapshots()[2]
+        inbox, progress = leader.follower_mailbox, leader.transport.snapshot_progress()[2]
         assert inbox.rows == rows(2_900, 1_000)
         assert inbox.arrived == [message]
         assert leader.mailbox.sent == [(2, True)]
@@ -124,10 +124,10 @@ async def test_only_the_rows_that_are_lacking_are_sent() -> None:
         assert leader.follower_mailbox.rows == rows(100)
 
 
-@pytest.mark.parametrize("held", [100, 120])
-async def test_a_node_that_has_all_the_rows_still_gets_the_message(held: int) -> None:
+@pytest.mark.parametrize("row_count", [100, 120])
+async def test_a_node_that_has_all_the_rows_still_gets_the_message(row_count: int) -> None:
     async with leading(Leader(rows(100))) as leader:
-        leader.follower_mailbox.rows = rows(held)
+        leader.follower_mailbox.rows = rows(row_count)
 
         leader.transport.send([snapshot(100)])
 
@@ -146,12 +146,12 @@ async def test_messages_pass_while_rows_travel() -> None:
         leader.transport.send([vote(2, 7)])
 
         await leader.follower_mailbox.until_received(1)
-        assert leader.transport.snapshots()[2].is_running
+        assert leader.transport.snapshot_progress()[2].is_running
         leader.follower_mailbox.takes_rows.set()
         assert await leader.until_sent() == [True]
 
 
-async def test_rows_leave_no_faster_than_they_may() -> None:
+async def test_snapshot_rows_are_rate_limited() -> None:
     """3 MiB at 8 MiB/s: the first part leaves at once, the rest in the time that it takes."""
     options = PeerOptions(snapshot_bytes_per_s=8 * MIB)
     async with leading(Leader(rows(48, 64 * KIB), options)) as leader:
@@ -166,28 +166,28 @@ async def test_rows_leave_no_faster_than_they_may() -> None:
 # What breaks.
 
 
-async def test_a_transfer_that_broke_goes_on_where_it_ended() -> None:
-    again_mailbox = Mailbox()
+async def test_broken_transfer_is_resumed() -> None:
+    restarted_mailbox = Mailbox()
     leader = Leader(rows(400, 64 * KIB))
-    again_mailbox.admits_strangers = True
+    restarted_mailbox.admits_strangers = True
     async with running(leader.transport):
         async with running(leader.follower):
-            leader.transport.add_peer(2, address_of(leader.follower))
+            leader.transport.add_peer(2, get_address(leader.follower))
             leader.transport.send([snapshot(400)])
             await leader.follower_mailbox.until(lambda mailbox: len(mailbox.staged) >= 2)
             leader.follower_mailbox.takes_rows.clear()
         assert await leader.until_sent() == [False]
-        held = list(leader.follower_mailbox.rows)
-        assert 0 < len(held) < 400
+        received_rows = list(leader.follower_mailbox.rows)
+        assert 0 < len(received_rows) < 400
 
-        again = make_transport(2, again_mailbox, boot_epoch=2, port=leader.follower.port)
-        again_mailbox.rows = list(held)
-        async with running(again):
+        restarted = make_transport(2, restarted_mailbox, boot_epoch=2, port=leader.follower.port)
+        restarted_mailbox.rows = list(received_rows)
+        async with running(restarted):
             leader.transport.send([snapshot(400)])
 
             assert await leader.until_sent(2) == [False, True]
-            assert again_mailbox.rows == rows(400, 64 * KIB)
-            assert sum(again_mailbox.staged) == 400 - len(held)
+            assert restarted_mailbox.rows == rows(400, 64 * KIB)
+            assert sum(restarted_mailbox.staged) == 400 - len(received_rows)
             assert leader.follower_mailbox.arrived == []
 
 
@@ -213,7 +213,7 @@ async def test_a_snapshot_for_a_node_that_is_no_peer_is_reported() -> None:
         assert leader.error == "node 2 is not a peer"
 
 
-async def test_a_slow_receiver_holds_the_sender_up_until_it_is_given_up() -> None:
+async def test_slow_receiver_blocks_the_sender_until_the_timeout() -> None:
     """128 MiB of rows for a node that takes none: what both ends and the way between them hold is little of it."""
     data = bytes(MIB)
     history = [Entry(1, index, data=data) for index in range(1, 129)]
@@ -225,7 +225,7 @@ async def test_a_slow_receiver_holds_the_sender_up_until_it_is_given_up() -> Non
 
         assert await leader.until_sent() == [False]
         assert leader.error == "no progress in time"
-        assert leader.transport.snapshots()[2].sent_bytes <= 16 * MIB
+        assert leader.transport.snapshot_progress()[2].sent_bytes <= 16 * MIB
         assert leader.follower_mailbox.arrived == []
 
 
@@ -241,17 +241,17 @@ async def test_history_that_is_gone_cannot_be_sent() -> None:
 
 
 @asynccontextmanager
-async def answering(answers: Sequence[SnapshotAnswer]) -> AsyncIterator[int]:
-    """Run a receiver that gives two of `answers` to the offer, and the others when all has come; return its port."""
+async def scripted_receiver(responses: Sequence[SnapshotResponse]) -> AsyncIterator[int]:
+    """Run a receiver that gives two of `responses` to the offer, and the others when all has come; return its port."""
 
     async def serve(_: AsyncIterator[bytes], context: "grpc.aio.ServicerContext[bytes, bytes]") -> None:
         await context.read()
-        for answer in answers[:2]:
-            await context.write(encode_answer(answer))
+        for response in responses[:2]:
+            await context.write(encode_snapshot_response(response))
         while isinstance(await context.read(), bytes):
             pass
-        for answer in answers[2:]:
-            await context.write(encode_answer(answer))
+        for response in responses[2:]:
+            await context.write(encode_snapshot_response(response))
 
     server = grpc.aio.server()
     handler: grpc.RpcMethodHandler[bytes, bytes] = grpc.stream_stream_rpc_method_handler(serve)
@@ -264,16 +264,16 @@ async def answering(answers: Sequence[SnapshotAnswer]) -> AsyncIterator[int]:
     await server.stop(None)
 
 
-def welcomed(store_id: str = "store-2") -> SnapshotAnswer:
+def welcomed(store_id: str = "store-2") -> SnapshotResponse:
     welcome = Welcome(cluster_id=CLUSTER_ID, node_id=2, boot_epoch=1, store_id=store_id, http_address="")
-    return SnapshotAnswer(welcome=welcome)
+    return SnapshotResponse(welcome=welcome)
 
 
-AFTER = SnapshotAnswer(after=0)
+AFTER = SnapshotResponse(after=0)
 
 
 @pytest.mark.parametrize(
-    ("answers", "error"),
+    ("responses", "error"),
     [
         ([AFTER], "the receiver sent no welcome"),
         ([welcomed(), welcomed()], "the receiver sent no index to resume from"),
@@ -282,10 +282,12 @@ AFTER = SnapshotAnswer(after=0)
         ([welcomed("wiped")], "node 2 has store 'wiped', and is known with 'store-2'"),
     ],
 )
-async def test_only_a_receiver_that_says_so_has_taken_a_snapshot(answers: list[SnapshotAnswer], error: str) -> None:
+async def test_transfer_succeeds_only_if_the_receiver_confirms_it(
+    responses: list[SnapshotResponse], error: str
+) -> None:
     leader = Leader(rows(5))
     leader.mailbox.stores = {2: "store-2"}
-    async with running(leader.transport), answering(answers) as port:
+    async with running(leader.transport), scripted_receiver(responses) as port:
         leader.transport.add_peer(2, f"{HOST}:{port}")
         leader.transport.send([snapshot(5)])
 
@@ -296,17 +298,17 @@ async def test_only_a_receiver_that_says_so_has_taken_a_snapshot(answers: list[S
 # One at a time.
 
 
-async def test_one_transfer_leaves_at_a_time() -> None:
+async def test_one_transfer_runs_at_a_time() -> None:
     leader, third_mailbox = Leader(rows(100)), Mailbox()
     third_mailbox.admits_strangers = True
     third = make_transport(3, third_mailbox)
     async with leading(leader), running(third):
-        leader.transport.add_peer(3, address_of(third))
+        leader.transport.add_peer(3, get_address(third))
         leader.follower_mailbox.takes_rows.clear()
         leader.transport.send([snapshot(100), snapshot(100, to=3)])
         await until(lambda: leader.sent_rows == 100)
 
-        assert 3 not in leader.transport.snapshots()
+        assert 3 not in leader.transport.snapshot_progress()
         assert third_mailbox.rows == []
         leader.follower_mailbox.takes_rows.set()
 
@@ -315,12 +317,12 @@ async def test_one_transfer_leaves_at_a_time() -> None:
         assert third_mailbox.rows == rows(100)
 
 
-async def test_a_newer_snapshot_takes_the_place_of_one_that_waits() -> None:
+async def test_newer_snapshot_replaces_a_waiting_one() -> None:
     leader, third_mailbox = Leader(rows(100)), Mailbox()
     third_mailbox.admits_strangers = True
     third = make_transport(3, third_mailbox)
     async with leading(leader), running(third):
-        leader.transport.add_peer(3, address_of(third))
+        leader.transport.add_peer(3, get_address(third))
         leader.follower_mailbox.takes_rows.clear()
         leader.transport.send([snapshot(100)])
         await until(lambda: leader.sent_rows == 100)
@@ -340,7 +342,7 @@ async def test_a_newer_snapshot_ends_the_transfer_for_an_older_and_goes_on_from_
         inbox.takes_rows.clear()
         leader.transport.send([snapshot(100)])
         leader.transport.send([snapshot(200, term=4)])
-        await until(lambda: leader.transport.snapshots()[2].up_to == 200)
+        await until(lambda: leader.transport.snapshot_progress()[2].up_to == 200)
         inbox.takes_rows.set()
 
         assert await leader.until_sent() == [True]
@@ -388,7 +390,7 @@ async def test_a_node_that_is_removed_gets_no_more_rows() -> None:
         await leader.until_sent()
         assert leader.mailbox.sent == [(3, False)]
         assert leader.follower_mailbox.arrived == []
-        assert 2 not in leader.transport.snapshots()
+        assert 2 not in leader.transport.snapshot_progress()
 
 
 # What a receiver refuses.
@@ -408,18 +410,18 @@ class Transfer:
         return await self.after()
 
     async def greet(self, offer: Message, hello: Hello) -> None:
-        await self._call.write(encode_frame(SnapshotFrame(hello=hello, offer=offer)))
-        answer = await self._call.read()
-        assert isinstance(answer, bytes)
-        assert decode_answer(answer).welcome is not None
+        await self._call.write(encode_snapshot_frame(SnapshotFrame(hello=hello, offer=offer)))
+        response = await self._call.read()
+        assert isinstance(response, bytes)
+        assert decode_snapshot_response(response).welcome is not None
 
     async def after(self) -> int | None:
-        answer = await self._call.read()
-        assert isinstance(answer, bytes)
-        return decode_answer(answer).after
+        response = await self._call.read()
+        assert isinstance(response, bytes)
+        return decode_snapshot_response(response).after
 
     async def send(self, frame: SnapshotFrame) -> None:
-        await self._call.write(encode_frame(frame))
+        await self._call.write(encode_snapshot_frame(frame))
 
     async def send_bytes(self, frame: bytes) -> None:
         await self._call.write(frame)
@@ -434,8 +436,8 @@ class Transfer:
         return str(details)
 
     async def is_installed(self) -> bool:
-        answer = await self._call.read()
-        return isinstance(answer, bytes) and decode_answer(answer).is_installed
+        response = await self._call.read()
+        return isinstance(response, bytes) and decode_snapshot_response(response).is_installed
 
 
 class Door:
@@ -448,15 +450,15 @@ class Door:
 
 
 @asynccontextmanager
-async def at_the_door(options: PeerOptions | None = None) -> AsyncIterator[tuple[Door, grpc.aio.Channel]]:
+async def running_receiver(options: PeerOptions | None = None) -> AsyncIterator[tuple[Door, grpc.aio.Channel]]:
     door = Door(options)
     async with running(door.transport), grpc.aio.insecure_channel(f"{HOST}:{door.transport.port}") as channel:
         yield door, channel
 
 
-async def test_a_transfer_by_the_book_is_taken() -> None:
+async def test_valid_transfer_is_accepted() -> None:
     """So that the refusals below are for what they say."""
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         transfer = Transfer(channel)
         assert await transfer.open(snapshot(4), make_hello()) == 0
         await transfer.send(transfer.part(rows(4)[:2]))
@@ -467,21 +469,21 @@ async def test_a_transfer_by_the_book_is_taken() -> None:
 
 
 async def test_a_damaged_part_is_not_staged() -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         transfer = Transfer(channel)
         await transfer.open(snapshot(4), make_hello())
         await transfer.send(transfer.part(rows(4)[:2]))
-        frame = bytearray(encode_frame(transfer.part(rows(4)[2:], is_last=True)))
+        frame = bytearray(encode_snapshot_frame(transfer.part(rows(4)[2:], is_last=True)))
         frame[frame.index((3).to_bytes(8, "big"))] ^= 1
         await transfer.send_bytes(bytes(frame))
 
         assert "fails its checksum" in await transfer.complaint()
         assert (door.mailbox.rows, door.mailbox.arrived) == (rows(2), [])
-        assert door.transport.refused == {Refusal.MALFORMED: 1}
+        assert door.transport.refusal_counts == {RefusalReason.MALFORMED: 1}
 
 
 async def test_rows_with_another_digest_are_not_staged() -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         transfer = Transfer(channel)
         await transfer.open(snapshot(4), make_hello())
         await transfer.send(transfer.part(rows(4)[:2]))
@@ -502,7 +504,7 @@ async def test_rows_with_another_digest_are_not_staged() -> None:
     ],
 )
 async def test_rows_that_are_not_those_of_the_snapshot_are_refused(entries: list[Entry], complaint: str) -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         transfer = Transfer(channel)
         await transfer.open(snapshot(4), make_hello())
         await transfer.send(transfer.part(entries, is_last=True))
@@ -527,8 +529,8 @@ async def test_rows_that_are_not_those_of_the_snapshot_are_refused(entries: list
         (SnapshotFrame(hello=make_hello(sender=2), offer=snapshot(4, sender=2)), "node 2 is this node itself"),
     ],
 )
-async def test_an_offer_that_is_none_or_not_for_this_node_is_refused(frame: SnapshotFrame, complaint: str) -> None:
-    async with at_the_door() as (door, channel):
+async def test_invalid_or_misaddressed_offer_is_refused(frame: SnapshotFrame, complaint: str) -> None:
+    async with running_receiver() as (door, channel):
         door.mailbox.stores = {1: "store-1"}
         transfer = Transfer(channel)
         await transfer.send(frame)
@@ -538,7 +540,7 @@ async def test_an_offer_that_is_none_or_not_for_this_node_is_refused(frame: Snap
 
 
 async def test_a_stranger_may_not_send_rows() -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         door.mailbox.admits_strangers = False
         transfer = Transfer(channel)
         await transfer.send(SnapshotFrame(hello=make_hello(), offer=snapshot(4)))
@@ -546,8 +548,8 @@ async def test_a_stranger_may_not_send_rows() -> None:
         assert "node 1 is not a peer" in await transfer.complaint()
 
 
-async def test_a_sender_that_says_nothing_is_given_up() -> None:
-    async with at_the_door(PeerOptions(snapshot_progress_s=0.1)) as (_, channel):
+async def test_silent_sender_times_out() -> None:
+    async with running_receiver(PeerOptions(snapshot_progress_s=0.1)) as (_, channel):
         transfer = Transfer(channel)
         await transfer.open(snapshot(4), make_hello())
 
@@ -555,7 +557,7 @@ async def test_a_sender_that_says_nothing_is_given_up() -> None:
 
 
 async def test_a_newer_transfer_ends_the_older() -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         old, new = Transfer(channel), Transfer(channel)
         await old.open(snapshot(4), make_hello(stream=1))
         await old.send(old.part(rows(4)[:2]))
@@ -571,7 +573,7 @@ async def test_a_newer_transfer_ends_the_older() -> None:
 
 
 async def test_a_node_that_is_removed_sends_no_more_rows() -> None:
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         transfer = Transfer(channel)
         await transfer.open(snapshot(4), make_hello())
 
@@ -583,7 +585,7 @@ async def test_a_node_that_is_removed_sends_no_more_rows() -> None:
 
 
 async def test_a_transfer_of_an_earlier_term_does_not_end_that_of_a_later() -> None:
-    async with at_the_door() as (_, channel):
+    async with running_receiver() as (_, channel):
         new, old = Transfer(channel), Transfer(channel)
         await new.open(snapshot(4, sender=3, term=4), make_hello(sender=3, store_id="store-3"))
         await old.send(SnapshotFrame(hello=make_hello(), offer=snapshot(4)))
@@ -594,7 +596,7 @@ async def test_a_transfer_of_an_earlier_term_does_not_end_that_of_a_later() -> N
 
 
 async def test_an_older_transfer_of_the_same_node_is_stale() -> None:
-    async with at_the_door() as (_, channel):
+    async with running_receiver() as (_, channel):
         new, old = Transfer(channel), Transfer(channel)
         await new.open(snapshot(4), make_hello(stream=5))
         await old.send(SnapshotFrame(hello=make_hello(stream=4), offer=snapshot(4)))
@@ -602,18 +604,20 @@ async def test_an_older_transfer_of_the_same_node_is_stale() -> None:
         assert "transfer 4 comes after 5" in await old.complaint()
 
 
-async def test_rows_that_are_being_staged_are_staged_to_the_end_whoever_leaves() -> None:
+async def test_staging_completes_although_the_sender_disconnects() -> None:
     """Else the next transfer would be told of too few, or of some that are only half there."""
-    async with at_the_door() as (door, channel):
+    async with running_receiver() as (door, channel):
         door.mailbox.takes_rows.clear()
-        async with grpc.aio.insecure_channel(f"{HOST}:{door.transport.port}") as gone:
-            old = Transfer(gone)
+        async with grpc.aio.insecure_channel(f"{HOST}:{door.transport.port}") as closed_channel:
+            old = Transfer(closed_channel)
             await old.open(snapshot(4), make_hello(stream=1))
             await old.send(old.part(rows(4)[:2]))
             await until(lambda: door.mailbox.is_taking_rows)
         new = Transfer(channel)
         await new.greet(snapshot(4), make_hello(stream=2))
-        await door.transport.introduce(2, address_of(door.transport), 5)  # its turn has come, if it need not wait
+        await door.transport.request_introduction(
+            2, get_address(door.transport), 5
+        )  # its turn has come, if it need not wait
         assert door.mailbox.offers == 1
         door.mailbox.takes_rows.set()
 
@@ -623,10 +627,10 @@ async def test_rows_that_are_being_staged_are_staged_to_the_end_whoever_leaves()
 class Broken(Mailbox):
     """A listener whose disk fails."""
 
-    async def snapshot_rows(self, entries: Sequence[Entry]) -> None:
+    async def stage_snapshot_rows(self, entries: Sequence[Entry]) -> None:
         raise ZeroDivisionError
 
-    async def snapshot_read(self, after: int, up_to: int) -> Sequence[Entry]:
+    async def read_snapshot_rows(self, after: int, up_to: int) -> Sequence[Entry]:
         raise ZeroDivisionError
 
 
@@ -637,7 +641,7 @@ async def test_a_receiver_that_cannot_stage_stops() -> None:
     async with running(leader.transport):
         run = asyncio.gather(second.run(), return_exceptions=True)
         await second.wait_ready()
-        leader.transport.add_peer(2, address_of(second))
+        leader.transport.add_peer(2, get_address(second))
         leader.transport.send([snapshot(10)])
 
         assert isinstance((await run)[0], ZeroDivisionError)
@@ -650,7 +654,7 @@ async def test_a_sender_that_cannot_read_stops() -> None:
     async with running(leader.follower):
         run = asyncio.gather(first.run(), return_exceptions=True)
         await first.wait_ready()
-        first.add_peer(2, address_of(leader.follower))
+        first.add_peer(2, get_address(leader.follower))
         first.send([snapshot(10)])
 
         assert isinstance((await run)[0], ZeroDivisionError)

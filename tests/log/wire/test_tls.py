@@ -12,20 +12,20 @@ import pytest
 from engram.errors import ConfigError
 from engram.log.consensus.types import ConfState, Message, MessageType, Snapshot, SnapshotMeta
 from engram.log.wire import transport
-from engram.log.wire.codec import SnapshotFrame, encode_batch, encode_frame
-from engram.log.wire.grpc_io import Answer, GrpcServer, Serve, StreamError
-from engram.log.wire.handshake import Refusal
+from engram.log.wire.codec import SnapshotFrame, encode_batch, encode_snapshot_frame
+from engram.log.wire.grpc_io import GrpcServer, StreamError, StreamHandler, UnaryHandler
+from engram.log.wire.handshake import RefusalReason
 from engram.log.wire.peer import PeerOptions
 from engram.log.wire.transport import Transport
-from engram.tls.nodes import CERTIFICATE, KEY, NodeTls, name_of
-from engram.tls.x509 import Authority, Issued
+from engram.tls.nodes import CERTIFICATE_FILE, KEY_FILE, NodeTls, node_host_name
+from engram.tls.x509 import CertificateAuthority, PemKeyPair
 from tests.certificates import issue, new_authority, write_node
 from tests.log.nodes import (
     HOST,
     Mailbox,
-    address_of,
     append,
-    introduce,
+    connect_peers,
+    get_address,
     make_hello,
     make_transport,
     running,
@@ -38,7 +38,7 @@ pytestmark = pytest.mark.usefixtures("channels_end_here")
 OURS, OTHER = new_authority(), new_authority()
 
 
-class Places:
+class CertificateFolders:
     """Folders of nodes 1 to 3, each with a certificate of the same authority."""
 
     def __init__(self, folder: Path) -> None:
@@ -46,17 +46,17 @@ class Places:
         self.required: dict[int, NodeTls] = {}
         self.both: dict[int, NodeTls] = {}
         for node_id in (1, 2, 3):
-            write_node(self[node_id], issue(OURS, name_of(node_id)), OURS.pem.certificate)
-            self.required[node_id] = NodeTls(self[node_id], node_id, takes_plain=False)
-            self.both[node_id] = NodeTls(self[node_id], node_id, takes_plain=True)
+            write_node(self[node_id], issue(OURS, node_host_name(node_id)), OURS.pem.certificate)
+            self.required[node_id] = NodeTls(self[node_id], node_id, accepts_plaintext=False)
+            self.both[node_id] = NodeTls(self[node_id], node_id, accepts_plaintext=True)
 
     def __getitem__(self, node_id: int) -> Path:
         return self.folder / f"node-{node_id}"
 
 
 @pytest.fixture
-def places(tmp_path: Path) -> Places:
-    return Places(tmp_path)
+def certificate_folders(tmp_path: Path) -> CertificateFolders:
+    return CertificateFolders(tmp_path)
 
 
 async def exchange(first: Transport, second: Transport, inbox: Mailbox, number: int) -> None:
@@ -66,17 +66,17 @@ async def exchange(first: Transport, second: Transport, inbox: Mailbox, number: 
     await inbox.until(lambda mailbox: any(message.index == number for message in mailbox.messages))
 
 
-async def test_nodes_of_one_authority_talk(places: Places) -> None:
+async def test_nodes_of_one_authority_talk(certificate_folders: CertificateFolders) -> None:
     inbox = Mailbox()
-    first = make_transport(1, Mailbox(), tls=places.required[1])
-    second = make_transport(2, inbox, tls=places.required[2])
+    first = make_transport(1, Mailbox(), tls=certificate_folders.required[1])
+    second = make_transport(2, inbox, tls=certificate_folders.required[2])
     async with running(first, second):
-        introduce(first, 1, second, 2)
+        connect_peers(first, 1, second, 2)
 
         await exchange(first, second, inbox, 7)
 
-        assert (await first.introduce(2, address_of(second), 5)).node_id == 2
-        assert second.plain_peers == set()
+        assert (await first.request_introduction(2, get_address(second), 5)).node_id == 2
+        assert second.plaintext_peers == set()
 
 
 # Who is let in.
@@ -90,7 +90,7 @@ OFFER = Message(
 )
 REQUESTS: Mapping[str, bytes] = {
     "Messages": encode_batch((), make_hello()),
-    "Snapshot": encode_frame(SnapshotFrame(hello=make_hello(), offer=OFFER)),
+    "Snapshot": encode_snapshot_frame(SnapshotFrame(hello=make_hello(), offer=OFFER)),
     "Introduce": b"",
     "PassOn": b"",
 }
@@ -98,19 +98,19 @@ REQUESTS: Mapping[str, bytes] = {
 GREETINGS = ("Messages", "Snapshot")
 """Those that say who sends them."""
 
-CALLERS: Mapping[str, Issued | None] = {
-    "node 1": issue(OURS, name_of(1)),
-    "node 3": issue(OURS, name_of(3)),
+CALLERS: Mapping[str, PemKeyPair | None] = {
+    "node 1": issue(OURS, node_host_name(1)),
+    "node 3": issue(OURS, node_host_name(3)),
     "a client": issue(OURS, "console.engram"),
-    "another authority": issue(OTHER, name_of(1)),
-    "expired": issue(OURS, name_of(1), has_expired=True),
+    "another authority": issue(OTHER, node_host_name(1)),
+    "expired": issue(OURS, node_host_name(1), has_expired=True),
     "no certificate": None,
 }
 
 
 async def call(address: str, method: str, credentials: grpc.ChannelCredentials | None) -> str:
     """Call a method of node 2; return the reason of a refusal, or nothing."""
-    options = [("grpc.ssl_target_name_override", name_of(2)), ("grpc.enable_retries", 0)]
+    options = [("grpc.ssl_target_name_override", node_host_name(2)), ("grpc.enable_retries", 0)]
     channel = (
         grpc.aio.insecure_channel(address, options=options)
         if credentials is None
@@ -124,8 +124,8 @@ async def call(address: str, method: str, credentials: grpc.ChannelCredentials |
                 await stream.write(REQUESTS[method])
                 await stream.read()
             else:
-                asked: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
-                await asked(REQUESTS[method], timeout=10)
+                rpc: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(path)
+                await rpc(REQUESTS[method], timeout=10)
         except grpc.aio.AioRpcError as error:
             return f"{error.code().name}: {error.details()}"
     return ""
@@ -141,24 +141,24 @@ def expected(caller: str, method: str) -> str:
 
 
 @pytest.mark.parametrize("method", REQUESTS)
-async def test_a_node_is_who_its_certificate_says(method: str, places: Places) -> None:
+async def test_a_node_is_who_its_certificate_says(method: str, certificate_folders: CertificateFolders) -> None:
     inbox = Mailbox()
     inbox.admits_strangers = True
-    one = make_transport(2, inbox, tls=places.required[2])
-    one.take_requests(answer_nothing)
-    said: dict[str, str] = {}
+    one = make_transport(2, inbox, tls=certificate_folders.required[2])
+    one.set_forwarded_request_handler(answer_nothing)
+    outcomes: dict[str, str] = {}
     async with running(one):
         for caller, issued in CALLERS.items():
             key, certificate = (None, None) if issued is None else (issued.key, issued.certificate)
             credentials = grpc.ssl_channel_credentials(OURS.pem.certificate, key, certificate)
-            said[caller] = await call(address_of(one), method, credentials)
-        said["plain text"] = await call(address_of(one), method, None)
+            outcomes[caller] = await call(get_address(one), method, credentials)
+        outcomes["plain text"] = await call(get_address(one), method, None)
 
-    assert {caller: answer[: len(expected(caller, method))] for caller, answer in said.items()} == {
-        caller: expected(caller, method) for caller in said
+    assert {caller: outcome[: len(expected(caller, method))] for caller, outcome in outcomes.items()} == {
+        caller: expected(caller, method) for caller in outcomes
     }
-    assert [caller for caller, answer in said.items() if not answer] == [
-        caller for caller in said if not expected(caller, method)
+    assert [caller for caller, outcome in outcomes.items() if not outcome] == [
+        caller for caller in outcomes if not expected(caller, method)
     ]
 
 
@@ -166,9 +166,11 @@ async def test_every_method_has_a_case(monkeypatch: pytest.MonkeyPatch) -> None:
     served: set[str] = set()
 
     class Noted(GrpcServer):
-        def __init__(self, streams: Mapping[str, Serve], answers: Mapping[str, Answer], tls: NodeTls | None) -> None:
-            served.update(streams, answers)
-            super().__init__(streams, answers, tls)
+        def __init__(
+            self, streams: Mapping[str, StreamHandler], unary_handlers: Mapping[str, UnaryHandler], tls: NodeTls | None
+        ) -> None:
+            served.update(streams, unary_handlers)
+            super().__init__(streams, unary_handlers, tls)
 
     monkeypatch.setattr(transport, "GrpcServer", Noted)
     async with running(make_transport(1, Mailbox())):
@@ -179,30 +181,32 @@ async def answer_nothing(_: bytes) -> bytes:
     return b""
 
 
-async def test_the_reason_names_both_nodes(places: Places) -> None:
-    one = make_transport(2, Mailbox(), tls=places.required[2])
+async def test_the_reason_names_both_nodes(certificate_folders: CertificateFolders) -> None:
+    one = make_transport(2, Mailbox(), tls=certificate_folders.required[2])
     issued = CALLERS["node 3"]
     assert issued is not None
     async with running(one):
         credentials = grpc.ssl_channel_credentials(OURS.pem.certificate, issued.key, issued.certificate)
-        said = await call(address_of(one), "Messages", credentials)
+        error_text = await call(get_address(one), "Messages", credentials)
 
-    assert said.endswith("node 2 refuses: node 1 shows a certificate for node 3")
-    assert one.refused == {Refusal.WRONG_CERTIFICATE: 1}
+    assert error_text.endswith("node 2 refuses: node 1 shows a certificate for node 3")
+    assert one.refusal_counts == {RefusalReason.WRONG_CERTIFICATE: 1}
 
 
-async def test_who_dials_takes_nobody_but_the_node_that_it_wants(places: Places) -> None:
+async def test_dialer_accepts_only_the_certificate_of_the_expected_node(
+    certificate_folders: CertificateFolders,
+) -> None:
     mailbox = Mailbox()
     first, third = (
-        make_transport(1, Mailbox(), tls=places.required[1]),
-        make_transport(3, mailbox, tls=places.required[3]),
+        make_transport(1, Mailbox(), tls=certificate_folders.required[1]),
+        make_transport(3, mailbox, tls=certificate_folders.required[3]),
     )
     async with running(first, third):
-        first.add_peer(2, address_of(third))
+        first.add_peer(2, get_address(third))
         await until(lambda: bool(first.status()[2].last_error))
 
         with pytest.raises(StreamError, match="Hostname Verification"):
-            await first.introduce(2, address_of(third), 5)
+            await first.request_introduction(2, get_address(third), 5)
     assert "Hostname Verification" in first.status()[2].last_error
     assert mailbox.greetings == []
 
@@ -211,29 +215,31 @@ async def test_who_dials_takes_nobody_but_the_node_that_it_wants(places: Places)
 
 
 @pytest.mark.parametrize(("first_has", "is_plain"), [("nothing", True), ("both", False), ("required", False)])
-async def test_a_node_that_changes_over_talks_to_those_before_and_behind_it(
-    first_has: str, places: Places, *, is_plain: bool
+async def test_node_migrating_to_tls_talks_to_plaintext_and_tls_nodes(
+    first_has: str, certificate_folders: CertificateFolders, *, is_plain: bool
 ) -> None:
     inboxes = Mailbox(), Mailbox()
-    first_tls = {"nothing": None, "both": places.both[1], "required": places.required[1]}[first_has]
+    first_tls = {"nothing": None, "both": certificate_folders.both[1], "required": certificate_folders.required[1]}[
+        first_has
+    ]
     first = make_transport(1, inboxes[0], tls=first_tls)
-    second = make_transport(2, inboxes[1], tls=places.both[2])
+    second = make_transport(2, inboxes[1], tls=certificate_folders.both[2])
     async with running(first, second):
-        introduce(first, 1, second, 2)
+        connect_peers(first, 1, second, 2)
 
         await exchange(first, second, inboxes[1], 7)
         second.send([vote(1, 8, sender=2)])
         await inboxes[0].until_received(1)
 
-        assert second.plain_peers == ({1} if is_plain else set())
-        assert (await first.introduce(2, address_of(second), 5)).node_id == 2
+        assert second.plaintext_peers == ({1} if is_plain else set())
+        assert (await first.request_introduction(2, get_address(second), 5)).node_id == 2
 
 
-async def test_an_entry_of_four_mebibytes_passes_while_it_changes_over(places: Places) -> None:
+async def test_four_mebibyte_entry_passes_during_the_tls_migration(certificate_folders: CertificateFolders) -> None:
     inbox = Mailbox()
-    first, second = make_transport(1, Mailbox()), make_transport(2, inbox, tls=places.both[2])
+    first, second = make_transport(1, Mailbox()), make_transport(2, inbox, tls=certificate_folders.both[2])
     async with running(first, second):
-        introduce(first, 1, second, 2)
+        connect_peers(first, 1, second, 2)
         await exchange(first, second, inbox, 1)
         big = append(2, 1, 4 * 1024 * 1024)
 
@@ -243,10 +249,10 @@ async def test_an_entry_of_four_mebibytes_passes_while_it_changes_over(places: P
     assert inbox.messages[1] == big
 
 
-async def test_a_port_that_is_taken_is_an_error_while_it_changes_over(places: Places) -> None:
-    first = make_transport(1, Mailbox(), tls=places.both[1])
+async def test_port_in_use_is_an_error_during_the_tls_migration(certificate_folders: CertificateFolders) -> None:
+    first = make_transport(1, Mailbox(), tls=certificate_folders.both[1])
     async with running(first):
-        second = make_transport(2, Mailbox(), tls=places.both[2], port=first.port)
+        second = make_transport(2, Mailbox(), tls=certificate_folders.both[2], port=first.port)
 
         with pytest.raises(ConfigError, match=f"cannot listen at {HOST}:{first.port}: .*in use"):
             await second.run()
@@ -255,37 +261,39 @@ async def test_a_port_that_is_taken_is_an_error_while_it_changes_over(places: Pl
 # Renewing.
 
 
-async def test_another_authority_takes_over_without_a_restart(places: Places) -> None:
+async def test_another_authority_takes_over_without_a_restart(certificate_folders: CertificateFolders) -> None:
     """First all trust both, then all get certificates of the new one, then nobody trusts the old one."""
     inbox = Mailbox()
-    first = make_transport(1, Mailbox(), tls=places.required[1], options=PeerOptions(backoff_max_s=0.01))
-    second = make_transport(2, inbox, tls=places.required[2])
+    first = make_transport(1, Mailbox(), tls=certificate_folders.required[1], options=PeerOptions(backoff_max_s=0.01))
+    second = make_transport(2, inbox, tls=certificate_folders.required[2])
     both = OURS.pem.certificate + OTHER.pem.certificate
-    old = {node_id: issue(OURS, name_of(node_id)) for node_id in (1, 2)}
-    new = {node_id: issue(OTHER, name_of(node_id)) for node_id in (1, 2)}
+    old = {node_id: issue(OURS, node_host_name(node_id)) for node_id in (1, 2)}
+    new = {node_id: issue(OTHER, node_host_name(node_id)) for node_id in (1, 2)}
     steps = [
         *((node_id, old[node_id], both) for node_id in (1, 2)),
         *((node_id, new[node_id], both) for node_id in (1, 2)),
         *((node_id, new[node_id], OTHER.pem.certificate) for node_id in (1, 2)),
     ]
     async with running(first, second):
-        introduce(first, 1, second, 2)
+        connect_peers(first, 1, second, 2)
         await exchange(first, second, inbox, 0)
         for number, (node_id, issued, trusted) in enumerate(steps, start=1):
-            await asyncio.to_thread(write_node, places[node_id], issued, trusted)
-            await asyncio.to_thread(places.required[node_id].certificate.look)
+            await asyncio.to_thread(write_node, certificate_folders[node_id], issued, trusted)
+            await asyncio.to_thread(certificate_folders.required[node_id].certificate.reload_if_changed)
             streams = first.status()[2].streams, second.status()[1].streams
-            first.greet_again()
-            second.greet_again()
+            first.reconnect_peers()
+            second.reconnect_peers()
             await until(lambda: first.status()[2].streams > streams[0] and second.status()[1].streams > streams[1])  # noqa: B023
 
             await exchange(first, second, inbox, number)
 
         credentials = grpc.ssl_channel_credentials(OTHER.pem.certificate, old[1].key, old[1].certificate)
-        assert (await call(address_of(second), "Introduce", credentials)).startswith("UNAVAILABLE: ")
+        assert (await call(get_address(second), "Introduce", credentials)).startswith("UNAVAILABLE: ")
 
 
-async def test_a_certificate_is_handed_to_grpc_once(places: Places, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_certificate_is_handed_to_grpc_once(
+    certificate_folders: CertificateFolders, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Each time, gRPC frees the one before, which other connections may be reading: now and then that ended the process."""
     handed: list[object] = []
     configuration = grpc.ssl_server_certificate_configuration
@@ -295,24 +303,28 @@ async def test_a_certificate_is_handed_to_grpc_once(places: Places, monkeypatch:
         return configuration(pairs, roots)
 
     monkeypatch.setattr(grpc, "ssl_server_certificate_configuration", noted)
-    first, second = (make_transport(node_id, Mailbox(), tls=places.required[node_id]) for node_id in (1, 2))
+    first, second = (
+        make_transport(node_id, Mailbox(), tls=certificate_folders.required[node_id]) for node_id in (1, 2)
+    )
     async with running(first, second):
         handed.clear()
         for _ in range(3):
-            await first.introduce(2, address_of(second), 30)
+            await first.request_introduction(2, get_address(second), 30)
         assert handed == []
 
-        renewed = issue(OURS, name_of(2))
-        await asyncio.to_thread(write_node, places[2], renewed, OURS.pem.certificate)
-        await asyncio.to_thread(places.required[2].certificate.look)
+        renewed = issue(OURS, node_host_name(2))
+        await asyncio.to_thread(write_node, certificate_folders[2], renewed, OURS.pem.certificate)
+        await asyncio.to_thread(certificate_folders.required[2].certificate.reload_if_changed)
         for _ in range(3):
-            await first.introduce(2, address_of(second), 30)
+            await first.request_introduction(2, get_address(second), 30)
         assert handed == [[(renewed.key, renewed.certificate)]]
 
 
-async def test_no_connection_fails_while_files_are_exchanged(places: Places) -> None:
-    first, second = (make_transport(node_id, Mailbox(), tls=places.required[node_id]) for node_id in (1, 2))
-    others = {node_id: [issue(OURS, name_of(node_id)) for _ in range(2)] for node_id in (1, 2)}
+async def test_no_connection_fails_while_files_are_exchanged(certificate_folders: CertificateFolders) -> None:
+    first, second = (
+        make_transport(node_id, Mailbox(), tls=certificate_folders.required[node_id]) for node_id in (1, 2)
+    )
+    others = {node_id: [issue(OURS, node_host_name(node_id)) for _ in range(2)] for node_id in (1, 2)}
 
     def exchange_files() -> None:
         """Leave the files as a copy that is under way does, and look at them each time."""
@@ -320,20 +332,20 @@ async def test_no_connection_fails_while_files_are_exchanged(places: Places) -> 
             for node_id in (1, 2):
                 issued, folder, certificate = (
                     others[node_id][turn % 2],
-                    places[node_id],
-                    places.required[node_id].certificate,
+                    certificate_folders[node_id],
+                    certificate_folders.required[node_id].certificate,
                 )
-                for name, data in ((CERTIFICATE, issued.certificate), (KEY, issued.key)):
+                for name, data in ((CERTIFICATE_FILE, issued.certificate), (KEY_FILE, issued.key)):
                     for part in (data[:100], data):
                         (folder / name).write_bytes(part)
-                        certificate.look()
-                assert certificate.trouble == ""
+                        certificate.reload_if_changed()
+                assert certificate.reload_error == ""
 
     async with running(first, second):
         exchanged = asyncio.get_running_loop().create_task(asyncio.to_thread(exchange_files))
         count = 0
         while not exchanged.done() or count < 2:
-            assert (await first.introduce(2, address_of(second), 30)).node_id == 2
+            assert (await first.request_introduction(2, get_address(second), 30)).node_id == 2
             count += 1
         await exchanged
 
@@ -341,14 +353,14 @@ async def test_no_connection_fails_while_files_are_exchanged(places: Places) -> 
 @pytest.mark.parametrize(
     ("authority", "issued", "problem"),
     [
-        (OURS, issue(OURS, name_of(3)), "is for node-3.engram, and this node needs one for node-1.engram"),
-        (OTHER, issue(OURS, name_of(1)), "was issued by another authority"),
+        (OURS, issue(OURS, node_host_name(3)), "is for node-3.engram, and this node needs one for node-1.engram"),
+        (OTHER, issue(OURS, node_host_name(1)), "was issued by another authority"),
     ],
 )
 def test_files_of_another_node_or_authority_are_refused_at_the_start(
-    authority: Authority, issued: Issued, problem: str, tmp_path: Path
+    authority: CertificateAuthority, issued: PemKeyPair, problem: str, tmp_path: Path
 ) -> None:
     write_node(tmp_path, issued, authority.pem.certificate)
 
     with pytest.raises(ConfigError, match=problem):
-        NodeTls(tmp_path, 1, takes_plain=False)
+        NodeTls(tmp_path, 1, accepts_plaintext=False)

@@ -11,7 +11,7 @@ from tests.server_process import find_free_port
 
 
 @pytest.mark.parametrize("turns", range(6))
-async def test_a_connection_ends_with_the_port_however_young_it_is(turns: int) -> None:
+async def test_stopping_the_multiplexer_closes_just_accepted_connections(turns: int) -> None:
     """`turns` of the loop lie between the connection and the end."""
     sorter = TlsMultiplexer(plain_port=find_free_port(), tls_port=find_free_port())
     port = await sorter.start("127.0.0.1:0")

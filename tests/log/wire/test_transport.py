@@ -19,7 +19,7 @@ from engram.errors import ConfigError
 from engram.log.consensus.types import Message, MessageType
 from engram.log.wire.codec import Introduction, MalformedMessageError, encode_batch
 from engram.log.wire.grpc_io import StreamError
-from engram.log.wire.handshake import Refusal
+from engram.log.wire.handshake import RefusalReason
 from engram.log.wire.peer import PeerOptions
 from engram.log.wire.transport import Transport
 from tests.log.nodes import (
@@ -27,9 +27,9 @@ from tests.log.nodes import (
     HOST,
     Mailbox,
     Node,
-    address_of,
     append,
-    introduce,
+    connect_peers,
+    get_address,
     make_hello,
     make_transport,
     running,
@@ -54,7 +54,7 @@ class Pair:
         return self.mailboxes[1]
 
     async def connect(self) -> None:
-        introduce(self.first, 1, self.second, 2)
+        connect_peers(self.first, 1, self.second, 2)
         await until(lambda: self.first.status()[2].is_connected and self.second.status()[1].is_connected)
 
     async def until_idle(self, count: int) -> None:
@@ -104,8 +104,8 @@ def acknowledgement(index: int) -> Message:
     return Message(type=MessageType.APPEND_RESPONSE, to=2, sender=1, term=1, index=index)
 
 
-async def test_an_acknowledgement_that_says_nothing_new_leaves_with_what_follows_it() -> None:
-    pair = Pair(PeerOptions(repeat_s=3600.0))
+async def test_repeated_acknowledgement_is_sent_with_the_next_message() -> None:
+    pair = Pair(PeerOptions(repeated_ack_delay_s=3600.0))
     async with running(pair.first, pair.second):
         await pair.connect()
         pair.first.send([acknowledgement(7)])
@@ -120,7 +120,7 @@ async def test_an_acknowledgement_that_says_nothing_new_leaves_with_what_follows
     assert pair.inbox.batches == [1, 2]
 
 
-async def test_an_acknowledgement_that_says_nothing_new_leaves_though_nothing_follows_it(pair: Pair) -> None:
+async def test_repeated_acknowledgement_is_sent_even_if_nothing_follows(pair: Pair) -> None:
     pair.first.send([acknowledgement(7)])
     await pair.inbox.until_received(1)
 
@@ -136,8 +136,8 @@ def entry_and_notice(index: int) -> tuple[Message, Message]:
     return append(2, index - 1, 10), notice
 
 
-async def test_the_news_of_what_is_committed_leaves_with_the_next_entries_where_those_come_soon() -> None:
-    pair = Pair(PeerOptions(notice_s=3600.0))
+async def test_commit_notice_is_sent_with_the_next_entries_if_they_come_soon() -> None:
+    pair = Pair(PeerOptions(commit_notice_delay_s=3600.0))
     async with running(pair.first, pair.second):
         await pair.connect()
         (first, notice), (second, waiting), (third, _) = map(entry_and_notice, (1, 2, 3))
@@ -155,7 +155,7 @@ async def test_the_news_of_what_is_committed_leaves_with_the_next_entries_where_
     assert (last.commit, [entry.index for entry in last.entries]) == (2, [3])
 
 
-async def test_the_news_of_what_is_committed_leaves_soon_though_nothing_follows_it(pair: Pair) -> None:
+async def test_commit_notice_is_sent_soon_even_if_nothing_follows(pair: Pair) -> None:
     (first, notice), (second, last) = entry_and_notice(1), entry_and_notice(2)
     pair.first.send([first])
     await pair.inbox.until_received(1)
@@ -189,17 +189,17 @@ async def test_an_entry_of_four_mebibytes_passes(pair: Pair) -> None:
 async def test_messages_sent_before_the_first_connection_are_kept_for_it() -> None:
     pair = Pair()
     async with running(pair.first, pair.second):
-        introduce(pair.first, 1, pair.second, 2)
+        connect_peers(pair.first, 1, pair.second, 2)
         pair.first.send([vote(2, 7)])
 
         await pair.inbox.until_received(1)
     assert pair.inbox.messages[0].index == 7
 
 
-async def test_a_message_for_nobody_is_counted(pair: Pair) -> None:
+async def test_message_for_an_unknown_node_is_counted(pair: Pair) -> None:
     pair.first.send([vote(9, 1)])
 
-    assert pair.first.unaddressed == 1
+    assert pair.first.unroutable_count == 1
 
 
 # Limits.
@@ -240,7 +240,7 @@ async def test_a_receiver_that_is_held_up_does_not_hold_up_the_loop(pair: Pair) 
     await pair.inbox.until_received(6)
 
 
-async def test_what_a_node_that_is_away_missed_is_not_kept_for_it() -> None:
+async def test_messages_for_an_unreachable_node_are_dropped() -> None:
     mailbox = Mailbox()
     alone = make_transport(1, mailbox)
     async with running(alone):
@@ -261,13 +261,13 @@ async def test_a_node_that_restarts_on_its_port_is_found_again() -> None:
     first, second = make_transport(1, mailboxes[0]), make_transport(2, mailboxes[1])
     async with running(first):
         async with running(second):
-            introduce(first, 1, second, 2)
+            connect_peers(first, 1, second, 2)
             first.send([vote(2, 1)])
             await mailboxes[1].until_received(1)
         await mailboxes[0].until(lambda mailbox: 2 in mailbox.broken_at_s)
-        again = make_transport(2, mailboxes[2], boot_epoch=2, port=second.port)
-        again.add_peer(1, address_of(first))
-        async with running(again):
+        restarted = make_transport(2, mailboxes[2], boot_epoch=2, port=second.port)
+        restarted.add_peer(1, get_address(first))
+        async with running(restarted):
             await until(lambda: first.status()[2].is_connected)
             first.send([vote(2, 2)])
 
@@ -280,7 +280,7 @@ PING_S = 5
 """After so long without a word gRPC asks whether a peer is still there: grpc_io.py."""
 
 
-async def test_the_end_of_a_killed_process_is_noticed_before_anybody_asks() -> None:
+async def test_killed_peer_is_noticed_without_sending() -> None:
     mailbox = Mailbox()
     first = make_transport(1, mailbox)
     process = await asyncio.create_subprocess_exec(
@@ -306,11 +306,11 @@ async def test_a_peer_that_moves_is_sent_to_where_it_is() -> None:
     moved_mailbox.admits_strangers = True
     async with running(pair.first, pair.second, moved):
         await pair.connect()
-        pair.first.add_peer(2, address_of(moved))
+        pair.first.add_peer(2, get_address(moved))
         pair.first.send([vote(2, 5)])
 
         await moved_mailbox.until_received(1)
-        assert pair.first.status()[2].address == address_of(moved)
+        assert pair.first.status()[2].address == get_address(moved)
         assert pair.inbox.messages == []
 
 
@@ -322,9 +322,9 @@ async def test_a_peer_that_is_removed_is_neither_sent_to_nor_heard() -> None:
         pair.first.send([vote(2, 5)])
         pair.second.send([vote(1, 6, sender=2)])
 
-        await until(lambda: pair.second.status()[1].refusal is Refusal.STRANGER)
+        await until(lambda: pair.second.status()[1].refusal is RefusalReason.STRANGER)
         assert pair.first.status() == {}
-        assert pair.first.unaddressed == 1
+        assert pair.first.unroutable_count == 1
         assert pair.mailboxes[0].messages == []
         assert pair.mailboxes[0].greetings[-1].sender == 2
 
@@ -333,14 +333,14 @@ async def test_a_stranger_that_the_listener_lets_in_is_heard() -> None:
     pair = Pair()
     pair.inbox.admits_strangers = True
     async with running(pair.first, pair.second):
-        pair.first.add_peer(2, address_of(pair.second))
+        pair.first.add_peer(2, get_address(pair.second))
         pair.first.send([vote(2, 5)])
 
         await pair.inbox.until_received(1)
         assert [(hello.sender, hello.address) for hello in pair.inbox.greetings] == [(1, f"{HOST}:0")]
 
 
-async def test_stopping_waits_for_nobody_whatever_is_going_on() -> None:
+async def test_stop_never_blocks_on_peers() -> None:
     pair = Pair()
     async with running(pair.first, pair.second):
         await pair.connect()
@@ -353,7 +353,7 @@ async def test_stopping_waits_for_nobody_whatever_is_going_on() -> None:
             await pair.second.stop()
 
 
-async def test_what_waits_leaves_before_a_clean_stop(pair: Pair) -> None:
+async def test_queued_messages_are_sent_before_a_clean_stop(pair: Pair) -> None:
     pair.first.send([vote(2, index) for index in range(500)])
 
     await pair.first.stop()
@@ -362,8 +362,8 @@ async def test_what_waits_leaves_before_a_clean_stop(pair: Pair) -> None:
     assert pair.mailboxes[0].broken_at_s == {}
 
 
-async def test_a_host_that_accepts_and_says_nothing_is_given_up() -> None:
-    one = make_transport(1, Mailbox(), options=PeerOptions(greeting_s=0.1))
+async def test_silent_host_times_out() -> None:
+    one = make_transport(1, Mailbox(), options=PeerOptions(handshake_timeout_s=0.1))
     with socket.create_server((HOST, 0)) as silent:
         async with running(one):
             one.add_peer(2, f"{HOST}:{silent.getsockname()[1]}")
@@ -400,7 +400,7 @@ async def test_clients_that_vanish_at_any_moment_do_no_harm() -> None:
 
 async def refused(caller: Transport, listening: Transport, *, as_id: int) -> str:
     """Let `caller` dial `listening` as node `as_id`; return why that failed."""
-    caller.add_peer(as_id, address_of(listening))
+    caller.add_peer(as_id, get_address(listening))
     await until(lambda: caller.status()[as_id].refusal is not None)
     return f"{caller.status()[as_id].refusal}: {caller.status()[as_id].last_error}"
 
@@ -413,11 +413,11 @@ async def test_a_node_of_another_cluster_is_refused() -> None:
         assert (
             reason == f"wrong_cluster: node 2 refuses: node 1 belongs to cluster 'other', this node to '{CLUSTER_ID}'"
         )
-        assert one.refused[Refusal.WRONG_CLUSTER] >= 1
+        assert one.refusal_counts[RefusalReason.WRONG_CLUSTER] >= 1
         assert not other.status()[2].is_connected
 
 
-async def test_a_node_that_is_not_who_it_was_thought_to_be_refuses() -> None:
+async def test_node_refuses_a_hello_for_another_node_id() -> None:
     caller, one = make_transport(1, Mailbox()), make_transport(3, Mailbox())
     async with running(caller, one):
         assert await refused(caller, one, as_id=2) == "wrong_node: node 3 refuses: this is node 3; node 1 wants node 2"
@@ -436,21 +436,21 @@ async def test_an_earlier_start_of_a_node_is_refused() -> None:
         make_transport(2, Mailbox()),
     )
     async with running(old, new, one):
-        one.add_peer(1, address_of(new))
-        new.add_peer(2, address_of(one))
+        one.add_peer(1, get_address(new))
+        new.add_peer(2, get_address(one))
         await until(lambda: new.status()[2].is_connected and one.status()[1].is_connected)
 
         assert await refused(old, one, as_id=2) == "stale: node 2 refuses: node 1: start 4 comes after start 5"
 
 
-async def test_an_earlier_start_is_refused_by_who_dials_it_too() -> None:
+async def test_dialer_refuses_an_earlier_boot_too() -> None:
     new, one = make_transport(1, Mailbox(), boot_epoch=5), make_transport(2, Mailbox())
     stale_mailbox = Mailbox()
     stale_mailbox.admits_strangers = True
     stale = make_transport(1, stale_mailbox, boot_epoch=4)
     async with running(stale, new, one):
-        one.add_peer(1, address_of(new))
-        new.add_peer(2, address_of(one))
+        one.add_peer(1, get_address(new))
+        new.add_peer(2, get_address(one))
         await until(lambda: one.status()[1].is_connected)
 
         assert await refused(one, stale, as_id=1) == "stale: node 1: start 4 comes after start 5"
@@ -462,7 +462,7 @@ async def test_a_node_with_another_disk_than_it_was_known_with_is_not_heard() ->
     one = make_transport(2, mailbox)
     mailbox.stores = {1: "store-1"}
     async with running(wiped, one):
-        one.add_peer(1, address_of(wiped))
+        one.add_peer(1, get_address(wiped))
 
         assert await refused(wiped, one, as_id=2) == (
             "former_store: node 2 refuses: node 1 has store 'wiped', and is known with 'store-1': "
@@ -485,20 +485,20 @@ async def test_a_node_with_another_disk_than_it_was_known_with_is_sent_nothing()
         assert wiped_mailbox.greetings == []
 
 
-async def test_who_dials_refuses_another_disk_too() -> None:
+async def test_dialer_refuses_another_disk_too() -> None:
     """When the one that is dialled does not look: the welcome names its disk."""
     caller_mailbox, other_mailbox = Mailbox(), Mailbox()
     caller, other = make_transport(1, caller_mailbox), make_transport(2, other_mailbox)
     other_mailbox.admits_strangers = True
     other_mailbox.admits.clear()
     async with running(caller, other):
-        caller.add_peer(2, address_of(other))
+        caller.add_peer(2, get_address(other))
         await until(lambda: bool(other_mailbox.greetings))
         caller_mailbox.stores = {2: "another"}
         other_mailbox.admits.set()
 
         async with asyncio.timeout(20):
-            while caller.status()[2].refusal is not Refusal.WRONG_STORE:  # noqa: ASYNC110  the next dial ends otherwise
+            while caller.status()[2].refusal is not RefusalReason.WRONG_STORE:  # noqa: ASYNC110  the next dial ends otherwise
                 await asyncio.sleep(0)
         assert "node 2 has store 'store-2', and is known with 'another'" in caller.status()[2].last_error
         assert caller_mailbox.welcomes == []
@@ -533,11 +533,11 @@ async def test_a_node_in_no_cluster_joins_that_which_knows_its_disk() -> None:
     one, inbox = newcomer()
     caller = knowing(1, "c")
     async with running(caller, one):
-        caller.add_peer(2, address_of(one))
+        caller.add_peer(2, get_address(one))
         caller.send([vote(2, 7)])
 
         await inbox.until_received(1)
-        assert (await caller.introduce(2, address_of(one), 1)).cluster_id == "c"
+        assert (await caller.request_introduction(2, get_address(one), 1)).cluster_id == "c"
 
 
 async def test_a_node_in_no_cluster_does_not_join_one_that_does_not_know_its_disk() -> None:
@@ -552,17 +552,17 @@ async def test_a_node_in_no_cluster_does_not_join_one_that_does_not_know_its_dis
 
 async def test_of_two_clusters_that_greet_at_once_the_first_wins() -> None:
     one, inbox = newcomer()
-    first, second = knowing(1, "first"), knowing(3, "second", PeerOptions(greeting_s=0.2))
+    first, second = knowing(1, "first"), knowing(3, "second", PeerOptions(handshake_timeout_s=0.2))
     inbox.admits.clear()
     async with running(first, second, one):
-        first.add_peer(2, address_of(one))
+        first.add_peer(2, get_address(one))
         await until(lambda: len(inbox.greetings) == 1)
-        second.add_peer(2, address_of(one))
+        second.add_peer(2, get_address(one))
         await until(lambda: "not welcomed" in second.status()[2].last_error)
         inbox.admits.set()
 
         await until(lambda: first.status()[2].is_connected)
-        await until(lambda: second.status()[2].refusal is Refusal.WRONG_CLUSTER)
+        await until(lambda: second.status()[2].refusal is RefusalReason.WRONG_CLUSTER)
         assert {hello.cluster_id for hello in inbox.greetings} == {"first"}
 
 
@@ -571,30 +571,30 @@ async def test_a_node_that_founds_a_cluster_while_it_is_greeted_does_not_join_an
     caller = knowing(1, "c")
     inbox.admits.clear()
     async with running(caller, one):
-        caller.add_peer(2, address_of(one))
+        caller.add_peer(2, get_address(one))
         await until(lambda: bool(inbox.greetings))
-        one.join("founded")
+        one.join_cluster("founded")
         inbox.admits.set()
 
-        await until(lambda: caller.status()[2].refusal is Refusal.WRONG_CLUSTER)
-        assert (await caller.introduce(2, address_of(one), 1)).cluster_id == "founded"
+        await until(lambda: caller.status()[2].refusal is RefusalReason.WRONG_CLUSTER)
+        assert (await caller.request_introduction(2, get_address(one), 1)).cluster_id == "founded"
 
 
-async def test_what_becomes_of_a_greeting_is_seen_through_though_its_sender_is_gone() -> None:
+async def test_handshake_completes_although_its_sender_disconnects() -> None:
     """The cluster may be on the disk by then: to welcome another would be to be in two."""
     one, inbox = newcomer()
-    second = knowing(3, "second", PeerOptions(greeting_s=0.2))
+    second = knowing(3, "second", PeerOptions(handshake_timeout_s=0.2))
     inbox.admits.clear()
     async with running(second, one):
-        async with grpc.aio.insecure_channel(address_of(one)) as channel:
+        async with grpc.aio.insecure_channel(get_address(one)) as channel:
             await opened(channel).write(encode_batch((), make_hello(cluster_id="first", to_store_id="store-2")))
             await until(lambda: len(inbox.greetings) == 1)
-        second.add_peer(2, address_of(one))
+        second.add_peer(2, get_address(one))
         await until(lambda: "not welcomed" in second.status()[2].last_error)
         inbox.admits.set()
 
-        await until(lambda: second.status()[2].refusal is Refusal.WRONG_CLUSTER)
-        assert (await second.introduce(2, address_of(one), 1)).cluster_id == "first"
+        await until(lambda: second.status()[2].refusal is RefusalReason.WRONG_CLUSTER)
+        assert (await second.request_introduction(2, get_address(one), 1)).cluster_id == "first"
 
 
 async def test_a_node_in_no_cluster_is_refused_until_it_joins() -> None:
@@ -603,31 +603,31 @@ async def test_a_node_in_no_cluster_is_refused_until_it_joins() -> None:
     caller, one = make_transport(1, Mailbox(), cluster_id=""), make_transport(2, mailbox)
     async with running(caller, one):
         assert (await refused(caller, one, as_id=2)).startswith("wrong_cluster: ")
-        caller.join(CLUSTER_ID)
+        caller.join_cluster(CLUSTER_ID)
 
         await until(lambda: caller.status()[2].is_connected)
 
 
 @pytest.mark.parametrize("cluster_id", ["", "other"])
-async def test_a_node_of_any_cluster_or_none_says_who_it_is(cluster_id: str) -> None:
+async def test_node_introduces_itself_in_any_cluster_or_none(cluster_id: str) -> None:
     mailbox = Mailbox()
     caller, one = make_transport(1, Mailbox()), make_transport(2, mailbox, cluster_id=cluster_id)
     async with running(caller, one):
-        introduction = await caller.introduce(2, address_of(one), 1)
+        introduction = await caller.request_introduction(2, get_address(one), 1)
 
     assert introduction == Introduction(
         node_id=2, store_id="store-2", cluster_id=cluster_id, address=f"{HOST}:0", http_address=f"{HOST}:802"
     )
-    assert (mailbox.greetings, one.refused) == ([], {})
+    assert (mailbox.greetings, one.refusal_counts) == ([], {})
 
 
-async def test_nobody_there_and_nobody_who_answers_are_the_same_to_who_asks() -> None:
+async def test_introduction_fails_alike_for_a_closed_port_and_a_silent_host() -> None:
     caller = make_transport(1, Mailbox())
     with socket.create_server((HOST, 0)) as silent:
         async with running(caller):
             for address in (f"{HOST}:1", f"{HOST}:{silent.getsockname()[1]}"):
                 with pytest.raises(StreamError, match=r"UNAVAILABLE|DEADLINE_EXCEEDED"):
-                    await caller.introduce(2, address, 0.2)
+                    await caller.request_introduction(2, address, 0.2)
 
 
 def opened(channel: grpc.aio.Channel) -> "grpc.aio.StreamStreamCall[bytes, bytes]":
@@ -656,7 +656,7 @@ def greeting(stream: int) -> bytes:
 async def test_a_stream_that_brings_nonsense_is_ended(frames: Sequence[bytes], complaint: str) -> None:
     mailbox = Mailbox()
     mailbox.admits_strangers = True
-    one = make_transport(2, mailbox, options=PeerOptions(greeting_s=0.2))
+    one = make_transport(2, mailbox, options=PeerOptions(handshake_timeout_s=0.2))
     async with running(one):
         async with grpc.aio.insecure_channel(f"{HOST}:{one.port}") as channel:
             call = opened(channel)
@@ -666,7 +666,7 @@ async def test_a_stream_that_brings_nonsense_is_ended(frames: Sequence[bytes], c
                 while await call.read():
                     pass
             assert complaint in await call.details()
-        assert one.refused == {Refusal.MALFORMED: 1}
+        assert one.refusal_counts == {RefusalReason.MALFORMED: 1}
     assert mailbox.messages == []
 
 
@@ -713,10 +713,10 @@ class Broken(Mailbox):
         super().__init__()
         self._error = error
 
-    async def received(self, messages: Sequence[Message]) -> None:
+    async def on_messages(self, messages: Sequence[Message]) -> None:
         raise self._error
 
-    def unreachable(self, node_id: int) -> None:
+    def on_messages_dropped(self, node_id: int) -> None:
         raise self._error
 
 
@@ -724,10 +724,10 @@ class Broken(Mailbox):
 async def test_a_listener_that_fails_on_a_message_stops_the_transport(error: Exception) -> None:
     first, second = make_transport(1, Mailbox()), make_transport(2, Broken(error))
     async with running(first):
-        second.add_peer(1, address_of(first))
+        second.add_peer(1, get_address(first))
         run = asyncio.gather(second.run(), return_exceptions=True)
         await second.wait_ready()
-        first.add_peer(2, address_of(second))
+        first.add_peer(2, get_address(second))
         first.send([vote(2, 1)])
 
         assert (await run)[0] is error
@@ -755,7 +755,7 @@ async def cluster() -> AsyncIterator[list[Node]]:
         for node in nodes:
             for other in nodes:
                 if other is not node:
-                    node.transport.add_peer(other.id, address_of(other.transport))
+                    node.transport.add_peer(other.id, get_address(other.transport))
             node.start_ticking()
         yield nodes
         for node in nodes:
@@ -816,7 +816,7 @@ async def test_proposals_of_a_follower_reach_the_leader_over_the_wire() -> None:
         assert [node.applied for node in nodes] == [[b"first", b"second"]] * 3
 
 
-async def test_work_that_is_cancelled_before_it_has_begun_is_over() -> None:
+async def test_shielded_task_cancelled_before_its_start_is_closed() -> None:
     transport = make_transport(1, Mailbox())
 
     async def work() -> None:
@@ -824,7 +824,7 @@ async def test_work_that_is_cancelled_before_it_has_begun_is_over() -> None:
 
     begun = work()
     async with running(transport), asyncio.TaskGroup() as group:
-        doing = group.create_task(transport.complete(begun))
+        doing = group.create_task(transport.run_shielded(begun))
         others = asyncio.all_tasks()
         await asyncio.sleep(0)
         for task in asyncio.all_tasks() - others:
@@ -834,7 +834,7 @@ async def test_work_that_is_cancelled_before_it_has_begun_is_over() -> None:
     assert inspect.getcoroutinestate(begun) == inspect.CORO_CLOSED
 
 
-def test_grpc_knows_what_it_is_told_to_do_without() -> None:
+def test_grpc_recognizes_the_features_that_are_disabled() -> None:
     """It says so on stderr when a newer version does not; see `engram/__init__.py`."""
     script = "import engram, grpc; grpc.insecure_channel('127.0.0.1:1').close()"
 

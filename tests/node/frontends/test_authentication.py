@@ -7,75 +7,78 @@ from typing import NamedTuple, TypeVar
 
 import pytest
 
-from engram.api.auth.credentials import make_key
+from engram.api.auth.credentials import generate_key
 from engram.disk.database import Connection
 from engram.events import KeyMade, KeyRevoked
-from engram.node.frontends.authentication import FrontEntrance
-from engram.node.frontends.main_client import SharedReads
+from engram.node.frontends.authentication import FrontendAuthenticator
+from engram.node.frontends.main_client import FrontendReads
 from engram.node.frontends.shared_state import SharedState
 from engram.projections.primary.db_file import open_reader
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock
-from tests.projections.histories import apply, entries_of, open_store
+from tests.projections.histories import apply, open_store, to_entries
 
 Answer = TypeVar("Answer")
 
 
-class CountedReads(SharedReads):
+class CountedReads(FrontendReads):
     """Counts the questions."""
 
     count = 0
 
-    async def ask(self, question: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
+    async def run_query(self, query: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
         self.count += 1
-        return await super().ask(question, is_small=is_small)
+        return await super().run_query(query, is_small=is_small)
 
 
-class Front(NamedTuple):
+class FrontendRig(NamedTuple):
     store: PrimaryStore
     """The read models, as the node's main process writes them."""
-    board: SharedState
+    shared_state: SharedState
     reads: CountedReads
-    entrance: FrontEntrance
+    authenticator: FrontendAuthenticator
 
 
 @pytest.fixture
-async def front(tmp_path: Path) -> AsyncIterator[Front]:
-    store, board = await open_store(tmp_path), SharedState.make()
+async def frontend(tmp_path: Path) -> AsyncIterator[FrontendRig]:
+    store, shared_state = await open_store(tmp_path), SharedState.create()
     reader = await open_reader(store.path)
-    reads = CountedReads(reader, board)
-    yield Front(store, board, reads, FrontEntrance(reads, board, SystemClock()))
+    reads = CountedReads(reader, shared_state)
+    yield FrontendRig(store, shared_state, reads, FrontendAuthenticator(reads, shared_state, SystemClock()))
     await reader.close()
     await store.close()
 
 
-def made(*, expires_at_ms: int | None = None) -> tuple[str, KeyMade]:
+def new_key(*, expires_at_ms: int | None = None) -> tuple[str, KeyMade]:
     """Return the text of a new key, and its event."""
-    text, credential = make_key()
+    text, credential = generate_key()
     event = KeyMade(
         session_id="", at_ms=1, name="a test", rights=["read"], expires_at_ms=expires_at_ms, **credential._asdict()
     )
     return text, event
 
 
-async def test_a_front_knows_the_keys_that_are_good_and_no_others(front: Front) -> None:
-    (good, first), (ended, second), (expired, third) = made(), made(), made(expires_at_ms=2)
+async def test_frontend_accepts_only_valid_keys(frontend: FrontendRig) -> None:
+    (good, first), (ended, second), (expired, third) = new_key(), new_key(), new_key(expires_at_ms=2)
     revoked = KeyRevoked(session_id="", at_ms=2, key_id=second.key_id)
-    await apply(front.store, entries_of([first, second, third, revoked]))
+    await apply(frontend.store, to_entries([first, second, third, revoked]))
 
-    await front.entrance.renew()
+    await frontend.authenticator.reload_keys()
 
-    assert list(front.entrance.keyring.keys) == [first.key_id]
-    known = [front.entrance.visitor({"X-API-Key": text}).is_known for text in (good, ended, expired)]
-    assert known == [True, False, False]
+    assert list(frontend.authenticator.keyring.keys) == [first.key_id]
+    accepted = [
+        frontend.authenticator.authenticate_cached({"X-API-Key": text}).is_authenticated
+        for text in (good, ended, expired)
+    ]
+    assert accepted == [True, False, False]
 
 
-async def test_keys_that_have_changed_are_read_once_for_all_requests_that_wait(front: Front) -> None:
-    _, event = made()
-    await apply(front.store, entries_of([event]))
-    front.board.keys_index = 1
+async def test_keys_that_have_changed_are_read_once_for_all_requests_that_wait(frontend: FrontendRig) -> None:
+    _, event = new_key()
+    await apply(frontend.store, to_entries([event]))
+    frontend.shared_state.keys_index = 1
 
-    await asyncio.gather(*(front.entrance.catch_up() for _ in range(20)))
+    await asyncio.gather(*(frontend.authenticator.reload_keys_if_stale() for _ in range(20)))
 
-    assert front.entrance.is_current
-    assert front.reads.count == 1
+    assert frontend.authenticator.has_current_keys
+    assert frontend.reads.count == 1

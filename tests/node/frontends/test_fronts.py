@@ -22,7 +22,7 @@ from tests.fake_openai import FakeOpenAI, resets
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess, find_free_port, measured
 
-FRONTS = 2
+FRONTENDS = 2
 CONNECTIONS_MAX = 50
 WAIT_S = 60.0
 """For a busy machine: starting an interpreter takes a second on an idle one."""
@@ -32,7 +32,7 @@ POLL_S = 0.05
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """An answer, read whole."""
 
     status: int
@@ -58,19 +58,19 @@ class Client:
     def close(self) -> None:
         self.connection.close()
 
-    def ask(self, method: str, path: str, body: object = None, **headers: str) -> Answer:
+    def request(self, method: str, path: str, body: object = None, **headers: str) -> Response:
         data = None if body is None else json.dumps(body)
         kind = {} if body is None else {"Content-Type": "application/json"}
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         self.connection.request(method, path, data, {**kind, **named})
         response = self.connection.getresponse()
-        return Answer(response.status, response.headers, response.read())
+        return Response(response.status, response.headers, response.read())
 
-    def say(self, session: str, text: str, message_id: str | None = None) -> Answer:
+    def add_message(self, session: str, text: str, message_id: str | None = None) -> Response:
         body = {"role": "user", "content": text} | ({} if message_id is None else {"id": message_id})
-        answer = self.ask("POST", f"/sessions/{session}/messages", body)
-        assert answer.status == 204, answer.body
-        return answer
+        response = self.request("POST", f"/sessions/{session}/messages", body)
+        assert response.status == 204, response.body
+        return response
 
 
 def wait_until(is_so: Callable[[], bool], what: str) -> None:
@@ -80,12 +80,12 @@ def wait_until(is_so: Callable[[], bool], what: str) -> None:
         Event().wait(POLL_S)
 
 
-def front_pids(server: ServerProcess) -> list[int]:
+def frontend_pids(server: ServerProcess) -> list[int]:
     """Return the processes of frontends that began to serve, in order."""
     return [int(pid) for pid in re.findall(r"a frontend is serving .*pid=(\d+)", server.log)]
 
 
-def lives(pid: int) -> bool:
+def is_running(pid: int) -> bool:
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except FileNotFoundError:
@@ -93,15 +93,15 @@ def lives(pid: int) -> bool:
 
 
 def start(server: ServerProcess) -> None:
-    before = len(front_pids(server))
+    before = len(frontend_pids(server))
     server.start()
-    wait_until(lambda: len(front_pids(server)) == before + FRONTS, "all fronts serve")
+    wait_until(lambda: len(frontend_pids(server)) == before + FRONTENDS, "all fronts serve")
 
 
 @pytest.fixture(scope="module")
 def starting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A node that is ready, and whose frontends are about to be."""
-    settings = {"ENGRAM_FRONTS": str(FRONTS), "SUMMARIZER": "off", "ENGRAM_AUDIT": "reads", **measured()}
+    settings = {"ENGRAM_FRONTS": str(FRONTENDS), "SUMMARIZER": "off", "ENGRAM_AUDIT": "reads", **measured()}
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), settings) as server:
         yield server
         server.stop()  # what is killed is not measured
@@ -119,143 +119,150 @@ def early(starting: ServerProcess) -> Iterator[Client]:
 @pytest.fixture(scope="module")
 def server(starting: ServerProcess, early: Client) -> ServerProcess:
     """The same node with all its frontends."""
-    assert early.ask("GET", "/sessions").status == 200
-    wait_until(lambda: len(front_pids(starting)) == FRONTS, "all fronts serve")
+    assert early.request("GET", "/sessions").status == 200
+    wait_until(lambda: len(frontend_pids(starting)) == FRONTENDS, "all fronts serve")
     return starting
 
 
 @contextmanager
-def clients_of(server: ServerProcess) -> Iterator[Sequence[Client]]:
+def client_per_frontend(server: ServerProcess) -> Iterator[Sequence[Client]]:
     """Two clients, each of another frontend. Which one takes a connection is up to them: a busy machine lets one come first twice."""
-    found: dict[str, Client] = {}
+    connected_clients: dict[str, Client] = {}
     with ExitStack() as stack:
         for _ in range(CONNECTIONS_MAX):
             client = stack.enter_context(closing(Client(server.port)))
-            found.setdefault(client.ask("GET", "/sessions").process, client)
-            if len(found) == FRONTS:
+            connected_clients.setdefault(client.request("GET", "/sessions").process, client)
+            if len(connected_clients) == FRONTENDS:
                 break
-        assert len(found) == FRONTS
-        yield list(found.values())
+        assert len(connected_clients) == FRONTENDS
+        yield list(connected_clients.values())
 
 
 @pytest.fixture
 def clients(server: ServerProcess) -> Iterator[Sequence[Client]]:
-    with clients_of(server) as found:
-        yield found
+    with client_per_frontend(server) as connected_clients:
+        yield connected_clients
 
 
-def test_a_client_that_came_first_gets_a_front_and_keeps_its_connection(
+def test_early_client_is_handed_to_a_frontend_and_keeps_its_connection(
     early: Client, clients: Sequence[Client]
 ) -> None:
     """Its connection is not opened again: else the client would fail."""
-    fronts = {client.ask("GET", "/sessions").process for client in clients}
+    frontends = {client.request("GET", "/sessions").process for client in clients}
 
-    wait_until(lambda: early.ask("GET", "/sessions").process in fronts, "a front has its connection")
+    wait_until(lambda: early.request("GET", "/sessions").process in frontends, "a front has its connection")
 
 
-def test_connections_that_are_kept_are_spread_evenly(server: ServerProcess, early: Client) -> None:
+def test_keep_alive_connections_are_spread_evenly(server: ServerProcess, early: Client) -> None:
     early.close()  # it has a frontend, too
     clients = [Client(server.port) for _ in range(8)]
 
-    spread = Counter(client.ask("GET", "/sessions").process for client in clients)
+    spread = Counter(client.request("GET", "/sessions").process for client in clients)
 
     for client in clients:
         client.close()
     assert sorted(spread.values()) == [4, 4]
 
 
-def test_what_was_acknowledged_is_in_the_next_read_of_the_other_front(clients: Sequence[Client]) -> None:
+def test_acknowledged_write_is_visible_on_the_other_frontend(clients: Sequence[Client]) -> None:
     for number in range(60):
         writer, reader = clients[number % 2], clients[(number + 1) % 2]
         word = f"word{number}"
 
-        written = writer.say("seen", f"the {word} is said", f"m{number}")
+        written = writer.add_message("seen", f"the {word} is said", f"m{number}")
 
-        read = reader.ask("GET", f"/sessions/seen/messages/m{number}")
-        found = reader.ask("POST", "/sessions/seen/search", {"query": word, "top_k": 1})
+        read = reader.request("GET", f"/sessions/seen/messages/m{number}")
+        response = reader.request("POST", "/sessions/seen/search", {"query": word, "top_k": 1})
         assert read.status == 200
         assert read.index >= written.index
-        assert json.loads(found.body)["results"][0]["id"] == f"m{number}"
-        assert word in json.loads(reader.ask("GET", "/sessions/seen/context").body)["context"]
+        assert json.loads(response.body)["results"][0]["id"] == f"m{number}"
+        assert word in json.loads(reader.request("GET", "/sessions/seen/context").body)["context"]
 
 
-def test_a_write_that_is_sent_again_to_the_other_front_counts_once(clients: Sequence[Client]) -> None:
+def test_write_retried_on_the_other_frontend_counts_once(clients: Sequence[Client]) -> None:
     body = {"role": "user", "content": "once"}
 
-    indexes = {client.ask("POST", "/sessions/again/messages", body, Idempotency_Key="k1").index for client in clients}
-    conflict = clients[0].ask("POST", "/sessions/again/messages", {**body, "content": "twice"}, Idempotency_Key="k1")
+    indexes = {
+        client.request("POST", "/sessions/again/messages", body, Idempotency_Key="k1").index for client in clients
+    }
+    conflict = clients[0].request(
+        "POST", "/sessions/again/messages", {**body, "content": "twice"}, Idempotency_Key="k1"
+    )
 
     assert len(indexes) == 1
     assert (conflict.status, json.loads(conflict.body)["code"]) == (409, "message_conflict")
-    assert len(json.loads(clients[1].ask("GET", "/sessions/again/messages").body)["messages"]) == 1
+    assert len(json.loads(clients[1].request("GET", "/sessions/again/messages").body)["messages"]) == 1
 
 
-def test_what_is_deleted_is_gone_on_every_front(server: ServerProcess, clients: Sequence[Client]) -> None:
+def test_deleted_data_is_gone_on_every_frontend(server: ServerProcess, clients: Sequence[Client]) -> None:
     marker = "quincunx"
-    clients[0].say("gone", f"the word is {marker}", "m1")
-    clients[0].say("gone", "nothing else", "m2")
+    clients[0].add_message("gone", f"the word is {marker}", "m1")
+    clients[0].add_message("gone", "nothing else", "m2")
     for client in clients:
-        assert marker.encode() in client.ask("POST", "/sessions/gone/search", {"query": marker}).body
+        assert marker.encode() in client.request("POST", "/sessions/gone/search", {"query": marker}).body
 
-    deleted = clients[1].ask("DELETE", "/sessions/gone/messages/m1")
+    deleted = clients[1].request("DELETE", "/sessions/gone/messages/m1")
 
     assert deleted.status == 204
     holding = [path for path in server.data.rglob("*.db*") if path.is_file() and marker.encode() in path.read_bytes()]
     assert holding == []
     for client in clients:
-        assert client.ask("GET", "/sessions/gone/messages/m1").status == 404
+        assert client.request("GET", "/sessions/gone/messages/m1").status == 404
         for path in ("/sessions/gone/messages", f"/sessions/gone/context?query={marker}"):
-            assert marker.encode() not in client.ask("GET", path).body.replace(b'"query"', b"")
+            assert marker.encode() not in client.request("GET", path).body.replace(b'"query"', b"")
 
 
-def test_a_rebuilt_file_is_read_by_every_front(server: ServerProcess, clients: Sequence[Client]) -> None:
-    clients[0].say("rebuilt", "before", "m1")
+def test_every_frontend_reads_the_rebuilt_file(server: ServerProcess, clients: Sequence[Client]) -> None:
+    clients[0].add_message("rebuilt", "before", "m1")
 
-    assert clients[0].ask("POST", "/admin/rebuild", {"what": "projections"}).status == 202
+    assert clients[0].request("POST", "/admin/rebuild", {"what": "projections"}).status == 202
     wait_until(
-        lambda: json.loads(clients[0].ask("GET", "/admin/rebuild").body)["state"] == "done", "the rebuild is done"
+        lambda: json.loads(clients[0].request("GET", "/admin/rebuild").body)["state"] == "done", "the rebuild is done"
     )
 
-    clients[0].say("rebuilt", "after", "m2")
+    clients[0].add_message("rebuilt", "after", "m2")
     for client in clients:
-        assert client.ask("GET", "/sessions/rebuilt/messages/m2").status == 200
-    for pid in front_pids(server):
+        assert client.request("GET", "/sessions/rebuilt/messages/m2").status == 200
+    for pid in frontend_pids(server):
         files = [str(path.readlink()) for path in Path(f"/proc/{pid}/fd").iterdir() if path.is_symlink()]
         assert [file for file in files if "projections" in file and "deleted" in file] == []
 
 
-def test_an_index_is_waited_for_and_the_present_is_asked_for(clients: Sequence[Client]) -> None:
-    index = clients[0].say("waits", "now").index
+def test_frontend_supports_index_waits_and_consistent_reads(clients: Sequence[Client]) -> None:
+    index = clients[0].add_message("waits", "now").index
 
-    seen = clients[1].ask("GET", f"/sessions/waits?min_index={index}&consistency=linearizable")
-    late = clients[1].ask("GET", f"/sessions/waits?min_index={index + 1_000}")
+    seen = clients[1].request("GET", f"/sessions/waits?min_index={index}&consistency=linearizable")
+    late = clients[1].request("GET", f"/sessions/waits?min_index={index + 1_000}")
 
     assert (seen.status, seen.index >= index) == (200, True)
     assert (late.status, json.loads(late.body)["code"]) == (503, "not_ready")
 
 
-def test_all_processes_write_down_in_one_file_what_they_read(server: ServerProcess, clients: Sequence[Client]) -> None:
-    asked = {f"audited-{number}": client for number, client in enumerate(clients)}
-    for request_id, client in asked.items():
-        client.ask("GET", "/sessions", X_Request_ID=request_id)
-    clients[0].ask("GET", "/recalls", X_Request_ID="audited-core")
+def test_all_processes_write_to_one_audit_log(server: ServerProcess, clients: Sequence[Client]) -> None:
+    clients_by_request_id = {f"audited-{number}": client for number, client in enumerate(clients)}
+    for request_id, client in clients_by_request_id.items():
+        client.request("GET", "/sessions", X_Request_ID=request_id)
+    clients[0].request("GET", "/recalls", X_Request_ID="audited-core")
 
     def written() -> str:
         return "".join(path.read_text() for path in (server.data / "audit").iterdir())
 
-    wait_until(lambda: all(f'"{each}"' in written() for each in [*asked, "audited-core"]), "all reads are written")
+    wait_until(
+        lambda: all(f'"{each}"' in written() for each in [*clients_by_request_id, "audited-core"]),
+        "all reads are written",
+    )
 
 
-def test_requests_for_the_first_process_pass_through(clients: Sequence[Client]) -> None:
+def test_requests_for_the_main_process_are_proxied(clients: Sequence[Client]) -> None:
     client = clients[0]
-    index = client.say("past", "then", "m1").index
-    client.say("past", "later", "m2")
+    index = client.add_message("past", "then", "m1").index
+    client.add_message("past", "later", "m2")
 
-    past = client.ask("GET", f"/sessions/past/messages?as_of={index}")
-    unknown = client.ask("GET", "/nowhere", X_Request_ID="mine")
-    foreign = client.ask("GET", "/sessions", Host="evil.example")
-    head = client.ask("HEAD", "/health")
-    exported = client.ask("GET", "/export")
+    past = client.request("GET", f"/sessions/past/messages?as_of={index}")
+    unknown = client.request("GET", "/nowhere", X_Request_ID="mine")
+    foreign = client.request("GET", "/sessions", Host="evil.example")
+    head = client.request("HEAD", "/health")
+    exported = client.request("GET", "/export")
 
     assert [message["id"] for message in json.loads(past.body)["messages"]] == ["m1"]
     assert (unknown.status, unknown.headers["X-Request-ID"]) == (404, "mine")
@@ -265,9 +272,9 @@ def test_requests_for_the_first_process_pass_through(clients: Sequence[Client]) 
     assert b"later" in exported.body
 
 
-def test_a_body_passes_through_in_pieces_and_an_expectation_is_met(clients: Sequence[Client]) -> None:
-    clients[0].say("from", "carried over")
-    exported = clients[0].ask("GET", "/export").body
+def test_proxy_forwards_chunked_bodies_and_expect_continue(clients: Sequence[Client]) -> None:
+    clients[0].add_message("from", "carried over")
+    exported = clients[0].request("GET", "/export").body
     pieces = (exported[start : start + 1000] for start in range(0, len(exported), 1000))
     connection = clients[1].connection
 
@@ -289,84 +296,86 @@ def test_a_body_passes_through_in_pieces_and_an_expectation_is_met(clients: Sequ
 
 def test_a_stream_is_passed_on_as_it_comes_and_ends_with_its_client(clients: Sequence[Client]) -> None:
     reader, writer = clients
-    index = writer.say("streamed", "first").index
+    index = writer.add_message("streamed", "first").index
     reader.connection.request("GET", f"/events?after={index}", headers={"Accept": "text/event-stream"})
     stream = reader.connection.getresponse()
     assert stream.headers["Content-Type"].startswith("text/event-stream")
 
-    writer.say("streamed", "second")
+    writer.add_message("streamed", "second")
 
     while b"second" not in stream.readline():
         pass
     stream.close()
 
 
-def test_metrics_are_those_of_the_node(clients: Sequence[Client]) -> None:
+def test_metrics_cover_the_whole_node(clients: Sequence[Client]) -> None:
     def count(name: str) -> float:
-        return samples(clients[0].ask("GET", "/metrics").body.decode()).get(name, 0.0)
+        return samples(clients[0].request("GET", "/metrics").body.decode()).get(name, 0.0)
 
     name = "engram_memory_messages_added_total"
     before, contexts = count(name), count("engram_memory_context_requests_total")
     for client in clients:
-        client.say("counted", "one more")
-        assert client.ask("GET", "/sessions/counted/context").status == 200
+        client.add_message("counted", "one more")
+        assert client.request("GET", "/sessions/counted/context").status == 200
 
     assert count(name) == before + 2
     assert count("engram_memory_context_requests_total") == contexts + 2
-    assert count("engram_fronts") == FRONTS
+    assert count("engram_fronts") == FRONTENDS
 
 
-SAID = ("the kettle whistles", "a train to the coast", "tea at four", "the boat is blue", "we sail on Sunday")
+SAMPLE_TEXTS = ("the kettle whistles", "a train to the coast", "tea at four", "the boat is blue", "we sail on Sunday")
 QUERIES = ("what whistles?", "when do we sail?", "colour of the boat")
 NOW = "2026-05-02T08:00:00Z"
 
 
-def tell(server: ServerProcess) -> None:
-    """Tell a node all of `SAID`, and return when a server's embedder has read it."""
+def add_sample_messages(server: ServerProcess) -> None:
+    """Tell a node all of `SAMPLE_TEXTS`, and return when a server's embedder has read it."""
     messages = [
         {"id": f"m{minute}", "role": "user", "content": text, "timestamp": f"2026-05-01T08:0{minute}:00Z"}
-        for minute, text in enumerate(SAID)
+        for minute, text in enumerate(SAMPLE_TEXTS)
     ]
     with closing(Client(server.port)) as client:
-        assert client.ask("POST", "/sessions/s/messages", {"messages": messages}).status < 300
-        wait_until(lambda: b'"pending":{"embedding":0}' in client.ask("GET", "/sessions/s").body, "all have vectors")
+        assert client.request("POST", "/sessions/s/messages", {"messages": messages}).status < 300
+        wait_until(
+            lambda: b'"pending":{"embedding":0}' in client.request("GET", "/sessions/s").body, "all have vectors"
+        )
 
 
-def find(client: Client) -> tuple[set[str], list[object]]:
+def run_queries(client: Client) -> tuple[set[str], list[object]]:
     """Return which processes answered searches and contexts, and what."""
-    answers = [client.ask("POST", "/sessions/s/search", {"query": query, "now": NOW}) for query in QUERIES]
-    answers += [client.ask("GET", f"/sessions/s/context?query={quote(query)}&now={NOW}") for query in QUERIES]
-    return {answer.process for answer in answers}, [json.loads(answer.body) for answer in answers]
+    responses = [client.request("POST", "/sessions/s/search", {"query": query, "now": NOW}) for query in QUERIES]
+    responses += [client.request("GET", f"/sessions/s/context?query={quote(query)}&now={NOW}") for query in QUERIES]
+    return {response.process for response in responses}, [json.loads(response.body) for response in responses]
 
 
 @pytest.mark.thorough
 @pytest.mark.timeout(300)
-async def test_fronts_search_by_a_servers_embedder_as_one_process_does(tmp_path: Path) -> None:
+async def test_frontends_search_with_a_remote_embedder_like_a_single_process(tmp_path: Path) -> None:
     async with FakeOpenAI() as openai:
         settings = {
             "EMBEDDER": "openai", "OPENAI_BASE_URL": openai.url, "EMBEDDING_MODEL": "test-model",
             "EMBEDDING_DIMENSION": "8", "SUMMARIZER": "off",
         }  # fmt: skip
         alone = ServerProcess(tmp_path / "alone", find_free_port(), settings)
-        fronted = ServerProcess(tmp_path / "fronted", find_free_port(), {**settings, "ENGRAM_FRONTS": str(FRONTS)})
+        fronted = ServerProcess(tmp_path / "fronted", find_free_port(), {**settings, "ENGRAM_FRONTS": str(FRONTENDS)})
 
         def compare() -> None:
             with alone, fronted, closing(Client(alone.port)) as one:
-                wait_until(lambda: len(front_pids(fronted)) == FRONTS, "all fronts serve")
-                tell(alone)
-                tell(fronted)
-                with clients_of(fronted) as clients:
-                    fronts = {client.ask("GET", "/sessions").process for client in clients}
-                    _, expected = find(one)
-                    found = [find(client) for client in clients]
-                    assert [answers for _, answers in found] == [expected] * FRONTS
-                    assert set[str]().union(*(processes for processes, _ in found)) == fronts
+                wait_until(lambda: len(frontend_pids(fronted)) == FRONTENDS, "all fronts serve")
+                add_sample_messages(alone)
+                add_sample_messages(fronted)
+                with client_per_frontend(fronted) as clients:
+                    frontends = {client.request("GET", "/sessions").process for client in clients}
+                    _, expected = run_queries(one)
+                    searches = [run_queries(client) for client in clients]
+                    assert [responses for _, responses in searches] == [expected] * FRONTENDS
+                    assert set[str]().union(*(processes for processes, _ in searches)) == frontends
                     assert "degraded" not in json.dumps(expected)
 
                     openai.always = resets
-                    away = clients[1].ask("POST", "/sessions/s/search", {"query": "does the kettle whistle now?"})
+                    away = clients[1].request("POST", "/sessions/s/search", {"query": "does the kettle whistle now?"})
                     assert json.loads(away.body)["degraded"] is True
-                    assert away.process in fronts
+                    assert away.process in frontends
 
         await asyncio.to_thread(compare)
 
@@ -375,24 +384,24 @@ async def test_fronts_search_by_a_servers_embedder_as_one_process_does(tmp_path:
 
 @pytest.mark.thorough
 @pytest.mark.timeout(300)
-def test_a_front_that_dies_is_started_anew_and_the_node_ends_all_of_them(tmp_path: Path) -> None:
-    server = ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": str(FRONTS)})
+def test_dead_frontend_is_restarted_and_all_stop_with_the_node(tmp_path: Path) -> None:
+    server = ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": str(FRONTENDS)})
     with server:
-        wait_until(lambda: len(front_pids(server)) == FRONTS, "all fronts serve")
-        killed = front_pids(server)[0]
+        wait_until(lambda: len(frontend_pids(server)) == FRONTENDS, "all fronts serve")
+        killed = frontend_pids(server)[0]
 
         os.kill(killed, signal.SIGKILL)
 
-        wait_until(lambda: len(front_pids(server)) == FRONTS + 1, "there is a new front")
+        wait_until(lambda: len(frontend_pids(server)) == FRONTENDS + 1, "there is a new front")
         assert "a process of this node ended; it is started again" in server.log
         with closing(Client(server.port)) as client:
-            client.say("s", "all is well")
+            client.add_message("s", "all is well")
 
         server.kill()
-        wait_until(lambda: not any(map(lives, front_pids(server))), "kill -9 of the node ends its fronts")
+        wait_until(lambda: not any(map(is_running, frontend_pids(server))), "kill -9 of the node ends its fronts")
 
         start(server)
         with closing(Client(server.port)) as client:
-            assert b"all is well" in client.ask("GET", "/sessions/s/messages").body
+            assert b"all is well" in client.request("GET", "/sessions/s/messages").body
         assert server.stop() == 0
-        assert not any(map(lives, front_pids(server)))
+        assert not any(map(is_running, frontend_pids(server)))

@@ -8,95 +8,97 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from engram.api.fair_queue import AT_WORK_MAX, FairQueue
+from engram.api.fair_queue import ACTIVE_REQUESTS_MAX, FairQueue
 from engram.inference.pretrained.sentence_model import QueryTokens
 from engram.node.frontends.main_client import QueryVectorsStub, RerankerStub
 from engram.node.frontends.main_handlers import MainHandlers
-from engram.node.frontends.rpc_methods import VECTORS
-from engram.processes.rpc import connected
-from engram.projections.primary.rows import Space
-from engram.recall.ranking.query_vectors import Pools
+from engram.node.frontends.rpc_methods import EMBED_QUERY
+from engram.processes.rpc import open_channel
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.ranking.query_vectors import RemoteEmbeddings
 from engram.recorder import Recorder
 from tests.api.node import Node, running_node
-from tests.recall.test_rereading import Marking
-from tests.recall.test_search import RemoteCompass
+from tests.recall.test_rereading import KeywordReranker
+from tests.recall.test_search import RemoteCompassEmbedder
 
-COMPASS = Space(RemoteCompass.model, RemoteCompass.dimension)
+COMPASS = EmbeddingSpace(RemoteCompassEmbedder.model, RemoteCompassEmbedder.dimension)
 
 
 @pytest.fixture
-async def core(tmp_path: Path) -> AsyncIterator[Node]:
+async def main_node(tmp_path: Path) -> AsyncIterator[Node]:
     async with running_node(tmp_path) as node:
         yield node
 
 
 @asynccontextmanager
-async def front_of(core: Node) -> AsyncIterator[QueryVectorsStub]:
+async def query_vectors_stub(main_node: Node) -> AsyncIterator[QueryVectorsStub]:
     """Yield what a frontend of this node gets the vectors of queries from."""
-    services = core.services()
+    services = main_node.services()
     assert isinstance(services.recorder, Recorder)
     ours, theirs = socket.socketpair()
-    answering = MainHandlers(services, services.recorder, core.feed)
-    async with connected(ours) as asking, connected(theirs, answering.answers()):
-        yield QueryVectorsStub(asking)
+    handlers = MainHandlers(services, services.recorder, main_node.feed)
+    async with open_channel(ours) as channel, open_channel(theirs, handlers.rpc_handlers()):
+        yield QueryVectorsStub(channel)
 
 
-async def test_a_front_has_the_vectors_of_the_core_which_remembers_them(core: Node) -> None:
-    embedder = RemoteCompass()
-    core.searcher.use([embedder])
+async def test_frontend_gets_query_vectors_that_the_main_process_caches(main_node: Node) -> None:
+    embedder = RemoteCompassEmbedder()
+    main_node.searcher.set_embedders([embedder])
 
-    async with front_of(core) as vectors:
-        early = await vectors.ask("to the east", "default")
-        again = await vectors.ask("to the east", "default")
-        made = vectors.of("to the east", again)({"east": 1.0})
+    async with query_vectors_stub(main_node) as vectors:
+        early = await vectors.embed_remotely("to the east", "default")
+        cached = await vectors.embed_remotely("to the east", "default")
+        vectors_by_space = vectors.build_vector_function("to the east", cached)({"east": 1.0})
 
-    assert {space: vector.tolist() for space, vector in made.items()} == {COMPASS: [1.0, 0.0]}
+    assert {space: vector.tolist() for space, vector in vectors_by_space.items()} == {COMPASS: [1.0, 0.0]}
     assert not early.degraded
-    assert embedder.asked == ["to the east"]
+    assert embedder.embedded_texts == ["to the east"]
 
 
-async def test_an_embedder_that_is_away_is_told_to_the_front(core: Node) -> None:
-    core.searcher.use([RemoteCompass(fails=True)])
+async def test_embedder_outage_is_reported_to_the_frontend(main_node: Node) -> None:
+    main_node.searcher.set_embedders([RemoteCompassEmbedder(fails=True)])
 
-    async with front_of(core) as vectors:
-        asked = await vectors.ask("to the east", "default")
+    async with query_vectors_stub(main_node) as vectors:
+        pools = await vectors.embed_remotely("to the east", "default")
 
-    assert asked == Pools({}, {}, degraded=True)
+    assert pools == RemoteEmbeddings({}, {}, degraded=True)
 
 
-async def test_queries_of_fronts_wait_for_a_turn_of_their_tenant_and_go_without_vectors_if_none_comes(
-    core: Node,
+async def test_frontend_queries_wait_in_the_fair_queue_and_degrade_on_timeout(
+    main_node: Node,
 ) -> None:
-    embedder = RemoteCompass()
-    core.searcher.use([embedder])
-    core.turns = FairQueue(wait_s=0.05)
-    for _ in range(AT_WORK_MAX):
-        core.turns.short.take()
+    embedder = RemoteCompassEmbedder()
+    main_node.searcher.set_embedders([embedder])
+    main_node.turns = FairQueue(wait_s=0.05)
+    for _ in range(ACTIVE_REQUESTS_MAX):
+        main_node.turns.short_slots.try_acquire()
 
-    async with front_of(core) as vectors:
-        crowded = await vectors.ask("to the east", "default")
-        core.turns.short.leave()
-        free = await vectors.ask("to the east", "default")
-        is_left = core.turns.short.take()
+    async with query_vectors_stub(main_node) as vectors:
+        crowded = await vectors.embed_remotely("to the east", "default")
+        main_node.turns.short_slots.release()
+        free = await vectors.embed_remotely("to the east", "default")
+        is_left = main_node.turns.short_slots.try_acquire()
 
     assert (crowded.degraded, free.degraded) == (True, False)
     assert is_left
-    assert embedder.asked == ["to the east"]
+    assert embedder.embedded_texts == ["to the east"]
 
 
-async def test_a_front_has_its_hits_read_by_the_core(core: Node) -> None:
-    core.searcher.reranker = Marking("lake")
+async def test_main_process_reranks_for_a_frontend(main_node: Node) -> None:
+    main_node.searcher.reranker = KeywordReranker("lake")
 
-    async with front_of(core) as vectors:
+    async with query_vectors_stub(main_node) as vectors:
         marks = await RerankerStub(vectors.channel).logits("boats", ["a lake", "tea"])
 
     assert marks == [8.0, -8.0]
 
 
-def test_a_pretrained_models_reading_of_a_query_arrives_whole() -> None:
+def test_query_token_embeddings_survive_serialization() -> None:
     read = QueryTokens(["", "the", "boat", ""], np.random.default_rng(1).normal(size=(4, 8)).astype(np.float16))
 
-    told = VECTORS.told.decode(VECTORS.told.encode(Pools({}, {COMPASS: read}, degraded=False)))
+    decoded = EMBED_QUERY.response_codec.decode(
+        EMBED_QUERY.response_codec.encode(RemoteEmbeddings({}, {COMPASS: read}, degraded=False))
+    )
 
     for weights in ({"boat": 2.0, "the": 0.1}, {}):
-        np.testing.assert_array_equal(told.tokens[COMPASS].pooled(weights), read.pooled(weights))
+        np.testing.assert_array_equal(decoded.tokens[COMPASS].pooled(weights), read.weighted_pool(weights))

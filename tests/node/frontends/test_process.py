@@ -16,10 +16,10 @@ CHILD = [
 ]
 
 
-def test_it_just_ends_if_the_node_stops_before_it_has_sent_all_that_they_share() -> None:
+def test_frontend_exits_cleanly_if_the_node_stops_during_startup() -> None:
     of_node, handing = socket.socketpair()
     with of_node:
-        SharedState.make().show(of_node)
+        SharedState.create().send_to_process(of_node)
 
     with handing, socket.socket() as talking:
         numbers = [talking.fileno(), handing.fileno()]

@@ -12,10 +12,10 @@ from aiohttp import web
 from engram.api.app import Application
 from engram.api.http.connection_limits import ConnectionLimits
 from engram.api.routes import ROUTES
-from engram.api.server import HttpConnections, HttpServer
-from engram.node.frontends.fd_passing import handed_over
+from engram.api.server import HttpConnectionRunner, HttpServer
+from engram.node.frontends.fd_passing import receive_connections
 from engram.node.frontends.proxy import ReverseProxy
-from tests.api.hanging_up import HANG_UPS, HangUp, hang_up, run_uncollected, tell
+from tests.api.hanging_up import HANG_UPS, HangUp, hang_up, run_uncollected, write_large_session
 from tests.api.node import Node, running_node
 from tests.api.wire import request
 
@@ -47,12 +47,12 @@ def server_of(node: Node, passage: ReverseProxy) -> HttpServer:
 async def passing(node: Node) -> AsyncIterator[HttpServer]:
     """Serve a node behind another server, which passes on all requests."""
     ours, theirs = pair()
-    core = HttpConnections(Application(node.services(), ROUTES), stop_s=1, limits=ConnectionLimits())
+    core = HttpConnectionRunner(Application(node.services(), ROUTES), stop_s=1, limits=ConnectionLimits())
     server = server_of(node, ReverseProxy(ours))
 
     async def take() -> None:
-        async for connection, is_secure in handed_over(theirs):
-            await core.take(connection, is_secure=is_secure)
+        async for connection, is_secure in receive_connections(theirs):
+            await core.serve_socket(connection, is_secure=is_secure)
 
     with ours, theirs:
         async with asyncio.TaskGroup() as tasks:
@@ -68,16 +68,16 @@ async def passing(node: Node) -> AsyncIterator[HttpServer]:
 
 
 @pytest.mark.parametrize("how", HANG_UPS, ids=[each.name for each in HANG_UPS])
-def test_a_request_that_breaks_off_is_let_go_of_at_once(tmp_path: Path, how: HangUp) -> None:
+def test_aborted_request_is_released_at_once(tmp_path: Path, how: HangUp) -> None:
     async def claim() -> None:
         async with running_node(tmp_path) as node, passing(node) as server:
-            await tell(server)
+            await write_large_session(server)
             await hang_up(server, how)
 
     run_uncollected(claim())
 
 
-async def test_a_client_whose_answer_does_not_come_loses_its_connection(tmp_path: Path) -> None:
+async def test_client_is_disconnected_if_no_response_comes(tmp_path: Path) -> None:
     ours, theirs = pair()
     with ours, theirs:
         async with running_node(tmp_path) as node:
@@ -85,7 +85,7 @@ async def test_a_client_whose_answer_does_not_come_loses_its_connection(tmp_path
             await server.start()
             reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
             writer.write(request("GET", "/health"))
-            handed = await anext(handed_over(theirs))
+            handed = await anext(receive_connections(theirs))
             handed.connection.close()
 
             async with asyncio.timeout(10):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.certificates import HOST, Pair, issue, new_authority, trusting
-from tests.node.frontends.test_fronts import FRONTS, WAIT_S, Client, front_pids, wait_until
+from tests.node.frontends.test_fronts import FRONTENDS, WAIT_S, Client, frontend_pids, wait_until
 from tests.server_process import ServerProcess, find_free_port, measured
 
 pytestmark = pytest.mark.thorough
@@ -31,7 +31,7 @@ def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     pair = Pair(Path(folder / "tls.crt"), Path(folder / "tls.key"))
     pair.write(issue(AUTHORITY))
     settings = {
-        "ENGRAM_FRONTS": str(FRONTS),
+        "ENGRAM_FRONTS": str(FRONTENDS),
         "ENGRAM_TLS_ADDR": f"127.0.0.1:{port}",
         "ENGRAM_TLS_CERT": str(pair[0]),
         "ENGRAM_TLS_KEY": str(pair[1]),
@@ -39,43 +39,43 @@ def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     }
     server = ServerProcess(folder, find_free_port(), settings)
     with server, closing(SecureClient(port)) as early:
-        assert early.ask("GET", "/sessions").status == 200
-        wait_until(lambda: len(front_pids(server)) == FRONTS, "all fronts serve")
-        wait_until(lambda: early.ask("GET", "/sessions").headers["Connection"] == "close", "it is sent to a front")
+        assert early.request("GET", "/sessions").status == 200
+        wait_until(lambda: len(frontend_pids(server)) == FRONTENDS, "all fronts serve")
+        wait_until(lambda: early.request("GET", "/sessions").headers["Connection"] == "close", "it is sent to a front")
         yield port
         server.stop()
 
 
-def test_clients_over_tls_have_fronts(port: int) -> None:
-    clients = [SecureClient(port) for _ in range(FRONTS)]
+def test_frontends_serve_tls_clients(port: int) -> None:
+    clients = [SecureClient(port) for _ in range(FRONTENDS)]
 
-    clients[0].say("secure", "hello")
-    answers = [client.ask("GET", "/sessions/secure/messages") for client in clients]
+    clients[0].add_message("secure", "hello")
+    responses = [client.request("GET", "/sessions/secure/messages") for client in clients]
 
     for client in clients:
         client.close()
-    assert len({answer.process for answer in answers}) == FRONTS
-    assert all(b"hello" in answer.body for answer in answers)
+    assert len({response.process for response in responses}) == FRONTENDS
+    assert all(b"hello" in response.body for response in responses)
 
 
-def test_the_first_process_knows_what_came_over_tls(port: int) -> None:
+def test_main_process_knows_that_a_proxied_request_used_tls(port: int) -> None:
     """A browser is told to come back over TLS, whoever answers."""
     with closing(SecureClient(port)) as client:
-        passed, answered = (client.ask("GET", path, Host="memory.internal") for path in ("/health", "/sessions"))
+        proxied, direct = (client.request("GET", path, Host="memory.internal") for path in ("/health", "/sessions"))
 
-    assert passed.process != answered.process
-    assert json.loads(passed.body)["status"] == "ok"
-    assert passed.headers["Strict-Transport-Security"]
-    assert passed.headers["Strict-Transport-Security"] == answered.headers["Strict-Transport-Security"]
+    assert proxied.process != direct.process
+    assert json.loads(proxied.body)["status"] == "ok"
+    assert proxied.headers["Strict-Transport-Security"]
+    assert proxied.headers["Strict-Transport-Security"] == direct.headers["Strict-Transport-Security"]
 
 
-def test_a_client_that_does_not_speak_tls_holds_up_nobody(port: int) -> None:
-    silent = [http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S) for _ in range(2 * FRONTS)]
+def test_client_without_a_tls_handshake_blocks_nobody(port: int) -> None:
+    silent = [http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S) for _ in range(2 * FRONTENDS)]
     for connection in silent:
         connection.connect()
 
     with closing(SecureClient(port)) as client:
-        assert client.ask("GET", "/sessions").status == 200
+        assert client.request("GET", "/sessions").status == 200
 
     for connection in silent:
         connection.close()

@@ -15,36 +15,46 @@ import pytest
 
 from engram.disk.database import Database
 from engram.observability.metrics import Metrics
-from engram.projections.feeds.client import Feeds
-from engram.projections.feeds.rpc_methods import FeedsPlan
-from engram.projections.lance.rows import Scope
+from engram.projections.feeds.client import FeedsClient
+from engram.projections.feeds.rpc_methods import FeedsConfig
+from engram.projections.lance.rows import SearchScope
 from engram.projections.maintenance.digests import Digests
-from engram.projections.maintenance.job import Job
-from engram.projections.primary.rows import Space
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import POLL_S, pause
 from tests.projections.embedded import files_with
-from tests.projections.histories import History, MemoryLog, apply, created, deleted, embedded, entries_of, said, vector
+from tests.projections.histories import (
+    History,
+    MemoryLog,
+    appended,
+    apply,
+    created,
+    deleted,
+    embedded,
+    to_entries,
+    vector,
+)
 
 pytestmark = pytest.mark.thorough
 
 MARKER = "MARKER-4711"
-SPACE = Space("model-a", 4)
+SPACE = EmbeddingSpace("model-a", 4)
 HISTORY: History = [
     created(),
-    [said("m1", MARKER), embedded("m1", chunks=[vector(end=len(MARKER))])],
-    [said("m2"), embedded("m2")],
-    said("m3"),
+    [appended("m1", MARKER), embedded("m1", chunks=[vector(end=len(MARKER))])],
+    [appended("m2"), embedded("m2")],
+    appended("m3"),
 ]
 
 
-class Scene(NamedTuple):
+class FeedsHarness(NamedTuple):
     """A store folded from a log, and its feeds, which have held all of it once."""
 
     log: MemoryLog
     store: PrimaryStore
-    feeds: Feeds
+    feeds: FeedsClient
     folder: Path
     metrics: Metrics
     plans: Sequence[int]
@@ -53,8 +63,8 @@ class Scene(NamedTuple):
     def pid(self) -> int | None:
         """Return the process that feeds now, if there is one."""
         command = ["pgrep", "-P", str(os.getpid()), "-f", "node.feeds"]
-        found = subprocess.run(command, check=False, capture_output=True, text=True)
-        return next(map(int, found.stdout.split()), None)
+        completed = subprocess.run(command, check=False, capture_output=True, text=True)
+        return next(map(int, completed.stdout.split()), None)
 
 
 async def until(is_so: Callable[[], bool]) -> None:
@@ -64,8 +74,8 @@ async def until(is_so: Callable[[], bool]) -> None:
 
 
 @asynccontextmanager
-async def scene(folder: Path, history: History = HISTORY) -> AsyncIterator[Scene]:
-    log, metrics, plans = MemoryLog(entries_of(history)), Metrics(version="test"), list[int]()
+async def running_feeds(folder: Path, history: History = HISTORY) -> AsyncIterator[FeedsHarness]:
+    log, metrics, plans = MemoryLog(to_entries(history)), Metrics(version="test"), list[int]()
 
     def last_index() -> int:
         plans.append(len(log.committed))
@@ -73,14 +83,14 @@ async def scene(folder: Path, history: History = HISTORY) -> AsyncIterator[Scene
 
     store = await PrimaryStore.open(folder / "projections.db")
     await apply(store, log.committed)
-    feeds = Feeds(
-        FeedsPlan(str(store.path), str(folder / "lancedb"), str(folder), "a-store", SPACE), store, log.read, last_index,
+    feeds = FeedsClient(
+        FeedsConfig(str(store.path), str(folder / "lancedb"), str(folder), "a-store", SPACE), store, log.read, last_index,
         observer=metrics, clock=SystemClock(), rng=random.Random(1),
     )  # fmt: skip
     running = asyncio.get_running_loop().create_task(feeds.run())
     try:
         await until(lambda: feeds.status().cursor == 3)
-        yield Scene(log, store, feeds, folder, metrics, plans)
+        yield FeedsHarness(log, store, feeds, folder, metrics, plans)
     finally:
         running.cancel()
         await asyncio.wait([running])
@@ -88,12 +98,12 @@ async def scene(folder: Path, history: History = HISTORY) -> AsyncIterator[Scene
 
 
 async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
-        near = await node.feeds.nearest(np.ones(4, np.float32), Scope("default", session_ids={"s"}), 9)
+    async with running_feeds(tmp_path) as node:
+        near = await node.feeds.search_nearest(np.ones(4, np.float32), SearchScope("default", session_ids={"s"}), 9)
         await until(lambda: node.feeds.digests is not None)
         digests = Digests(4, await node.store.digest())
-        sound, damaged = Job("verify", 1), Job("verify", 2)
-        await node.feeds.verify(sound)
+        clean, damaged = MaintenanceJob("verify", 1), MaintenanceJob("verify", 2)
+        await node.feeds.verify(clean)
         writer = await Database.open(node.store.path, ())
         await writer.run(
             lambda connection: connection.execute("UPDATE contents SET text = 'jello' WHERE text = 'hello'")
@@ -104,15 +114,15 @@ async def test_another_process_feeds_searches_and_verifies(tmp_path: Path) -> No
         assert near is not None
         assert sorted(hit.message_id for hit in near.hits) == ["m1", "m2"]
         assert node.feeds.digests == digests
-        assert (sound.findings, sound.notes, sound.log_index) == ([], [], 4)
+        assert (clean.findings, clean.notes, clean.log_index) == ([], [], 4)
         assert [(each.model, each.key) for each in damaged.findings] == [("messages", "message m2")]
         assert node.metrics.registry.get_sample_value("engram_memory_long_term_store_rows_total") == 2
 
 
-async def test_what_a_killed_process_was_asked_to_forget_the_next_one_forgets(
+async def test_erasure_sent_to_a_killed_process_is_done_by_the_next_one(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with scene(tmp_path) as node:
+    async with running_feeds(tmp_path) as node:
         assert files_with(tmp_path / "lancedb", MARKER)
         pid = node.pid()
         assert pid is not None
@@ -122,7 +132,7 @@ async def test_what_a_killed_process_was_asked_to_forget_the_next_one_forgets(
         await until(lambda: node.feeds.status().waiting_erasures == 1)
         os.kill(pid, signal.SIGKILL)
         await until(lambda: not node.feeds.status().ready)
-        away = await node.feeds.nearest(np.ones(4, np.float32), Scope("default"), 9)
+        away = await node.feeds.search_nearest(np.ones(4, np.float32), SearchScope("default"), 9)
         await forgetting
 
         assert away is None
@@ -132,37 +142,37 @@ async def test_what_a_killed_process_was_asked_to_forget_the_next_one_forgets(
     assert node.pid() is None
 
 
-async def test_an_order_that_comes_while_the_process_starts_is_carried_out(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+async def test_request_during_process_start_is_carried_out(tmp_path: Path) -> None:
+    async with running_feeds(tmp_path) as node:
         pid = node.pid()
         assert pid is not None
         os.kill(pid, signal.SIGKILL)
         await until(lambda: len(node.plans) == 2)
 
         node.feeds.refill()
-        node.feeds.become(Space("model-b", 4))
+        node.feeds.switch_space(EmbeddingSpace("model-b", 4))
 
-        await until(lambda: not node.feeds.is_refilling and node.feeds.space == Space("model-b", 4))
+        await until(lambda: not node.feeds.is_refilling and node.feeds.space == EmbeddingSpace("model-b", 4))
 
 
-async def test_read_models_that_replace_the_old_ones_are_read_and_another_model_is_written_anew(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+async def test_process_reads_the_replaced_file_and_refills_for_another_model(tmp_path: Path) -> None:
+    async with running_feeds(tmp_path) as node:
         fresh = await PrimaryStore.open(tmp_path / "fresh.db")
         await apply(fresh, node.log.committed)
         await fresh.close()
 
         async def nothing_is_left() -> None: ...
 
-        async with node.feeds.replacing():
-            assert await node.store.replace(fresh, nothing_is_left)
-        await node.store.apply([node.log.append(said("m9"), embedded("m9"))])
+        async with node.feeds.replacing_file():
+            assert await node.store.replace_file(fresh, nothing_is_left)
+        await node.store.apply([node.log.append(appended("m9"), embedded("m9"))])
         await until(lambda: node.feeds.status().cursor == 5)
         node.feeds.refill()
         is_refilling = node.feeds.is_refilling
         await until(lambda: not node.feeds.is_refilling)
         rows = node.metrics.registry.get_sample_value("engram_memory_long_term_store_rows_total")
-        node.feeds.become(Space("model-b", 4))
-        await until(lambda: node.feeds.space == Space("model-b", 4))
+        node.feeds.switch_space(EmbeddingSpace("model-b", 4))
+        await until(lambda: node.feeds.space == EmbeddingSpace("model-b", 4))
 
         assert is_refilling
         assert rows == 3 + 3, "each was written twice"

@@ -9,12 +9,12 @@ import pytest
 from engram.errors import ConfigError
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
-from engram.projections.lance.rows import Scope
+from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
-from engram.projections.primary.rows import Space
-from tests.projections.embedded import DIMENSION, LOG_END, Rows, as_query, files_with, found_ids, row, store_at
+from engram.projections.primary.rows import EmbeddingSpace
+from tests.projections.embedded import DIMENSION, LOG_END, Rows, as_query, files_with, row, search_message_ids, store_at
 
-ALL = Scope("default")
+ALL = SearchScope("default")
 EAGER = FeedOptions(period_s=0.001, batch_rows_max=10, retry_s=0.001, retry_max_s=0.002)
 
 
@@ -103,9 +103,9 @@ async def running(
 async def stored_ids(folder: Path) -> list[str]:
     store = store_at(folder)
     await store.open(log_last_index=LOG_END)
-    found = await found_ids(store, ALL)
+    message_ids = await search_message_ids(store, ALL)
     await store.stop()
-    return found
+    return message_ids
 
 
 async def test_rows_reach_the_store_in_batches(tmp_path: Path) -> None:
@@ -143,7 +143,7 @@ async def test_forgetting_waits_until_no_file_holds_the_text(tmp_path: Path) -> 
         await bench.feed.forget("s1", "default", "m1", 5)
 
         assert files_with(tmp_path, "MARKER-4711") == []
-        assert await found_ids(bench.store, ALL) == ["m2"]
+        assert await search_message_ids(bench.store, ALL) == ["m2"]
 
 
 async def test_a_row_read_before_its_deletion_is_forgotten_all_the_same(tmp_path: Path) -> None:
@@ -171,7 +171,7 @@ async def test_many_erasures_share_the_work(tmp_path: Path) -> None:
             for index in range(1, 100):
                 tasks.create_task(bench.feed.forget(f"s{index}", "default", None, LOG_END))
 
-        assert await found_ids(bench.store, ALL) == ["m100"]
+        assert await search_message_ids(bench.store, ALL) == ["m100"]
         assert bench.feed.status().waiting_erasures == 0
 
 
@@ -208,7 +208,7 @@ async def test_an_unwritable_folder_is_reported_and_tried_again(
     assert any(record.levelno == logging.WARNING for record in caplog.records)
 
 
-async def test_a_table_that_vanishes_under_way_is_built_again(tmp_path: Path) -> None:
+async def test_table_that_vanishes_while_feeding_is_rebuilt(tmp_path: Path) -> None:
     async with running(tmp_path / "lance", Rows([row(index) for index in range(1, 6)])) as bench:
         await bench.until_fed()
         (tmp_path / "lance").rename(tmp_path / "away")
@@ -222,7 +222,7 @@ async def test_a_table_that_vanishes_under_way_is_built_again(tmp_path: Path) ->
     assert await stored_ids(tmp_path / "lance") == [f"m{index}" for index in range(1, 7)]
 
 
-async def test_after_a_failure_what_is_there_is_gone_on_with(tmp_path: Path) -> None:
+async def test_feed_resumes_from_the_stored_rows_after_a_failure(tmp_path: Path) -> None:
     """Also what came since the node started, when the log was shorter: on a full disk, rebuilding it took the last room."""
     rows = Rows([row(index) for index in range(1, 6)])
     async with running(tmp_path / "lance", rows, log_last_index=0) as bench:
@@ -264,12 +264,12 @@ async def test_another_model_stops_the_feed(tmp_path: Path) -> None:
         await Bench(tmp_path, Rows([row(1)]), EAGER).feed.run()
 
 
-async def test_a_table_of_another_model_is_gone_on_with_until_all_is_moved(tmp_path: Path) -> None:
+async def test_table_of_another_model_is_used_until_the_switch(tmp_path: Path) -> None:
     first = store_at(tmp_path)
     await first.open(log_last_index=LOG_END)
     await first.add([row(1), row(2)])
     await first.stop()
-    follows = LanceStore(str(tmp_path), model="model-b", dimension=DIMENSION, takes_other=True)
+    follows = LanceStore(str(tmp_path), model="model-b", dimension=DIMENSION, accepts_other_space=True)
     rows = Rows([row(2), row(3)._replace(model="model-b")])
     feed = LanceFeed(
         follows, rows, clock=HandClock(), observer=Counts(rows.read), log_last_index=LOG_END, options=EAGER
@@ -282,23 +282,23 @@ async def test_a_table_of_another_model_is_gone_on_with_until_all_is_moved(tmp_p
                 rows.read.clear()
                 await rows.read.wait()
             before = feed.space
-            feed.become(Space("model-b", DIMENSION))
+            feed.switch_space(EmbeddingSpace("model-b", DIMENSION))
             while feed.space == before or feed.is_refilling:
                 rows.read.clear()
                 await rows.read.wait()
         task.cancel()
 
-    assert before == Space("model-a", DIMENSION)
+    assert before == EmbeddingSpace("model-a", DIMENSION)
     after = LanceStore(str(tmp_path), model="model-b", dimension=DIMENSION)
     await after.open(log_last_index=LOG_END)
-    assert await found_ids(after, ALL) == ["m3"]
+    assert await search_message_ids(after, ALL) == ["m3"]
     await after.stop()
 
 
-async def test_to_become_what_it_is_changes_nothing(tmp_path: Path) -> None:
+async def test_switching_to_the_current_space_changes_nothing(tmp_path: Path) -> None:
     async with running(tmp_path, Rows([row(1)])) as bench:
         await bench.until_fed()
-        bench.feed.become(bench.feed.space)
+        bench.feed.switch_space(bench.feed.space)
         bench.rows.rows.append(row(2))
         await bench.until_fed()
 
@@ -337,7 +337,7 @@ class CountReads:
         self.times += 1
 
 
-async def test_a_rebuild_writes_everything_anew_and_tells_how_far_it_is(tmp_path: Path) -> None:
+async def test_rebuild_rewrites_everything_and_reports_progress(tmp_path: Path) -> None:
     store = store_at(tmp_path)
     await store.open(log_last_index=LOG_END)
     await store.add([row(900, message_id="gone")])
@@ -351,19 +351,19 @@ async def test_a_rebuild_writes_everything_anew_and_tells_how_far_it_is(tmp_path
     await store.stop()
 
 
-async def test_the_nearest_rows_come_with_how_far_the_store_has_come(tmp_path: Path) -> None:
+async def test_search_returns_hits_with_the_cursor(tmp_path: Path) -> None:
     async with running(tmp_path, Rows([row(1), row(2), row(3)])) as bench:
-        assert await bench.feed.nearest(as_query(2), ALL, 1) is None
+        assert await bench.feed.search_nearest(as_query(2), ALL, 1) is None
         await bench.until_fed()
 
-        found = await bench.feed.nearest(as_query(2), ALL, 1)
+        nearest = await bench.feed.search_nearest(as_query(2), ALL, 1)
 
-        assert found is not None
-        assert [hit.message_id for hit in found.hits] == ["m2"]
-        assert found.cursor == 3
-        assert await bench.feed.nearest(as_query(2)[:4], ALL, 1) is None
+        assert nearest is not None
+        assert [hit.message_id for hit in nearest.hits] == ["m2"]
+        assert nearest.cursor == 3
+        assert await bench.feed.search_nearest(as_query(2)[:4], ALL, 1) is None
 
-    assert await bench.feed.nearest(as_query(2), ALL, 1) is None
+    assert await bench.feed.search_nearest(as_query(2), ALL, 1) is None
     assert bench.counts.failures == []
 
 
@@ -373,7 +373,7 @@ async def test_a_search_that_fails_makes_the_feed_open_the_store_again(tmp_path:
         (tmp_path / "lance").rename(tmp_path / "away")
         (tmp_path / "lance").write_text("a file where the folder was")
 
-        assert await bench.feed.nearest(as_query(1), ALL, 1) is None
+        assert await bench.feed.search_nearest(as_query(1), ALL, 1) is None
 
         await bench.until(lambda: bool(bench.counts.failures))
         (tmp_path / "lance").unlink()
@@ -381,4 +381,4 @@ async def test_a_search_that_fails_makes_the_feed_open_the_store_again(tmp_path:
         bench.rows.rows.append(row(2))
         await bench.until_fed()
         assert bench.counts.failures[0] == "search"
-        assert await bench.feed.nearest(as_query(1), ALL, 1) is not None
+        assert await bench.feed.search_nearest(as_query(1), ALL, 1) is not None

@@ -6,23 +6,23 @@ from types import ModuleType
 
 import pytest
 
-from engram.projections.lance.lazy_import import CLIENT, left_out
+from engram.projections.lance.lazy_import import CATALOG_CLIENT_PACKAGE, stub_unused_modules
 
 
 @pytest.fixture
-def stand_in(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    for name in [name for name in sys.modules if name.startswith(CLIENT)]:
+def import_stub(monkeypatch: pytest.MonkeyPatch) -> ModuleType:
+    for name in [name for name in sys.modules if name.startswith(CATALOG_CLIENT_PACKAGE)]:
         monkeypatch.delitem(sys.modules, name)
-    with left_out():
-        found = importlib.import_module(f"{CLIENT}.some_api")
-    for name in [name for name in sys.modules if name.startswith(CLIENT)]:
+    with stub_unused_modules():
+        module = importlib.import_module(f"{CATALOG_CLIENT_PACKAGE}.some_api")
+    for name in [name for name in sys.modules if name.startswith(CATALOG_CLIENT_PACKAGE)]:
         monkeypatch.delitem(sys.modules, name)
-    return found
+    return module
 
 
-def test_a_module_that_is_left_out_has_every_class_that_is_imported_from_it(stand_in: ModuleType) -> None:
-    assert isinstance(stand_in.SomeApi, type)
+def test_stub_module_has_every_imported_class(import_stub: ModuleType) -> None:
+    assert isinstance(import_stub.SomeApi, type)
 
 
-def test_it_does_not_claim_to_have_a_file(stand_in: ModuleType) -> None:
-    assert not hasattr(stand_in, "__file__")
+def test_stub_module_has_no_file_attribute(import_stub: ModuleType) -> None:
+    assert not hasattr(import_stub, "__file__")

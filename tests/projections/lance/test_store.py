@@ -9,14 +9,14 @@ import pyarrow as pa
 import pytest
 
 from engram.errors import ConfigError
-from engram.projections.lance.lazy_import import driver
-from engram.projections.lance.rows import FORMAT, TABLE, LanceErasure, Scope, schema
+from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.lance.rows import FORMAT, TABLE, LanceErasure, SearchScope, build_schema
 from engram.projections.lance.store import INDEX_ROWS_MIN, LanceError, LanceStore
-from engram.projections.primary.rows import EmbeddedRow, Space
-from tests.projections.embedded import LOG_END, NEVER, as_query, files_with, found_ids, row, store_at
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
+from tests.projections.embedded import LOG_END, NEVER, as_query, files_with, row, search_message_ids, store_at
 
-lancedb, _ = driver()
-ALL = Scope("default")
+lancedb, _ = import_lancedb()
+ALL = SearchScope("default")
 QUOTES = """o'clock "é☃" -- \\' ; DROP"""
 
 
@@ -42,9 +42,9 @@ async def test_a_stop_does_not_wait_for_the_import_and_nothing_is_opened_after_i
     def slow_driver() -> tuple[Any, Any]:
         loop.call_soon_threadsafe(imports.set)
         may_end.wait()
-        return driver()
+        return import_lancedb()
 
-    monkeypatch.setattr("engram.projections.lance.store.driver", slow_driver)
+    monkeypatch.setattr("engram.projections.lance.store.import_lancedb", slow_driver)
     store = store_at(tmp_path / "lance")
     opening = loop.create_task(store.open(log_last_index=LOG_END))
     await imports.wait()
@@ -88,7 +88,7 @@ async def test_vectors_may_come_in_another_order_than_their_messages(store: Lanc
 
     await store.add([row(3, message_id="between", ordinal=5), row(4, message_id="early", ordinal=3)])
 
-    assert await found_ids(store, ALL) == ["between", "early", "late"]
+    assert await search_message_ids(store, ALL) == ["between", "early", "late"]
 
 
 async def test_adding_the_same_rows_again_changes_nothing(store: LanceStore) -> None:
@@ -106,13 +106,13 @@ async def test_the_same_message_id_in_another_session_is_another_message(store: 
     await store.add([row(1, message_id="m", session_id="a"), row(2, message_id="n", session_id="b")])
     await store.add([row(3, message_id="m", session_id="b"), row(4, message_id="n", session_id="a")])
 
-    assert await found_ids(store, ALL) == ["m", "m", "n", "n"]
+    assert await search_message_ids(store, ALL) == ["m", "m", "n", "n"]
 
 
 async def test_vectors_of_another_model_or_width_are_left_out(store: LanceStore) -> None:
     await store.add([row(1), row(2, model="model-b"), row(3, dimension=4)])
 
-    assert await found_ids(store, ALL) == ["m1"]
+    assert await search_message_ids(store, ALL) == ["m1"]
     assert store.cursor == 3
 
 
@@ -151,16 +151,16 @@ async def test_the_nearest_chunk_comes_first_with_its_cosine(store: LanceStore) 
 @pytest.mark.parametrize(
     ("scope", "expected"),
     [
-        (Scope("default"), ["m1", "m2", "m3"]),
-        (Scope("other"), ["m4"]),
-        (Scope("default", session_ids=["a"]), ["m1"]),
-        (Scope("default", session_ids=["a", QUOTES]), ["m1", "m2"]),
-        (Scope("default", session_ids=[]), []),
-        (Scope("default", agent_id="x"), ["m3"]),
-        (Scope("default", user_id="nobody"), []),
+        (SearchScope("default"), ["m1", "m2", "m3"]),
+        (SearchScope("other"), ["m4"]),
+        (SearchScope("default", session_ids=["a"]), ["m1"]),
+        (SearchScope("default", session_ids=["a", QUOTES]), ["m1", "m2"]),
+        (SearchScope("default", session_ids=[]), []),
+        (SearchScope("default", agent_id="x"), ["m3"]),
+        (SearchScope("default", user_id="nobody"), []),
     ],
 )
-async def test_a_search_sees_its_scope_only(store: LanceStore, scope: Scope, expected: list[str]) -> None:
+async def test_a_search_sees_its_scope_only(store: LanceStore, scope: SearchScope, expected: list[str]) -> None:
     await store.add(
         [
             row(1, session_id="a"),
@@ -170,14 +170,14 @@ async def test_a_search_sees_its_scope_only(store: LanceStore, scope: Scope, exp
         ]
     )
 
-    assert await found_ids(store, scope) == expected
+    assert await search_message_ids(store, scope) == expected
 
 
 @pytest.mark.thorough
 async def test_an_index_changes_no_answer(store: LanceStore) -> None:
     rows = [row(index, session_id=f"s{index % 9}") for index in range(1, INDEX_ROWS_MIN + 1)]
     await store.add(rows)
-    scope = Scope("default", session_ids=["s3", "s4"])
+    scope = SearchScope("default", session_ids=["s3", "s4"])
     before = await store.search(as_query(5), scope, 20)
 
     await store.optimize()
@@ -190,16 +190,16 @@ async def test_forgetting_a_session_leaves_the_others(store: LanceStore) -> None
 
     await store.forget([LanceErasure("default", "a", None, 10)])
 
-    assert await found_ids(store, ALL) == ["m2"]
-    assert await found_ids(store, Scope("other")) == ["m3"]
+    assert await search_message_ids(store, ALL) == ["m2"]
+    assert await search_message_ids(store, SearchScope("other")) == ["m3"]
 
 
-async def test_forgetting_spares_what_came_after(store: LanceStore) -> None:
+async def test_forgetting_keeps_rows_logged_after_the_deletion(store: LanceStore) -> None:
     await store.add([row(1, message_id="m"), row(9, message_id="n")])
 
     await store.forget([LanceErasure("default", "s1", None, 5), LanceErasure("default", "s1", "n", 5)])
 
-    assert await found_ids(store, ALL) == ["n"]
+    assert await search_message_ids(store, ALL) == ["n"]
 
 
 async def test_a_forgotten_message_is_in_no_file(store: LanceStore, tmp_path: Path) -> None:
@@ -210,7 +210,7 @@ async def test_a_forgotten_message_is_in_no_file(store: LanceStore, tmp_path: Pa
     await store.forget([LanceErasure("default", "s1", "m1", 10)])
 
     assert files_with(tmp_path, "MARKER-4711") == []
-    assert await found_ids(store, ALL) == ["m2", "m3"]
+    assert await search_message_ids(store, ALL) == ["m2", "m3"]
 
 
 @pytest.mark.thorough
@@ -250,7 +250,7 @@ async def test_forgetting_again_is_harmless(store: LanceStore) -> None:
     await reopen(store)
     await store.forget([erasure])
 
-    assert await found_ids(store, ALL) == ["m2"]
+    assert await search_message_ids(store, ALL) == ["m2"]
 
 
 async def test_old_versions_do_not_pile_up(store: LanceStore, tmp_path: Path) -> None:
@@ -318,15 +318,15 @@ async def test_a_table_of_another_format_is_built_afresh(tmp_path: Path) -> None
     await store.stop()
 
 
-def older(columns: pa.Schema, change: str) -> pa.Schema:
+def older_schema(columns: pa.Schema, change: str) -> pa.Schema:
     """Return the columns of a table that an engram before this one might have made."""
-    place = columns.get_field_index("ordinal" if change == "fewer" else "vector")
+    position = columns.get_field_index("ordinal" if change == "fewer" else "vector")
     if change == "fewer":
-        return columns.remove(place)
+        return columns.remove(position)
     if change == "wider":
-        return columns.set(place, pa.field("vector", pa.list_(pa.float32(), 16), nullable=False))
+        return columns.set(position, pa.field("vector", pa.list_(pa.float32(), 16), nullable=False))
     if change == "float64":
-        return columns.set(place, pa.field("vector", pa.list_(pa.float64(), 8), nullable=False))
+        return columns.set(position, pa.field("vector", pa.list_(pa.float64(), 8), nullable=False))
     if change == "unsaid":
         return columns.with_metadata({"engram.format": FORMAT})
     return columns.remove_metadata()
@@ -335,7 +335,7 @@ def older(columns: pa.Schema, change: str) -> pa.Schema:
 @pytest.mark.parametrize("change", ["fewer", "wider", "float64", "unsaid", "bare"])
 @pytest.mark.parametrize("scheme", ["", "file-object-store://"])
 async def test_a_table_of_an_older_layout_is_built_afresh_and_filled(tmp_path: Path, change: str, scheme: str) -> None:
-    columns = older(schema(pa, Space("model-a", 8)), change)
+    columns = older_schema(build_schema(pa, EmbeddingSpace("model-a", 8)), change)
     old = lancedb.connect(tmp_path / "lance").create_table(TABLE, schema=columns)
     values = {field.name: [filler(field.type)] for field in columns}
     old.add(pa.table(values, schema=columns))
@@ -378,7 +378,7 @@ async def test_the_table_of_another_log_is_built_afresh(store: LanceStore) -> No
     assert (await store.count(), store.cursor) == (0, 0)
 
 
-async def test_what_cannot_be_read_far_away_may_be_the_networks_fault_and_is_kept(tmp_path: Path) -> None:
+async def test_unreadable_remote_table_is_not_dropped(tmp_path: Path) -> None:
     remote = LanceStore(f"file-object-store://{tmp_path}", model="model-a", dimension=8)
     await remote.open(log_last_index=LOG_END)
     await remote.add([row(1)])
@@ -393,7 +393,7 @@ async def test_what_cannot_be_read_far_away_may_be_the_networks_fault_and_is_kep
     await remote.stop()
 
 
-async def test_a_uri_that_means_nothing_is_an_error_of_the_store() -> None:
+async def test_invalid_uri_raises_lance_error() -> None:
     store = LanceStore("nosuch://bucket/lance", model="model-a", dimension=8)
 
     with pytest.raises(LanceError):
@@ -403,15 +403,15 @@ async def test_a_uri_that_means_nothing_is_an_error_of_the_store() -> None:
 
 
 @pytest.mark.thorough
-async def test_any_order_of_work_keeps_exactly_the_rows_that_are_left(store: LanceStore) -> None:
+async def test_any_order_of_operations_keeps_exactly_the_expected_rows(store: LanceStore) -> None:
     chance = random.Random(20)
     expected: dict[tuple[str, str], EmbeddedRow] = {}
     for index in range(1, 60):
         session_id, message_id = f"s{chance.randrange(3)}", f"m{chance.randrange(15)}"
         match chance.choice(["add", "add", "add", "forget message", "forget session", "optimize", "reopen"]):
             case "add":
-                known = expected.get((session_id, message_id))
-                ordinal = index if known is None else known.ordinal
+                existing = expected.get((session_id, message_id))
+                ordinal = index if existing is None else existing.ordinal
                 added = row(index, session_id=session_id, message_id=message_id, ordinal=ordinal)
                 await store.add([added])
                 expected[session_id, message_id] = added
@@ -420,15 +420,15 @@ async def test_any_order_of_work_keeps_exactly_the_rows_that_are_left(store: Lan
                 expected.pop((session_id, message_id), None)
             case "forget session":
                 await store.forget([LanceErasure("default", session_id, None, index)])
-                expected = {key: kept for key, kept in expected.items() if key[0] != session_id}
+                expected = {key: stored_row for key, stored_row in expected.items() if key[0] != session_id}
             case "optimize":
                 await store.optimize()
             case _:
                 await reopen(store)
-                assert store.cursor == max((kept.log_index for kept in expected.values()), default=0)
+                assert store.cursor == max((stored_row.log_index for stored_row in expected.values()), default=0)
 
     hits = await store.search(as_query(1), ALL, 100)
     assert {(hit.session_id, hit.message_id): hit.log_index for hit in hits} == {
-        key: kept.log_index for key, kept in expected.items()
+        key: stored_row.log_index for key, stored_row in expected.items()
     }
     assert len(hits) == len(expected)

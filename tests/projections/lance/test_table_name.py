@@ -6,27 +6,27 @@ from pathlib import Path
 
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed
-from engram.projections.lance.lazy_import import driver
-from engram.projections.lance.rows import LanceErasure, Scope
+from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.lance.rows import LanceErasure, SearchScope
 from engram.projections.lance.store import LanceStore
-from engram.projections.lance.table_name import lance_of
-from engram.projections.primary.rows import EmbeddedRow, Space
+from engram.projections.lance.table_name import create_lance_store
+from engram.projections.primary.rows import EmbeddedRow, EmbeddingSpace
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
-from tests.projections.embedded import DIMENSION, MODEL, Rows, files_with, found_ids, row, store_at
+from tests.projections.embedded import DIMENSION, MODEL, Rows, files_with, row, search_message_ids, store_at
 
-lancedb, _ = driver()
-SPACE = Space(MODEL, DIMENSION)
-ALL = Scope("default")
-
-
-def node(number: int, place: Path) -> LanceStore:
-    return lance_of(str(place), place.parent / f"data{number}", f"store-{number}", SPACE)
+lancedb, _ = import_lancedb()
+SPACE = EmbeddingSpace(MODEL, DIMENSION)
+ALL = SearchScope("default")
 
 
-def tables(place: Path) -> dict[str, int]:
+def node(number: int, location: Path) -> LanceStore:
+    return create_lance_store(str(location), location.parent / f"data{number}", f"store-{number}", SPACE)
+
+
+def row_counts_by_table(location: Path) -> dict[str, int]:
     """Return how many rows each table of a place has."""
-    connection = lancedb.connect(str(place))
+    connection = lancedb.connect(str(location))
     return {name: connection.open_table(name).count_rows() for name in connection.list_tables().tables}
 
 
@@ -50,9 +50,9 @@ async def feed(store: LanceStore, rows: Sequence[EmbeddedRow]) -> None:
     await asyncio.wait([task])
 
 
-async def test_nodes_that_share_a_place_leave_one_another_alone(tmp_path: Path) -> None:
-    place = tmp_path / "shared"
-    stores = [node(number, place) for number in (1, 2, 3)]
+async def test_nodes_that_share_a_location_use_separate_tables(tmp_path: Path) -> None:
+    location = tmp_path / "shared"
+    stores = [node(number, location) for number in (1, 2, 3)]
     for store in stores:
         await store.open(log_last_index=9)
         await store.add([row(1), row(2)])
@@ -63,63 +63,63 @@ async def test_nodes_that_share_a_place_leave_one_another_alone(tmp_path: Path) 
         await store.optimize()
         await store.stop()
 
-    assert tables(place) == {"memories_store-1": 1, "memories_store-2": 0, "memories_store-3": 2}
+    assert row_counts_by_table(location) == {"memories_store-1": 1, "memories_store-2": 0, "memories_store-3": 2}
 
 
 async def test_in_its_own_folder_a_node_keeps_the_name_that_other_tools_know(tmp_path: Path) -> None:
-    store = lance_of(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
+    store = create_lance_store(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
     await store.open(log_last_index=9)
     await store.stop()
 
-    assert tables(tmp_path / "lancedb") == {"memories": 0}
+    assert row_counts_by_table(tmp_path / "lancedb") == {"memories": 0}
 
 
 async def test_the_table_of_a_log_that_is_gone_is_made_anew_in_the_nodes_own_folder(tmp_path: Path) -> None:
     cursors = []
     for store_id in ("store-1", "store-2"):
-        store = lance_of(str(tmp_path / "lancedb"), tmp_path, store_id, SPACE)
+        store = create_lance_store(str(tmp_path / "lancedb"), tmp_path, store_id, SPACE)
         await store.open(log_last_index=9)
         cursors.append(store.cursor)
         await store.add([row(1)])
         await store.stop()
 
     assert cursors == [0, 0]
-    assert tables(tmp_path / "lancedb") == {"memories": 1}
+    assert row_counts_by_table(tmp_path / "lancedb") == {"memories": 1}
 
 
-async def test_what_the_released_version_wrote_in_the_nodes_own_folder_is_gone_on_with(tmp_path: Path) -> None:
-    await write_released(tmp_path / "lancedb", [row(1), row(2)])
+async def test_legacy_table_in_the_data_folder_is_reused(tmp_path: Path) -> None:
+    await write_legacy_table(tmp_path / "lancedb", [row(1), row(2)])
 
-    store = lance_of(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
+    store = create_lance_store(str(tmp_path / "lancedb"), tmp_path, "store-1", SPACE)
     await store.open(log_last_index=9)
 
     assert store.cursor == 2
-    assert await found_ids(store, ALL) == ["m1", "m2"]
+    assert await search_message_ids(store, ALL) == ["m1", "m2"]
     await store.stop()
 
 
-async def write_released(place: Path, rows: Sequence[EmbeddedRow]) -> None:
-    released = store_at(place)
+async def write_legacy_table(location: Path, rows: Sequence[EmbeddedRow]) -> None:
+    released = store_at(location)
     await released.open(log_last_index=9)
     await released.add(rows)
     await released.stop()
 
 
-async def test_what_the_released_version_wrote_elsewhere_moves_to_the_nodes_own_table(tmp_path: Path) -> None:
-    place = tmp_path / "shared"
+async def test_legacy_table_in_a_shared_location_is_replaced_by_the_nodes_own(tmp_path: Path) -> None:
+    location = tmp_path / "shared"
     rows = [row(1), row(2, text="SECRET")]
-    await write_released(place, rows)
+    await write_legacy_table(location, rows)
 
-    await feed(node(1, place), rows)
+    await feed(node(1, location), rows)
 
-    assert tables(place) == {"memories_store-1": 2}
-    assert all("memories_store-1" in str(path) for path in files_with(place, "SECRET"))
+    assert row_counts_by_table(location) == {"memories_store-1": 2}
+    assert all("memories_store-1" in str(path) for path in files_with(location, "SECRET"))
 
 
-async def test_what_the_released_version_wrote_of_another_log_stays(tmp_path: Path) -> None:
-    place = tmp_path / "shared"
-    await write_released(place, [row(1, message_id="theirs")])
+async def test_legacy_table_of_another_log_is_kept(tmp_path: Path) -> None:
+    location = tmp_path / "shared"
+    await write_legacy_table(location, [row(1, message_id="theirs")])
 
-    await feed(node(1, place), [row(1), row(2)])
+    await feed(node(1, location), [row(1), row(2)])
 
-    assert tables(place) == {"memories": 1, "memories_store-1": 2}
+    assert row_counts_by_table(location) == {"memories": 1, "memories_store-1": 2}

@@ -5,44 +5,44 @@ from pathlib import Path
 import pytest
 
 from engram.events import Event, RecordPut
-from engram.projections.maintenance.comparison import StoreDifference, compare
+from engram.projections.maintenance.comparison import StoreDifference, compare_stores
 from engram.session_ids import namespace_id
 from tests.projections.histories import (
     History,
+    appended,
     apply,
     created,
     deleted,
     embedded,
-    entries_of,
     open_store,
     pinned,
-    said,
     scratch_folder,
     summarized,
-    unsummarizable,
+    summary_abandoned,
+    to_entries,
 )
 
 HISTORY: History = [
     created(),
-    [said("m1"), embedded("m1")],
-    said("m2"),
-    said("m3"),
+    [appended("m1"), embedded("m1")],
+    appended("m2"),
+    appended("m3"),
     deleted("m3"),
     pinned("f1"),
     summarized("m1", source_index=2),
-    unsummarizable("m2"),
+    summary_abandoned("m2"),
 ]
 
 
-async def compared(there: History, wanted: History, rows: int) -> list[str]:
-    async def is_there(log_index: int) -> None:
+async def compare_histories(actual: History, expected: History, rows: int) -> list[str]:
+    async def catch_up_nothing(log_index: int) -> None:
         pass
 
     with scratch_folder() as one, scratch_folder() as two:
         stored, fresh = await open_store(Path(one)), await open_store(Path(two))
-        await apply(stored, entries_of(there))
-        await apply(fresh, entries_of(wanted))
-        steps = [step async for step in compare(stored, fresh, is_there, rows=rows)]
+        await apply(stored, to_entries(actual))
+        await apply(fresh, to_entries(expected))
+        steps = [step async for step in compare_stores(stored, fresh, catch_up_nothing, rows=rows)]
         await stored.close()
         await fresh.close()
     return [str(step) for step in steps if isinstance(step, StoreDifference)]
@@ -53,33 +53,37 @@ def document(value: str, key: str = "home") -> Event:
 
 
 async def test_documents_are_named_by_namespace_and_key() -> None:
-    there, wanted = [document("{}")], [document('{"a":1}')]
+    actual, expected = [document("{}")], [document('{"a":1}')]
 
-    assert await compared(there, wanted, 9) == [
+    assert await compare_histories(actual, expected, 9) == [
         "records: namespace ann, document home, entry 1: value differs; size_bytes is 2, the log says 7",
         "tenants: tenant default: text_bytes is 2, the log says 7",
     ]
 
 
 async def test_a_wrong_count_of_documents_is_found() -> None:
-    there, wanted = [document("{}"), document("{}")], [document("{}"), document("{}", "other")]
+    actual, expected = [document("{}"), document("{}")], [document("{}"), document("{}", "other")]
 
-    assert "totals: the whole: records_there is 1, the log says 2" in await compared(there, wanted, 9)
+    assert "totals: the whole: records_there is 1, the log says 2" in await compare_histories(actual, expected, 9)
 
 
 @pytest.mark.parametrize("rows", [1, 2, 1000])
 async def test_equal_stores_have_no_difference(rows: int) -> None:
-    assert await compared(HISTORY, HISTORY, rows) == []
+    assert await compare_histories(HISTORY, HISTORY, rows) == []
 
 
 @pytest.mark.parametrize("rows", [1, 2, 1000])
 @pytest.mark.parametrize(
-    ("place", "instead", "named"),
+    ("position", "instead", "named"),
     [
         (0, created(agent_id="a"), "sessions: session s, entry 1: agent_id differs; agent_hash differs"),
-        (2, said("m2", "jello"), "messages: session s, message m2, entry 3: text differs"),
-        (2, said("m9"), "messages: session s, message m2, entry 3: message_id differs"),
-        (1, [said("m1"), embedded("m1", chunks=[])], "vectors: session s, message m1, chunk 0, entry 2: is missing"),
+        (2, appended("m2", "jello"), "messages: session s, message m2, entry 3: text differs"),
+        (2, appended("m9"), "messages: session s, message m2, entry 3: message_id differs"),
+        (
+            1,
+            [appended("m1"), embedded("m1", chunks=[])],
+            "vectors: session s, message m1, chunk 0, entry 2: is missing",
+        ),
         (4, deleted("m2"), "tombstones: session s, message m2: is there, but the log says that it is not"),
         (5, pinned("f1", "a fax!"), "facts: session s, fact f1, entry 6: text differs"),
         (
@@ -87,22 +91,22 @@ async def test_equal_stores_have_no_difference(rows: int) -> None:
             summarized("m1", source_index=2, text="a tummy!!"),
             "summaries: session s, summary u1, entry 7: text differs",
         ),
-        (7, unsummarizable("m1"), "setbacks: session s, entry 8: is there, but the log says that it is not"),
+        (7, summary_abandoned("m1"), "setbacks: session s, entry 8: is there, but the log says that it is not"),
     ],
 )
 async def test_the_first_key_that_differs_is_named(
-    place: int, instead: Event | list[Event], named: str, rows: int
+    position: int, instead: Event | list[Event], named: str, rows: int
 ) -> None:
-    there = [instead if n == place else item for n, item in enumerate(HISTORY)]
+    actual = [instead if n == position else item for n, item in enumerate(HISTORY)]
 
-    found = await compared(there, HISTORY, rows)
+    differences = await compare_histories(actual, HISTORY, rows)
 
-    assert any(line.startswith(named) for line in found), found
+    assert any(line.startswith(named) for line in differences), differences
 
 
-async def test_a_piece_that_differs_is_looked_at_again(tmp_path: Path) -> None:
+async def test_differing_slice_is_read_again(tmp_path: Path) -> None:
     """As where an entry is erased before it is folded again, while its deletion is not folded yet."""
-    entries, looks = entries_of(HISTORY), 0
+    entries, looks = to_entries(HISTORY), 0
     (tmp_path / "fresh").mkdir()
     stored, fresh = await open_store(tmp_path), await open_store(tmp_path / "fresh")
     await apply(stored, entries)
@@ -114,8 +118,10 @@ async def test_a_piece_that_differs_is_looked_at_again(tmp_path: Path) -> None:
         if looks == 2:
             await apply(fresh, entries[5:])
 
-    found = [step async for step in compare(stored, fresh, catch_up, tries=2) if isinstance(step, StoreDifference)]
+    differences = [
+        step async for step in compare_stores(stored, fresh, catch_up, tries=2) if isinstance(step, StoreDifference)
+    ]
 
-    assert found == []
+    assert differences == []
     await stored.close()
     await fresh.close()

@@ -7,22 +7,22 @@ import pytest
 from engram.events import Event
 from tests.projections.histories import (
     History,
+    appended,
     apply,
     created,
     deleted,
     embedded,
-    entries_of,
     open_store,
     pinned,
-    said,
     scratch_folder,
     summarized,
+    to_entries,
 )
 
 BEFORE: History = [
     created(),
-    [said("m1"), embedded("m1")],
-    said("m2"),
+    [appended("m1"), embedded("m1")],
+    appended("m2"),
     deleted("m2"),
     pinned("f1"),
     summarized("m1", source_index=2),
@@ -32,28 +32,28 @@ BEFORE: History = [
 async def digest_of(history: History) -> dict[str, str]:
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
-        await apply(store, entries_of(history))
+        await apply(store, to_entries(history))
         digest = await store.digest()
         await store.close()
         return digest
 
 
 @pytest.mark.parametrize(
-    ("place", "instead", "changed"),
+    ("position", "instead", "changed"),
     [
         (0, created(agent_id="a"), {"sessions"}),
-        (1, [said("m1", "other"), embedded("m1")], {"messages"}),
-        (1, [said("m1"), embedded("m1", model="b")], {"messages"}),
-        (1, [said("m1"), embedded("m1", chunks=[])], {"vectors"}),
+        (1, [appended("m1", "other"), embedded("m1")], {"messages"}),
+        (1, [appended("m1"), embedded("m1", model="b")], {"messages"}),
+        (1, [appended("m1"), embedded("m1", chunks=[])], {"vectors"}),
         (4, pinned("f1", "other!"), {"facts"}),
         (5, summarized("m1", source_index=2, text="summary a"), {"summaries"}),
-        (5, said("m1"), {"sessions", "summaries", "timeline", "totals"}),
-        (4, said("m3"), {"sessions", "messages", "facts", "tenants", "totals"}),
+        (5, appended("m1"), {"sessions", "summaries", "timeline", "totals"}),
+        (4, appended("m3"), {"sessions", "messages", "facts", "tenants", "totals"}),
         (3, deleted("m3"), {"sessions", "messages", "tenants", "tombstones", "totals"}),
     ],
 )
-async def test_a_difference_is_found_and_named(place: int, instead: Event | list[Event], changed: set[str]) -> None:
-    after = [instead if n == place else item for n, item in enumerate(BEFORE)]
+async def test_a_difference_is_found_and_named(position: int, instead: Event | list[Event], changed: set[str]) -> None:
+    after = [instead if n == position else item for n, item in enumerate(BEFORE)]
 
     before_digest, after_digest = await digest_of(BEFORE), await digest_of(after)
 
@@ -61,4 +61,6 @@ async def test_a_difference_is_found_and_named(place: int, instead: Event | list
 
 
 async def test_an_entry_without_effect_makes_no_difference() -> None:
-    assert await digest_of([*BEFORE, said("m1"), said("m1", "other"), said("m2")]) == await digest_of(BEFORE)
+    assert await digest_of([*BEFORE, appended("m1"), appended("m1", "other"), appended("m2")]) == await digest_of(
+        BEFORE
+    )

@@ -6,22 +6,22 @@ from pathlib import Path
 
 import pytest
 
-from engram.disk.database import Connection, Database, wal_of
+from engram.disk.database import Connection, Database, get_wal_path
 from engram.projections.maintenance.digests import (
-    GIVES_WAY,
-    HELD_UP_S,
+    ABORTED_PASSES_MAX,
+    ERASURE_DELAY_MAX_S,
     INTERVAL_S,
-    STEP_RESTS,
+    STEP_PAUSE_FACTOR,
     WAL_BYTES_MAX,
     Digests,
-    DigestTaker,
-    Throttle,
+    DigestThrottle,
+    PeriodicDigester,
 )
-from engram.projections.primary.digest import AbandonedError, digest_at
+from engram.projections.primary.digest import ReadAbortedError, compute_digests_with_index
 from engram.util.clock import SystemClock
-from tests.projections.histories import History, apply, created, deleted, embedded, entries_of, open_store, said
+from tests.projections.histories import History, appended, apply, created, deleted, embedded, open_store, to_entries
 
-HISTORY: History = [created(), [said("m1"), embedded("m1")], said("m2"), deleted("m2")]
+HISTORY: History = [created(), [appended("m1"), embedded("m1")], appended("m2"), deleted("m2")]
 
 
 class Clock(SystemClock):
@@ -57,9 +57,9 @@ class Rounds:
 
 async def test_a_digest_is_taken_when_something_is_new_and_its_time_has_come(tmp_path: Path) -> None:
     store, clock, rounds = await open_store(tmp_path), Clock(), Rounds()
-    entries = entries_of(HISTORY)
+    entries = to_entries(HISTORY)
     await apply(store, entries[:2])
-    taker = DigestTaker(tmp_path / "projections.db", store, clock, sleep=rounds.sleep)
+    taker = PeriodicDigester(tmp_path / "projections.db", store, clock, sleep=rounds.sleep)
     running = asyncio.get_running_loop().create_task(taker.run())
     await rounds.first()
     first = taker.latest
@@ -79,58 +79,58 @@ async def test_a_digest_is_taken_when_something_is_new_and_its_time_has_come(tmp
 
 
 async def test_stores_that_folded_the_same_have_the_same_digests_at_the_same_index(tmp_path: Path) -> None:
-    found = []
+    digests = []
     for name, batch in (("one", 1), ("two", 3)):
         (folder := tmp_path / name).mkdir()
         store = await open_store(folder)
-        await apply(store, entries_of(HISTORY), batch=batch)
-        found.append(await store.ask(digest_at))
+        await apply(store, to_entries(HISTORY), batch=batch)
+        digests.append(await store.run_query(compute_digests_with_index))
         await store.close()
 
-    assert found[0] == found[1]
+    assert digests[0] == digests[1]
 
 
-async def test_a_digest_gives_way_to_who_cleans_the_file(tmp_path: Path) -> None:
+async def test_digest_pass_is_aborted_for_a_scrub(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    await apply(store, entries_of(HISTORY))
+    await apply(store, to_entries(HISTORY))
 
     store.is_scrubbing = True
-    pace = Throttle(store.path, store, Clock())
+    pace = DigestThrottle(store.path, store, Clock())
 
     def question(connection: Connection) -> object:
-        return digest_at(connection, pace.after_step)
+        return compute_digests_with_index(connection, pace.after_step)
 
     reader = await Database.open(tmp_path / "projections.db", (), read_only=True)
-    with pytest.raises(AbandonedError):
+    with pytest.raises(ReadAbortedError):
         await reader.run(question)
     store.is_scrubbing = False
 
-    assert await store.scrub()
+    assert await store.scrub_deleted_data()
     assert not store.is_scrubbing
     await reader.close()
     await store.close()
 
 
-async def test_where_something_is_always_erased_digests_are_taken_all_the_same(tmp_path: Path) -> None:
+async def test_digests_complete_under_constant_erasures(tmp_path: Path) -> None:
     store, clock, rounds = await open_store(tmp_path), Clock(), Rounds()
-    await apply(store, entries_of(HISTORY))
+    await apply(store, to_entries(HISTORY))
     store.is_scrubbing = True
-    taker = DigestTaker(tmp_path / "projections.db", store, clock, sleep=rounds.sleep)
+    taker = PeriodicDigester(tmp_path / "projections.db", store, clock, sleep=rounds.sleep)
     running = asyncio.get_running_loop().create_task(taker.run())
     await rounds.first()
-    found = [taker.latest]
-    for _ in range(GIVES_WAY):
+    digests = [taker.latest]
+    for _ in range(ABORTED_PASSES_MAX):
         clock.at_s += INTERVAL_S
         await rounds.one()
-        found.append(taker.latest)
+        digests.append(taker.latest)
 
-    assert found == [None] * GIVES_WAY + [Digests(4, await store.digest())]
+    assert digests == [None] * ABORTED_PASSES_MAX + [Digests(4, await store.digest())]
     running.cancel()
     await asyncio.wait([running])
     await store.close()
 
 
-async def test_a_node_that_gets_no_digests_says_why(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+async def test_failed_digest_pass_logs_the_reason(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     class Slow(Clock):
         """A clock by which everything takes long."""
 
@@ -139,9 +139,9 @@ async def test_a_node_that_gets_no_digests_says_why(tmp_path: Path, caplog: pyte
             return self.at_s
 
     store, rounds = await open_store(tmp_path), Rounds()
-    await apply(store, entries_of(HISTORY))
+    await apply(store, to_entries(HISTORY))
     store.is_scrubbing = True
-    taker = DigestTaker(tmp_path / "projections.db", store, Slow(), sleep=rounds.sleep)
+    taker = PeriodicDigester(tmp_path / "projections.db", store, Slow(), sleep=rounds.sleep)
     running = asyncio.get_running_loop().create_task(taker.run())
     await rounds.first()
     while not caplog.messages:
@@ -154,16 +154,16 @@ async def test_a_node_that_gets_no_digests_says_why(tmp_path: Path, caplog: pyte
     await store.close()
 
 
-async def test_a_digest_that_insists_holds_an_erasure_up_for_a_moment_only(tmp_path: Path) -> None:
+async def test_priority_pass_delays_an_erasure_only_briefly(tmp_path: Path) -> None:
     store, clock, rests = await open_store(tmp_path), Clock(), list[float]()
-    pace = Throttle(store.path, store, clock, rests.append, insists=True)
+    pace = DigestThrottle(store.path, store, clock, rests.append, has_priority=True)
 
     for is_scrubbing in (True, False, True):  # another one begins to wait at each True
         store.is_scrubbing = is_scrubbing
-        clock.at_s += HELD_UP_S - 0.1
+        clock.at_s += ERASURE_DELAY_MAX_S - 0.1
         pace.after_step()
-    clock.at_s += HELD_UP_S
-    with pytest.raises(AbandonedError):
+    clock.at_s += ERASURE_DELAY_MAX_S
+    with pytest.raises(ReadAbortedError):
         pace.after_step()
 
     assert not rests
@@ -186,32 +186,32 @@ async def test_a_node_that_stops_does_not_wait_for_the_rest_of_a_digest(tmp_path
                 self.may_go_on.wait()
             return super().monotonic_s()
 
-    store, asked = await open_store(tmp_path), Asked()
-    await apply(store, entries_of(HISTORY))
-    taking = asyncio.get_running_loop().create_task(DigestTaker(store.path, store, asked).run())
-    await asyncio.to_thread(asked.stepped.wait)
+    store, stepping_clock = await open_store(tmp_path), Asked()
+    await apply(store, to_entries(HISTORY))
+    taking = asyncio.get_running_loop().create_task(PeriodicDigester(store.path, store, stepping_clock).run())
+    await asyncio.to_thread(stepping_clock.stepped.wait)
 
     taking.cancel()
     await asyncio.sleep(0)
-    asked.may_go_on.set()
+    stepping_clock.may_go_on.set()
     await asyncio.wait([taking])
 
-    assert asked.in_passes == 2, "a step asks twice"
+    assert stepping_clock.in_passes == 2, "a step asks twice"
     await store.close()
 
 
 async def test_a_digest_leaves_most_of_the_time_to_others_unless_the_write_ahead_log_gets_long(tmp_path: Path) -> None:
     store, clock, rests = await open_store(tmp_path), Clock(), list[float]()
-    pace = Throttle(path := tmp_path / "other.db", store, clock, rests.append)
+    pace = DigestThrottle(path := tmp_path / "other.db", store, clock, rests.append)
     clock.at_s = 0.5
 
     await asyncio.to_thread(pace.after_step)
-    with wal_of(path).open("ab") as wal:
+    with get_wal_path(path).open("ab") as wal:
         wal.truncate(WAL_BYTES_MAX)
     clock.at_s = 0.75
     await asyncio.to_thread(pace.after_step)
 
-    assert rests == [0.5 * STEP_RESTS]
+    assert rests == [0.5 * STEP_PAUSE_FACTOR]
     assert pace.worked_s == 0.75
     await store.close()
 

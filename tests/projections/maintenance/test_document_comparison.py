@@ -7,31 +7,31 @@ from pathlib import Path
 import pytest
 
 from engram.events import RecordDeleted, record_name
-from engram.projections.lance.lazy_import import driver
-from engram.projections.maintenance.job import Job
-from engram.projections.maintenance.verify import Verification
-from engram.recall.documents.lance_fields import describe
+from engram.projections.lance.lazy_import import import_lancedb
+from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.verify import StoreVerifier
+from engram.recall.documents.lance_fields import build_search_fields
 from engram.util.clock import SystemClock
-from tests.projections.document_scene import ANN, HOUR_S, MINUTE_S, Scene
+from tests.projections.document_scene import ANN, HOUR_S, MINUTE_S, DocumentHarness
 from tests.projections.embedded import store_at
 from tests.projections.histories import open_store
 
 
-async def go_on(_: float) -> None:
+async def no_sleep(_: float) -> None:
     """Do not rest."""
 
 
-async def findings(scene: Scene) -> list[str]:
-    job = Job("verify", 1)
-    verification = Verification(job, scene.log.read, scene.store, clock=SystemClock(), sleep=go_on)
-    await verification.compare_lancedb(store_at(scene.folder / "lancedb"), describe)
+async def findings(harness: DocumentHarness) -> list[str]:
+    job = MaintenanceJob("verify", 1)
+    verification = StoreVerifier(job, harness.log.read, harness.store, clock=SystemClock(), sleep=no_sleep)
+    await verification.compare_lancedb(store_at(harness.folder / "lancedb"), build_search_fields)
     assert job.notes == []
     return list(map(str, job.findings))
 
 
-def damage(scene: Scene, where: str, **values: str) -> None:
-    lancedb, _ = driver()
-    table = lancedb.connect(str(scene.folder / "lancedb")).open_table("documents")
+def damage(harness: DocumentHarness, where: str, **values: str) -> None:
+    lancedb, _ = import_lancedb()
+    table = lancedb.connect(str(harness.folder / "lancedb")).open_table("documents")
     if values:
         table.update(where=where, values=values)
     else:
@@ -39,28 +39,28 @@ def damage(scene: Scene, where: str, **values: str) -> None:
 
 
 @pytest.fixture
-async def scene(tmp_path: Path) -> AsyncIterator[Scene]:
+async def harness(tmp_path: Path) -> AsyncIterator[DocumentHarness]:
     """Three documents in LanceDB, of which one has changed since, and one that has not stood for an hour."""
     store = await open_store(tmp_path)
-    made = Scene(tmp_path, store)
-    await made.open()
+    created = DocumentHarness(tmp_path, store)
+    await created.open()
     for key in "abc":
-        await made.put(key, {"is": f"text {key}"})
-    await made.after(HOUR_S)
-    await made.put("a", {"is": "another"})
-    await made.put("new", {"is": "new"})
-    await made.after(MINUTE_S)
-    yield made
-    await made.lance.stop()
+        await created.put(key, {"is": f"text {key}"})
+    await created.after(HOUR_S)
+    await created.put("a", {"is": "another"})
+    await created.put("new", {"is": "new"})
+    await created.after(MINUTE_S)
+    yield created
+    await created.lance.stop()
     await store.close()
 
 
-async def test_what_is_not_copied_yet_is_no_difference(scene: Scene) -> None:
-    assert await findings(scene) == []
+async def test_documents_not_yet_copied_are_no_difference(harness: DocumentHarness) -> None:
+    assert await findings(harness) == []
 
 
 @pytest.mark.parametrize(
-    ("change", "found"),
+    ("change", "expected"),
     [
         (
             partial(damage, where="key = 'b'"),
@@ -72,15 +72,15 @@ async def test_what_is_not_copied_yet_is_no_difference(scene: Scene) -> None:
         ),
     ],
 )
-async def test_a_difference_is_named(scene: Scene, change: partial[None], found: str) -> None:
-    change(scene)
+async def test_a_difference_is_named(harness: DocumentHarness, change: partial[None], expected: str) -> None:
+    change(harness)
 
-    assert await findings(scene) == [found]
+    assert await findings(harness) == [expected]
 
 
-async def test_a_document_that_was_never_forgotten_is_found(scene: Scene) -> None:
-    await scene.happen(RecordDeleted(session_id=ANN, at_ms=9, name=record_name("", "c")))
+async def test_a_document_that_was_never_forgotten_is_found(harness: DocumentHarness) -> None:
+    await harness.happen(RecordDeleted(session_id=ANN, at_ms=9, name=record_name("", "c")))
 
-    assert await findings(scene) == [
+    assert await findings(harness) == [
         "lancedb: documents: namespace users.ann, document c, entry 3: is there, but the read models do not have it"
     ]

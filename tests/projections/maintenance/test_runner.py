@@ -17,53 +17,53 @@ from engram.projections.lance.feed import FeedOptions as LanceOptions
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.store import LanceStore
-from engram.projections.maintenance.job import Job, What
+from engram.projections.maintenance.job import JobKind, MaintenanceJob
 from engram.projections.maintenance.runner import MaintenanceRunner
-from engram.projections.maintenance.verify import verify
+from engram.projections.maintenance.verify import verify_running_node
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisStore
 from engram.projections.redis.layout import KeySpace
 from engram.projections.redis.projection import RedisProjection
-from engram.recall.documents.lance_fields import describe
+from engram.recall.documents.lance_fields import build_search_fields
 from engram.util.clock import SystemClock
-from tests.projections.damage import lose_from_index
-from tests.projections.histories import History, MemoryLog, apply, created, deleted, embedded, entries_of, said
+from tests.projections.damage import drop_row_from_index
+from tests.projections.histories import History, MemoryLog, appended, apply, created, deleted, embedded, to_entries
 from tests.projections.redis_scene import Failures, needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
 LOG_STORE = "a-store"
-HISTORY: History = [created(), [said("m1"), embedded("m1")], said("m2"), said("m3"), deleted("m3")]
+HISTORY: History = [created(), [appended("m1"), embedded("m1")], appended("m2"), appended("m3"), deleted("m3")]
 MODEL, DIMENSION = "model-a", 4
 
 
-class Awaited(asyncio.Lock):
+class ObservedLock(asyncio.Lock):
     """A lock that tells when somebody wants it."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.wanted = asyncio.Event()
+        self.requested = asyncio.Event()
 
     async def acquire(self) -> Literal[True]:
-        self.wanted.set()
+        self.requested.set()
         return await super().acquire()
 
 
-class Scene(NamedTuple):
+class MaintenanceHarness(NamedTuple):
     """A store folded from a log, LanceDB fed from it, and the upkeep of both."""
 
     log: MemoryLog
     store: PrimaryStore
     lance: LanceStore
-    upkeep: MaintenanceRunner
+    maintenance: MaintenanceRunner
     path: Path
-    rewriting: Awaited
+    rewriting: ObservedLock
 
-    async def run(self, what: What) -> Job:
+    async def run(self, what: JobKind) -> MaintenanceJob:
         """Run one job to its end."""
-        job = self.upkeep.start(what)
-        working = asyncio.get_running_loop().create_task(self.upkeep.run())
-        await self.upkeep.wait_ended()
+        job = self.maintenance.start_job(what)
+        working = asyncio.get_running_loop().create_task(self.maintenance.run())
+        await self.maintenance.wait_ended()
         working.cancel()
         await asyncio.wait([working])
         return job
@@ -84,14 +84,14 @@ def projection(url: str, store: PrimaryStore, clock: SystemClock) -> RedisProjec
 
 
 @asynccontextmanager
-async def scene(
+async def running_node(
     folder: Path,
     history: History = HISTORY,
     meanwhile: Callable[[MemoryLog, PrimaryStore], Awaitable[None]] | None = None,
     redis_url: str | None = None,
     replaced: Callable[[], None] = lambda: None,
-) -> AsyncIterator[Scene]:
-    log = MemoryLog(entries_of(history))
+) -> AsyncIterator[MaintenanceHarness]:
+    log = MemoryLog(to_entries(history))
     path = folder / "projections.db"
     store = await PrimaryStore.open(path)
     await apply(store, log.committed)
@@ -100,7 +100,7 @@ async def scene(
     clock = SystemClock()
     feed = LanceFeed(
         lance, store, clock=clock, observer=Metrics(version="test"), log_last_index=len(log.committed),
-        options=LanceOptions(period_s=0.01), describe=describe,
+        options=LanceOptions(period_s=0.01), describe=build_search_fields,
     )  # fmt: skip
 
     redis = None if redis_url is None else projection(redis_url, store, clock)
@@ -112,19 +112,19 @@ async def scene(
             await happens(log, store)
         await asyncio.sleep(0)
 
-    async def compare(job: Job) -> None:
+    async def compare(job: MaintenanceJob) -> None:
         lance = LanceStore(uri, model=MODEL, dimension=DIMENSION)
-        await verify(job, log.read, store, lance, clock=clock, sleep=rest, describe=describe)
+        await verify_running_node(job, log.read, store, lance, clock=clock, sleep=rest, describe=build_search_fields)
 
-    rewriting = Awaited()
-    upkeep = MaintenanceRunner(
+    rewriting = ObservedLock()
+    maintenance = MaintenanceRunner(
         log.read, store, folder, verify=compare, feed=feed, redis=redis,
-        log_store=LOG_STORE, rewriting=rewriting, on_replaced=replaced, clock=clock, sleep=rest,
+        log_store=LOG_STORE, rewrite_lock=rewriting, on_replaced=replaced, clock=clock, sleep=rest,
     )  # fmt: skip
     runs = [feed.run(), *([] if redis is None else [redis.feed.run()])]
     feeding = [asyncio.get_running_loop().create_task(run) for run in runs]
     try:
-        yield Scene(log, store, lance, upkeep, path, rewriting)
+        yield MaintenanceHarness(log, store, lance, maintenance, path, rewriting)
     finally:
         for task in feeding:
             task.cancel()
@@ -136,8 +136,8 @@ def scratch_folders(folder: Path) -> list[Path]:
     return list(folder.glob(".*"))
 
 
-async def test_a_sound_node_has_nothing_to_find(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+async def test_verify_finds_nothing_on_an_intact_node(tmp_path: Path) -> None:
+    async with running_node(tmp_path) as node:
         job = await node.run("verify")
 
     assert (job.state, job.findings, job.error) == ("done", [], None)
@@ -146,7 +146,7 @@ async def test_a_sound_node_has_nothing_to_find(tmp_path: Path) -> None:
 
 
 async def test_the_first_key_that_differs_is_named_with_its_entry(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         await node.alter("UPDATE contents SET text = 'jello' WHERE text = 'hello'")
 
         job = await node.run("verify")
@@ -158,8 +158,8 @@ async def test_the_first_key_that_differs_is_named_with_its_entry(tmp_path: Path
 
 
 async def test_an_index_of_sqlite_that_lacks_a_row_is_found_beside_a_node_that_runs(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
-        await asyncio.to_thread(lose_from_index, node.path, "messages_by_id", "message_id = 'm2'")
+    async with running_node(tmp_path) as node:
+        await asyncio.to_thread(drop_row_from_index, node.path, "messages_by_id", "message_id = 'm2'")
 
         job = await node.run("verify")
         await node.run("projections")
@@ -170,13 +170,13 @@ async def test_an_index_of_sqlite_that_lacks_a_row_is_found_beside_a_node_that_r
     assert after.findings == []
 
 
-async def test_a_node_that_writes_and_erases_meanwhile_is_sound(tmp_path: Path) -> None:
+async def test_verify_finds_nothing_during_writes_and_erasures(tmp_path: Path) -> None:
     async def forget(log: MemoryLog, store: PrimaryStore) -> None:
-        await store.apply([log.append(deleted("m200")), log.append(said("a new one"))])
+        await store.apply([log.append(deleted("m200")), log.append(appended("a new one"))])
         await log.rewrite({201: encode([deleted("m200")])})
 
-    history = [said(f"m{number}") for number in range(300)]
-    async with scene(tmp_path, history, forget) as node:
+    history = [appended(f"m{number}") for number in range(300)]
+    async with running_node(tmp_path, history, forget) as node:
         job = await node.run("verify")
 
     assert (job.state, job.findings, job.error) == ("done", [], None)
@@ -184,22 +184,22 @@ async def test_a_node_that_writes_and_erases_meanwhile_is_sound(tmp_path: Path) 
 
 
 async def test_one_job_runs_at_a_time(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
-        node.upkeep.start("verify")
+    async with running_node(tmp_path) as node:
+        node.maintenance.start_job("verify")
 
         with pytest.raises(ConflictError, match="verify is under way"):
-            node.upkeep.start("lancedb")
+            node.maintenance.start_job("lancedb")
 
 
 async def test_without_redis_there_is_none_to_rebuild(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         with pytest.raises(InvalidError, match="REDIS_URL is not set"):
-            node.upkeep.start("redis")
+            node.maintenance.start_job("redis")
 
 
 async def test_lancedb_is_dropped_and_written_again(tmp_path: Path) -> None:
-    history: History = [*HISTORY, [said("m9"), embedded("m9")]]
-    async with scene(tmp_path, history) as node:
+    history: History = [*HISTORY, [appended("m9"), embedded("m9")]]
+    async with running_node(tmp_path, history) as node:
         assert (await node.run("lancedb")).state == "done"
         await node.lance.forget([LanceErasure("default", "s", "m1", 99)])
         lost = await node.run("verify")
@@ -213,9 +213,9 @@ async def test_lancedb_is_dropped_and_written_again(tmp_path: Path) -> None:
         assert (await node.run("verify")).findings == []
 
 
-async def test_read_models_that_were_altered_are_as_the_log_says_again(tmp_path: Path) -> None:
+async def test_rebuild_repairs_altered_read_models(tmp_path: Path) -> None:
     dropped: list[bool] = []
-    async with scene(tmp_path, replaced=lambda: dropped.append(True)) as node:
+    async with running_node(tmp_path, replaced=lambda: dropped.append(True)) as node:
         digests = await node.store.digest()
         await node.alter("UPDATE contents SET text = 'jello' WHERE text = 'hello'")
 
@@ -227,33 +227,33 @@ async def test_read_models_that_were_altered_are_as_the_log_says_again(tmp_path:
         assert await node.store.digest() == digests
 
 
-async def test_what_is_written_and_erased_while_the_read_models_are_built_is_in_them(tmp_path: Path) -> None:
+async def test_rebuild_includes_concurrent_writes_and_erasures(tmp_path: Path) -> None:
     async def go_on(log: MemoryLog, store: PrimaryStore) -> None:
-        await store.apply([log.append(deleted("m200")), log.append(said("a new one"))])
+        await store.apply([log.append(deleted("m200")), log.append(appended("a new one"))])
         await log.rewrite({201: encode([deleted("m200")])})
 
-    history = [said(f"m{number}") for number in range(300)]
-    async with scene(tmp_path, history, go_on) as node:
+    history = [appended(f"m{number}") for number in range(300)]
+    async with running_node(tmp_path, history, go_on) as node:
         job = await node.run("projections")
-        await node.store.apply([node.log.append(said("behind it"))])
+        await node.store.apply([node.log.append(appended("behind it"))])
 
         assert (job.state, node.store.applied_index) == ("done", 303)
         assert (await node.store.counts()).messages == 301
-        assert await node.store.erasures(limit=9, log_is_clean=False) != []
-        assert node.store.erasure_wanted.is_set()
+        assert await node.store.pending_erasures(limit=9, log_is_clean=False) != []
+        assert node.store.erasure_requested.is_set()
         assert (await node.run("verify")).findings == []
 
 
 async def test_an_erasure_and_the_exchange_of_the_files_wait_for_each_other(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         before = (tmp_path / "projections.db").stat().st_ino
         async with node.rewriting:
-            job = node.upkeep.start("projections")
-            working = asyncio.get_running_loop().create_task(node.upkeep.run())
-            node.rewriting.wanted.clear()
-            await node.rewriting.wanted.wait()
+            job = node.maintenance.start_job("projections")
+            working = asyncio.get_running_loop().create_task(node.maintenance.run())
+            node.rewriting.requested.clear()
+            await node.rewriting.requested.wait()
             meanwhile = (tmp_path / "projections.db").stat().st_ino
-        await node.upkeep.wait_ended()
+        await node.maintenance.wait_ended()
         working.cancel()
         await asyncio.wait([working])
 
@@ -262,9 +262,9 @@ async def test_an_erasure_and_the_exchange_of_the_files_wait_for_each_other(tmp_
     assert (tmp_path / "projections.db").stat().st_ino != before
 
 
-async def test_all_is_the_read_models_and_then_what_is_fed_from_them(tmp_path: Path) -> None:
-    history: History = [*HISTORY, [said("m9"), embedded("m9")]]
-    async with scene(tmp_path, history) as node:
+async def test_rebuild_all_does_the_read_models_and_then_the_feeds(tmp_path: Path) -> None:
+    history: History = [*HISTORY, [appended("m9"), embedded("m9")]]
+    async with running_node(tmp_path, history) as node:
         await node.alter("UPDATE contents SET text = 'jello' WHERE text = 'hello'")
 
         job = await node.run("all")
@@ -275,7 +275,7 @@ async def test_all_is_the_read_models_and_then_what_is_fed_from_them(tmp_path: P
 
 
 async def test_a_log_that_cannot_be_folded_leaves_the_read_models_as_they_are(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         digests = await node.store.digest()
         await node.log.rewrite({3: b"no events"})
 
@@ -287,7 +287,7 @@ async def test_a_log_that_cannot_be_folded_leaves_the_read_models_as_they_are(tm
 
 
 async def test_a_log_that_cannot_be_folded_fails_the_job_alone(tmp_path: Path) -> None:
-    async with scene(tmp_path) as node:
+    async with running_node(tmp_path) as node:
         await node.log.rewrite({3: b"no events"})
 
         job = await node.run("verify")
@@ -300,24 +300,24 @@ async def test_a_log_that_cannot_be_folded_fails_the_job_alone(tmp_path: Path) -
 @needs_redis
 async def test_redis_is_compared_and_written_again(tmp_path: Path) -> None:
     with RedisServer(tmp_path / "redis", find_free_port()) as server:
-        async with scene(tmp_path, redis_url=server.url) as node:
+        async with running_node(tmp_path, redis_url=server.url) as node:
             assert (await node.run("redis")).state == "done"
-            sound = await node.run("verify")
+            clean = await node.run("verify")
             with server.client() as client:
                 client.lset("engram:1:default:s:messages", 0, "nonsense")
             spoilt = await node.run("verify")
             rebuilt = await node.run("redis")
-            again = await node.run("verify")
+            after_rebuild = await node.run("verify")
 
-    assert (sound.findings, sound.notes[1:]) == ([], [])
+    assert (clean.findings, clean.notes[1:]) == ([], [])
     assert [(each.projection, each.model, each.session_id) for each in spoilt.findings] == [("redis", "session", "s")]
     assert (rebuilt.state, rebuilt.done, rebuilt.error) == ("done", 1, None)
-    assert again.findings == []
+    assert after_rebuild.findings == []
 
 
 @needs_redis
-async def test_a_redis_that_is_away_is_told_and_is_no_difference(tmp_path: Path, closed_port: int) -> None:
-    async with scene(tmp_path, redis_url=f"redis://127.0.0.1:{closed_port}/0") as node:
+async def test_unreachable_redis_is_a_note_and_no_difference(tmp_path: Path, closed_port: int) -> None:
+    async with running_node(tmp_path, redis_url=f"redis://127.0.0.1:{closed_port}/0") as node:
         job = await node.run("verify")
 
     assert (job.state, job.findings) == ("done", [])

@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 
 from engram.errors import CorruptionError
-from engram.projections.primary.db_file import put_in_place
+from engram.projections.primary.db_file import replace_file
 from engram.projections.primary.store import PrimaryStore
-from tests.projections.histories import apply, entries_of, open_store, said
+from tests.projections.histories import appended, apply, open_store, to_entries
 from tests.projections.replacing_child import IN_THE_MIDDLE, MESSAGES, STEPS
 from tests.server_process import PROJECT
 
-ENTRIES = entries_of([said(f"m{number}") for number in range(20)])
+ENTRIES = to_entries([appended(f"m{number}") for number in range(20)])
 
 KILLS = [
     die_at if die_at in {IN_THE_MIDDLE, 4, 6} else pytest.param(die_at, marks=pytest.mark.thorough)
@@ -56,10 +56,10 @@ async def stores(folder: Path) -> AsyncIterator[tuple[PrimaryStore, PrimaryStore
         await store.close()
 
 
-async def test_what_is_written_afterwards_is_in_the_new_file_and_survives_a_kill(tmp_path: Path) -> None:
-    later = entries_of([said(f"m{number}") for number in range(21)])[20:]
+async def test_writes_after_a_replacement_go_to_the_new_file_and_survive_a_kill(tmp_path: Path) -> None:
+    later = to_entries([appended(f"m{number}") for number in range(21)])[20:]
     async with stores(tmp_path) as (store, fresh):
-        assert await store.replace(fresh, lambda: apply(fresh, ENTRIES))
+        assert await store.replace_file(fresh, lambda: apply(fresh, ENTRIES))
         await store.apply(later)
         killed = copy_of(tmp_path)
         digest = await store.digest()
@@ -81,7 +81,7 @@ async def test_readers_are_answered_all_the_time(tmp_path: Path) -> None:
         readers = [tasks.create_task(read()) for _ in range(4)]
         for _ in range(3):
             await store.counts()
-        assert await store.replace(fresh, lambda: apply(fresh, ENTRIES))
+        assert await store.replace_file(fresh, lambda: apply(fresh, ENTRIES))
         for _ in range(3):
             await store.counts()
         for reader in readers:
@@ -91,14 +91,14 @@ async def test_readers_are_answered_all_the_time(tmp_path: Path) -> None:
 
 
 async def test_writes_wait_for_the_new_file(tmp_path: Path) -> None:
-    later = entries_of([said(f"m{number}") for number in range(21)])[20:]
+    later = to_entries([appended(f"m{number}") for number in range(21)])[20:]
     async with stores(tmp_path) as (store, fresh), asyncio.TaskGroup() as tasks:
 
         async def fold_rest() -> None:
             tasks.create_task(store.apply(later))
             await apply(fresh, ENTRIES)
 
-        assert await store.replace(fresh, fold_rest)
+        assert await store.replace_file(fresh, fold_rest)
 
     async with stores_reopened(tmp_path) as reopened:
         assert reopened.applied_index == 21
@@ -111,15 +111,15 @@ async def stores_reopened(folder: Path) -> AsyncIterator[PrimaryStore]:
     await store.close()
 
 
-async def test_a_reader_in_the_way_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_replacement_blocked_by_a_reader_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engram.projections.primary.db_file.BUSY_TIMEOUT_S", 0.05)
     async with stores(tmp_path) as (store, fresh):
         with closing(sqlite3.connect(tmp_path / "projections.db", isolation_level=None)) as reader:
             reader.executescript("BEGIN; SELECT count(*) FROM state")
-            await store.apply(entries_of([said(f"m{number}") for number in range(21)])[20:])
+            await store.apply(to_entries([appended(f"m{number}") for number in range(21)])[20:])
             was = (tmp_path / "projections.db").stat().st_ino
 
-            assert not await store.replace(fresh, nothing)
+            assert not await store.replace_file(fresh, nothing)
 
         assert (tmp_path / "projections.db").stat().st_ino == was
         assert store.applied_index == 21
@@ -130,29 +130,27 @@ async def test_a_reader_in_the_way_changes_nothing(tmp_path: Path, monkeypatch: 
 async def test_a_file_that_is_behind_is_not_taken(tmp_path: Path) -> None:
     async with stores(tmp_path) as (store, fresh):
         with pytest.raises(CorruptionError, match="at entry 0, not at 20"):
-            await store.replace(fresh, nothing)
+            await store.replace_file(fresh, nothing)
 
         assert (await store.counts()).messages == 20
         assert not store.is_lost
 
 
-async def test_who_is_cancelled_meanwhile_leaves_a_store_that_works(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_cancelled_replacement_leaves_a_working_store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     begun = asyncio.Event()
 
     async def put(fresh: Path, path: Path) -> None:
         begun.set()
-        await put_in_place(fresh, path)
+        await replace_file(fresh, path)
 
-    monkeypatch.setattr("engram.projections.primary.db_file.put_in_place", put)
+    monkeypatch.setattr("engram.projections.primary.db_file.replace_file", put)
     async with stores(tmp_path) as (store, fresh):
-        replacing = asyncio.get_running_loop().create_task(store.replace(fresh, lambda: apply(fresh, ENTRIES)))
+        replacing = asyncio.get_running_loop().create_task(store.replace_file(fresh, lambda: apply(fresh, ENTRIES)))
         await begun.wait()
         replacing.cancel()
         await asyncio.wait([replacing])
 
-        await store.apply(entries_of([said(f"m{number}") for number in range(21)])[20:])
+        await store.apply(to_entries([appended(f"m{number}") for number in range(21)])[20:])
         assert (await store.counts()).messages == 21
 
 
@@ -171,7 +169,7 @@ def test_a_process_killed_at_any_step_leaves_one_file_or_the_other_whole(tmp_pat
     async def folded() -> dict[str, str]:
         (tmp_path / "folded").mkdir()
         async with stores_reopened(tmp_path / "folded") as store:
-            await apply(store, entries_of([said(f"m{number}") for number in range(MESSAGES)]))
+            await apply(store, to_entries([appended(f"m{number}") for number in range(MESSAGES)]))
             return await store.digest()
 
     assert asyncio.run(left()) == (MESSAGES, asyncio.run(folded()))

@@ -21,19 +21,19 @@ from engram.events import (
     encode,
 )
 from engram.projections.primary.queries import StoreCounts
-from engram.projections.primary.rows import RecallBlob, Space, VectorRow
+from engram.projections.primary.rows import EmbeddingSpace, RecallBlob, VectorRow
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import (
     Entry,
+    appended,
     apply,
     created,
     deleted,
     embedded,
-    ended,
-    entries_of,
     open_store,
     pinned,
-    said,
+    session_deleted,
+    to_entries,
     unpinned,
     vector,
 )
@@ -46,16 +46,16 @@ async def store(tmp_path: Path) -> AsyncIterator[PrimaryStore]:
     await opened.close()
 
 
-async def test_a_session_says_what_is_in_it(store: PrimaryStore) -> None:
+async def test_session_row_has_the_counts_of_its_content(store: PrimaryStore) -> None:
     await apply(
         store,
-        entries_of(
+        to_entries(
             [
                 SessionCreated(session_id="s", at_ms=10, agent_id="a", user_id="u", metadata={"plan": "pro", "n": 1}),
-                [said("m1", "12345", at_ms=20), embedded("m1")],
-                said("m2", "123", at_ms=30),
+                [appended("m1", "12345", at_ms=20), embedded("m1")],
+                appended("m2", "123", at_ms=30),
                 deleted("m2", at_ms=40),
-                said("m3", "1", at_ms=50),
+                appended("m3", "1", at_ms=50),
                 pinned("f1"),
             ]
         ),
@@ -94,17 +94,15 @@ async def test_a_session_says_what_is_in_it(store: PrimaryStore) -> None:
 @pytest.mark.parametrize(
     "older",
     [
-        said("m2", at_ms=9),
+        appended("m2", at_ms=9),
         pinned("f1"),
         deleted("m1", at_ms=9),
         VisibilityChanged(session_id="s", at_ms=9, visibility="shared"),
     ],
 )
 @pytest.mark.parametrize("batch", [1, 2])
-async def test_what_is_older_than_the_last_change_does_not_take_it_back(
-    store: PrimaryStore, older: Event, batch: int
-) -> None:
-    await apply(store, entries_of([said("m1", at_ms=50), older]), batch=batch)
+async def test_older_event_does_not_move_the_update_time_back(store: PrimaryStore, older: Event, batch: int) -> None:
+    await apply(store, to_entries([appended("m1", at_ms=50), older]), batch=batch)
 
     row = await store.session("s", TENANT_DEFAULT)
 
@@ -128,7 +126,7 @@ async def test_a_message_comes_back_as_it_was_written(store: PrimaryStore) -> No
         utc_offset_min=-210,
         lists={"tags": ("red", 1)},
     )
-    await apply(store, entries_of([event]))
+    await apply(store, to_entries([event]))
 
     row = await store.message(1, "m1")
 
@@ -139,7 +137,7 @@ async def test_a_message_comes_back_as_it_was_written(store: PrimaryStore) -> No
     assert (row.data, row.original, row.utc_offset_min) == ("[1]", '{"tool_call_id":"c1"}', -210)
 
 
-async def test_what_is_unknown_is_none_or_empty(store: PrimaryStore) -> None:
+async def test_reads_of_unknown_ids_return_none_or_empty(store: PrimaryStore) -> None:
     assert await store.session("s", TENANT_DEFAULT) is None
     assert await store.conversation("s", TENANT_DEFAULT, 20) is None
     assert await store.message(1, "m1") is None
@@ -150,7 +148,7 @@ async def test_what_is_unknown_is_none_or_empty(store: PrimaryStore) -> None:
 
 
 async def test_messages_are_paged_by_ordinal_in_both_directions(store: PrimaryStore) -> None:
-    await apply(store, entries_of([[said(f"m{n}") for n in range(5)], deleted("m2")]))
+    await apply(store, to_entries([[appended(f"m{n}") for n in range(5)], deleted("m2")]))
 
     up = await store.messages(1, after=0, limit=2)
     down = await store.messages(1, after=3, limit=2, descending=True)
@@ -162,7 +160,7 @@ async def test_messages_are_paged_by_ordinal_in_both_directions(store: PrimarySt
 
 
 async def test_messages_are_fetched_in_the_order_asked_for(store: PrimaryStore) -> None:
-    await apply(store, entries_of([[said("a"), said("b")], said("c", session_id="t")]))
+    await apply(store, to_entries([[appended("a"), appended("b")], appended("c", session_id="t")]))
 
     rows = await store.messages_at([(2, 0), (1, 1), (1, 7), (1, 0)])
 
@@ -172,7 +170,7 @@ async def test_messages_are_fetched_in_the_order_asked_for(store: PrimaryStore) 
 async def test_sessions_are_listed_in_the_order_of_their_making(store: PrimaryStore) -> None:
     await apply(
         store,
-        entries_of(
+        to_entries(
             [
                 created("c", agent_id="a1"),
                 created("b", agent_id="a1", user_id="u1"),
@@ -184,7 +182,7 @@ async def test_sessions_are_listed_in_the_order_of_their_making(store: PrimarySt
 
     everything = await store.sessions(tenant=TENANT_DEFAULT, limit=10)
     behind = await store.sessions(tenant=TENANT_DEFAULT, after=1, limit=1)
-    of_agent = await store.scope(TENANT_DEFAULT, agent_id="a1")
+    of_agent = await store.owner_sessions(TENANT_DEFAULT, agent_id="a1")
     of_user = await store.sessions(tenant=TENANT_DEFAULT, agent_id="a1", user_id="u1", limit=10)
 
     assert [row.session_id for row in everything] == ["c", "b", "a"]
@@ -195,14 +193,14 @@ async def test_sessions_are_listed_in_the_order_of_their_making(store: PrimarySt
 
 async def test_tenants_do_not_see_each_other(store: PrimaryStore) -> None:
     theirs = MessageAppended(tenant="other", session_id="s", at_ms=1, message_id="m", role="user", text="x", tokens=1)
-    await apply(store, entries_of([said("m"), theirs, SessionDeleted(tenant="other", session_id="s", at_ms=2)]))
+    await apply(store, to_entries([appended("m"), theirs, SessionDeleted(tenant="other", session_id="s", at_ms=2)]))
 
     assert await store.session("s", "other") is None
     assert await store.session("s", TENANT_DEFAULT) is not None
 
 
 async def test_a_conversation_is_the_end_of_a_session_and_its_facts(store: PrimaryStore) -> None:
-    await apply(store, entries_of([*(said(f"m{n}") for n in range(4)), pinned("f2", "b"), pinned("f1", "a")]))
+    await apply(store, to_entries([*(appended(f"m{n}") for n in range(4)), pinned("f2", "b"), pinned("f1", "a")]))
 
     conversation = await store.conversation("s", TENANT_DEFAULT, 2)
 
@@ -212,12 +210,14 @@ async def test_a_conversation_is_the_end_of_a_session_and_its_facts(store: Prima
 
 
 async def test_messages_that_were_read_lately_are_not_read_again(store: PrimaryStore) -> None:
-    entries = entries_of([*([said(f"m{n}"), embedded(f"m{n}")] for n in range(4)), [said("m4"), embedded("m4")]])
+    entries = to_entries(
+        [*([appended(f"m{n}"), embedded(f"m{n}")] for n in range(4)), [appended("m4"), embedded("m4")]]
+    )
     await apply(store, entries[:-1])
     earlier = await store.conversation("s", TENANT_DEFAULT, 3)
     assert earlier is not None
     key = earlier.session.session_key
-    found = await store.messages_at([(key, 2), (key, 0)])
+    first_read = await store.messages_at([(key, 2), (key, 0)])
 
     await apply(store, entries[-1:])
     later = await store.conversation("s", TENANT_DEFAULT, 3)
@@ -225,37 +225,37 @@ async def test_messages_that_were_read_lately_are_not_read_again(store: PrimaryS
     assert later is not None
     assert [row.message_id for row in later.recent] == ["m2", "m3", "m4"]
     assert [later.recent[0] is earlier.recent[1], later.recent[1] is earlier.recent[2]] == [True, True]
-    again = await store.messages_at([(key, 0), (key, 4), (key, 2)])
-    assert [row.message_id for row in again] == ["m0", "m4", "m2"]
-    assert [again[0] is found[1], again[2] is found[0]] == [True, True]
+    second_read = await store.messages_at([(key, 0), (key, 4), (key, 2)])
+    assert [row.message_id for row in second_read] == ["m0", "m4", "m2"]
+    assert [second_read[0] is first_read[1], second_read[2] is first_read[0]] == [True, True]
 
 
-async def test_what_is_deleted_is_remembered_nowhere(store: PrimaryStore) -> None:
-    entries = entries_of([[said("m1"), embedded("m1")], [said("m2"), embedded("m2")], deleted("m1")])
+async def test_deleted_messages_are_dropped_from_the_cache(store: PrimaryStore) -> None:
+    entries = to_entries([[appended("m1"), embedded("m1")], [appended("m2"), embedded("m2")], deleted("m1")])
     await apply(store, entries[:-1])
-    known = await store.conversation("s", TENANT_DEFAULT, 3)
-    assert known is not None
-    places = [(known.session.session_key, 0), (known.session.session_key, 1)]
-    assert len(await store.messages_at(places)) == 2
+    conversation = await store.conversation("s", TENANT_DEFAULT, 3)
+    assert conversation is not None
+    locations = [(conversation.session.session_key, 0), (conversation.session.session_key, 1)]
+    assert len(await store.messages_at(locations)) == 2
 
     await apply(store, entries[-1:])
 
-    assert [row.message_id for row in await store.messages_at(places)] == ["m2"]
-    known = await store.conversation("s", TENANT_DEFAULT, 3)
-    assert known is not None
-    assert [row.message_id for row in known.recent] == ["m2"]
+    assert [row.message_id for row in await store.messages_at(locations)] == ["m2"]
+    conversation = await store.conversation("s", TENANT_DEFAULT, 3)
+    assert conversation is not None
+    assert [row.message_id for row in conversation.recent] == ["m2"]
 
 
 async def test_facts_are_listed_until_they_are_unpinned(store: PrimaryStore) -> None:
-    await apply(store, entries_of([pinned("f1", "a"), pinned("f2", "b"), pinned("f3", "c")]))
+    await apply(store, to_entries([pinned("f1", "a"), pinned("f2", "b"), pinned("f3", "c")]))
     await store.apply([Entry(4, encode([unpinned("f2")]))])
 
     assert [fact.text for fact in await store.facts(1)] == ["a", "c"]
     assert (await store.counts()).facts == 2
 
 
-async def test_a_recall_delta_is_what_came_behind_the_cursors(store: PrimaryStore) -> None:
-    await apply(store, entries_of([[said("m1"), embedded("m1")], said("m2"), [said("m3"), embedded("m3")]]))
+async def test_recall_delta_has_the_rows_after_the_cursors(store: PrimaryStore) -> None:
+    await apply(store, to_entries([[appended("m1"), embedded("m1")], appended("m2"), [appended("m3"), embedded("m3")]]))
     await store.apply([Entry(4, encode([embedded("m2", 2, chunks=[vector(start=1, end=2, fill=7)])]))])
 
     everything = await store.recall_delta(1, next_ordinal=0, vectors_index=0)
@@ -269,7 +269,7 @@ async def test_a_recall_delta_is_what_came_behind_the_cursors(store: PrimaryStor
 
 async def test_replaced_vectors_are_gone_from_the_next_delta(store: PrimaryStore) -> None:
     await apply(
-        store, entries_of([[said("m1"), embedded("m1", chunks=[vector(), vector()])], embedded("m1", 1)]), batch=1
+        store, to_entries([[appended("m1"), embedded("m1", chunks=[vector(), vector()])], embedded("m1", 1)]), batch=1
     )
 
     delta = await store.recall_delta(1, next_ordinal=0, vectors_index=0)
@@ -278,7 +278,9 @@ async def test_replaced_vectors_are_gone_from_the_next_delta(store: PrimaryStore
 
 
 async def test_waiting_messages_are_paged_without_cutting_an_entry(store: PrimaryStore) -> None:
-    await apply(store, entries_of([said("m0"), [said(f"m{n}") for n in range(1, 5)], said("m9", session_id="t")]))
+    await apply(
+        store, to_entries([appended("m0"), [appended(f"m{n}") for n in range(1, 5)], appended("m9", session_id="t")])
+    )
 
     first = await store.pending_embeddings(limit=2)
     second = await store.pending_embeddings(after=first[-1].log_index, limit=2)
@@ -288,23 +290,23 @@ async def test_waiting_messages_are_paged_without_cutting_an_entry(store: Primar
 
 
 async def test_the_next_messages_to_embed_are_of_all_tenants_in_turn_where_not_all_fit(store: PrimaryStore) -> None:
-    many = [[said(f"m{n}") for n in range(10)], said("m10")]
-    few = [replace(said("m1", session_id=name), tenant=tenant) for name, tenant in (("t", "b"), ("u", "c"))]
-    await apply(store, entries_of([*many, *few]))
+    many = [[appended(f"m{n}") for n in range(10)], appended("m10")]
+    few = [replace(appended("m1", session_id=name), tenant=tenant) for name, tenant in (("t", "b"), ("u", "c"))]
+    await apply(store, to_entries([*many, *few]))
 
-    found = await store.next_embeddings(limit=6)
-    assert sorted((row.tenant, row.session_id, row.message_id, row.log_index) for row in found) == [
+    pending = await store.next_embedding_batch(limit=6)
+    assert sorted((row.tenant, row.session_id, row.message_id, row.log_index) for row in pending) == [
         ("b", "t", "m1", 3),
         ("c", "u", "m1", 4),
         ("default", "s", "m0", 1),
         ("default", "s", "m1", 1),
     ]
-    assert len(await store.next_embeddings(limit=14)) == 13
+    assert len(await store.next_embedding_batch(limit=14)) == 13
 
 
 async def test_given_up_messages_are_listed_apart(store: PrimaryStore) -> None:
-    given_up = WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m1", error="away", attempts=3)
-    await apply(store, entries_of([said("m1"), said("m2"), given_up]), batch=1)
+    abandoned = WorkAbandoned(session_id="s", at_ms=1, work="embedding", message_id="m1", error="away", attempts=3)
+    await apply(store, to_entries([appended("m1"), appended("m2"), abandoned]), batch=1)
 
     assert [row.message_id for row in await store.pending_embeddings(limit=9)] == ["m2"]
     assert [row.message_id for row in await store.abandoned_embeddings(limit=9)] == ["m1"]
@@ -313,30 +315,33 @@ async def test_given_up_messages_are_listed_apart(store: PrimaryStore) -> None:
 
 async def test_the_embedding_space_is_that_of_the_newest_vectors(store: PrimaryStore) -> None:
     await apply(
-        store, entries_of([[said("m1"), embedded("m1")], [said("m2"), embedded("m2", model="model-b")], said("m3")])
+        store,
+        to_entries(
+            [[appended("m1"), embedded("m1")], [appended("m2"), embedded("m2", model="model-b")], appended("m3")]
+        ),
     )
     space = await store.embedding_space()
     await store.apply([Entry(4, encode([deleted("m2")]))])
 
-    assert space == Space("model-b", 4)
-    assert await store.embedding_space() == Space("model-a", 4)
+    assert space == EmbeddingSpace("model-b", 4)
+    assert await store.embedding_space() == EmbeddingSpace("model-a", 4)
 
 
 async def test_chunks_are_fed_on_in_the_order_their_vectors_came(store: PrimaryStore) -> None:
     await apply(
         store,
-        entries_of(
+        to_entries(
             [
                 created(agent_id="a"),
-                said("m1", "one two"),
-                [said("m2"), embedded("m2")],
+                appended("m1", "one two"),
+                [appended("m2"), embedded("m2")],
                 embedded("m1", 2, chunks=[vector(end=3, fill=1), vector(start=4, end=7, fill=2)]),
             ]
         ),
     )
 
-    rows = await store.embedded_after(0, 1)
-    rest = await store.embedded_after(rows[-1].log_index, 1)
+    rows = await store.chunks_embedded_after(0, 1)
+    rest = await store.chunks_embedded_after(rows[-1].log_index, 1)
 
     assert [(row.message_id, row.chunk, row.log_index) for row in rows] == [("m2", 0, 3)]
     assert [(row.message_id, row.chunk, row.start, row.end) for row in rest] == [("m1", 0, 0, 3), ("m1", 1, 4, 7)]
@@ -344,7 +349,9 @@ async def test_chunks_are_fed_on_in_the_order_their_vectors_came(store: PrimaryS
 
 
 async def test_the_timeline_names_the_entries_of_a_session(store: PrimaryStore) -> None:
-    await apply(store, entries_of([said("m1"), said("m", session_id="t"), said("m1"), said("m2"), pinned("f")]))
+    await apply(
+        store, to_entries([appended("m1"), appended("m", session_id="t"), appended("m1"), appended("m2"), pinned("f")])
+    )
 
     assert await store.timeline(1, limit=9) == [1, 4, 5]
     assert await store.timeline(1, after=1, limit=1) == [4]
@@ -355,55 +362,58 @@ BLOB = RecallBlob(next_ordinal=300, vectors_index=1, deletions=0, data=b"sealed"
 
 async def test_a_sealed_index_is_kept_beside_its_session(store: PrimaryStore) -> None:
     await apply(
-        store, entries_of([[said(f"m{n}") for n in range(300)], [said(f"m{n}", session_id="t") for n in range(255)]])
+        store,
+        to_entries([[appended(f"m{n}") for n in range(300)], [appended(f"m{n}", session_id="t") for n in range(255)]]),
     )
-    before = await store.unsealed(256, 10)
+    before = await store.unsealed_sessions(256, 10)
 
-    kept = await store.save_recall_blob(1, BLOB)
+    is_saved = await store.save_recall_blob(1, BLOB)
 
-    assert kept
+    assert is_saved
     assert [row.session_id for row in before] == ["s"]
     assert await store.recall_blob(1) == BLOB
-    assert await store.unsealed(256, 10) == []
+    assert await store.unsealed_sessions(256, 10) == []
 
 
 async def test_a_sealed_index_goes_with_the_first_message_that_is_deleted(store: PrimaryStore) -> None:
-    await apply(store, entries_of([[said(f"m{n}") for n in range(300)]]))
+    await apply(store, to_entries([[appended(f"m{n}") for n in range(300)]]))
     await store.save_recall_blob(1, BLOB)
 
     await store.apply([Entry(2, encode([deleted("m7")]))])
 
     assert await store.recall_blob(1) is None
-    assert [row.session_id for row in await store.unsealed(256, 10)] == ["s"]
+    assert [row.session_id for row in await store.unsealed_sessions(256, 10)] == ["s"]
 
 
-@pytest.mark.parametrize("deletion", [deleted("m1"), ended()], ids=["message", "session"])
+@pytest.mark.parametrize("deletion", [deleted("m1"), session_deleted()], ids=["message", "session"])
 async def test_an_index_sealed_before_a_deletion_is_not_kept_after_it(
     store: PrimaryStore, deletion: SessionDeleted
 ) -> None:
-    await apply(store, entries_of([said("m1"), deletion]))
+    await apply(store, to_entries([appended("m1"), deletion]))
 
     assert not await store.save_recall_blob(1, BLOB)
     assert await store.recall_blob(1) is None
 
 
 async def test_a_deleted_session_is_gone_from_every_read(store: PrimaryStore) -> None:
-    await apply(store, entries_of([[said("m1"), embedded("m1")], said("m2"), pinned("f1"), deleted("m2")]), batch=1)
+    await apply(
+        store, to_entries([[appended("m1"), embedded("m1")], appended("m2"), pinned("f1"), deleted("m2")]), batch=1
+    )
     await store.save_recall_blob(1, BLOB._replace(deletions=1))
 
-    await store.apply([Entry(5, encode([ended()]))])
+    await store.apply([Entry(5, encode([session_deleted()]))])
 
     assert await store.session("s", TENANT_DEFAULT) is None
     assert await store.messages(1, limit=9) == []
     assert await store.facts(1) == []
-    assert await store.embedded_after(0, 9) == []
+    assert await store.chunks_embedded_after(0, 9) == []
     assert await store.recall_blob(1) is None
     assert await store.counts() == StoreCounts(0, 0, 0, 0, 0)
 
 
 async def test_readers_see_a_batch_once_it_is_applied(store: PrimaryStore) -> None:
     for index in range(1, 20):
-        await store.apply([Entry(index, encode([said(f"m{index}")]))])
+        await store.apply([Entry(index, encode([appended(f"m{index}")]))])
         assert await store.message(1, f"m{index}") is not None
         assert store.applied_index == index
 
@@ -417,14 +427,14 @@ async def test_entries_that_hold_no_events_only_advance_the_index(store: Primary
 
 async def test_an_entry_that_cannot_be_decoded_stops_the_batch_and_says_which(store: PrimaryStore) -> None:
     with pytest.raises(CorruptionError, match="log entry 2"):
-        await store.apply([Entry(1, encode([said("m1")])), Entry(2, b"\xff")])
+        await store.apply([Entry(1, encode([appended("m1")])), Entry(2, b"\xff")])
 
     assert store.applied_index == 0
     assert await store.session("s", TENANT_DEFAULT) is None
 
 
-async def test_a_store_goes_on_where_it_was_closed(tmp_path: Path) -> None:
-    entries = entries_of([said("m1", at_ms=70), said("m2", at_ms=80), said("m1")])
+async def test_reopened_store_resumes_at_its_applied_index(tmp_path: Path) -> None:
+    entries = to_entries([appended("m1", at_ms=70), appended("m2", at_ms=80), appended("m1")])
     first = await open_store(tmp_path)
     await first.apply(entries[:2])
     await first.close()
@@ -440,9 +450,9 @@ def names_in(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-async def test_nothing_lies_beside_a_closed_file(tmp_path: Path) -> None:
+async def test_closed_file_has_no_sidecar_files(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    await apply(store, entries_of([said(f"m{n}", "x" * 1000) for n in range(100)]))
+    await apply(store, to_entries([appended(f"m{n}", "x" * 1000) for n in range(100)]))
     await store.close()
 
     assert names_in(tmp_path) == ["projections.db"]
@@ -459,7 +469,9 @@ def copy_of(tmp_path: Path, name: str) -> Path:
 
 
 async def test_a_kill_between_batches_loses_nothing_and_replays_to_the_same_state(tmp_path: Path) -> None:
-    entries = entries_of([said(f"m{n % 7}", "x" * n) for n in range(30)] + [deleted("m3"), ended(), said("m1")])
+    entries = to_entries(
+        [appended(f"m{n % 7}", "x" * n) for n in range(30)] + [deleted("m3"), session_deleted(), appended("m1")]
+    )
     store = await open_store(tmp_path)
     killed = []
     for start in range(0, len(entries), 10):
@@ -479,7 +491,7 @@ async def test_a_kill_between_batches_loses_nothing_and_replays_to_the_same_stat
 
 async def test_after_a_crash_of_the_machine_the_file_is_built_afresh(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    await apply(store, entries_of([said("m1")]))
+    await apply(store, to_entries([appended("m1")]))
     crashed = copy_of(tmp_path, "crashed")
     await store.close()
 
@@ -490,9 +502,9 @@ async def test_after_a_crash_of_the_machine_the_file_is_built_afresh(tmp_path: P
     await rebuilt.close()
 
 
-async def test_an_open_file_says_so_itself_and_not_only_in_its_write_ahead_log(tmp_path: Path) -> None:
+async def test_open_marker_is_in_the_file_and_not_only_in_the_wal(tmp_path: Path) -> None:
     before = await open_store(tmp_path)
-    await apply(before, entries_of([said("m1")]))
+    await apply(before, to_entries([appended("m1")]))
     await before.close()
     store = await open_store(tmp_path)
     crashed = copy_of(tmp_path, "crashed")
@@ -507,7 +519,7 @@ async def test_an_open_file_says_so_itself_and_not_only_in_its_write_ahead_log(t
 
 async def test_a_file_of_another_version_is_built_afresh(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    await apply(store, entries_of([said("m1")]))
+    await apply(store, to_entries([appended("m1")]))
     await store.close()
     with sqlite3.connect(tmp_path / "projections.db") as connection:
         connection.execute("PRAGMA user_version = 99")
@@ -523,11 +535,11 @@ async def test_a_file_of_another_version_is_built_afresh(tmp_path: Path) -> None
 async def test_a_damaged_file_is_built_afresh(tmp_path: Path, damage: str) -> None:
     path = tmp_path / "projections.db"
     store = await open_store(tmp_path)
-    await apply(store, entries_of([said(f"m{n}", "x" * 500) for n in range(100)]))
+    await apply(store, to_entries([appended(f"m{n}", "x" * 500) for n in range(100)]))
     await store.close()
-    sound = path.read_bytes()
+    intact = path.read_bytes()
     path.write_bytes(
-        {"not sqlite": b"forgotten text " * 1000, "overwritten": sound[:100] + b"\xff" * 8000, "cut": sound[:5000]}[
+        {"not sqlite": b"forgotten text " * 1000, "overwritten": intact[:100] + b"\xff" * 8000, "cut": intact[:5000]}[
             damage
         ]
     )
@@ -549,8 +561,8 @@ def damage(path: Path) -> None:
 async def test_a_file_found_damaged_while_it_is_read_is_built_afresh_at_the_next_start(tmp_path: Path) -> None:
     path = tmp_path / "projections.db"
     store = await open_store(tmp_path)
-    await apply(store, entries_of([said(f"m{n}", "x" * 500) for n in range(200)]))
-    assert await store.scrub()
+    await apply(store, to_entries([appended(f"m{n}", "x" * 500) for n in range(200)]))
+    assert await store.scrub_deleted_data()
     damage(path)
 
     with pytest.raises(CorruptionError):
@@ -564,12 +576,12 @@ async def test_a_file_found_damaged_while_it_is_read_is_built_afresh_at_the_next
 
 async def test_while_deleted_pages_wait_for_a_long_read_others_write(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    entries = entries_of([said(f"m{number}") for number in range(10)])
+    entries = to_entries([appended(f"m{number}") for number in range(10)])
     await apply(store, entries[:5])
     with closing(sqlite3.connect(store.path, isolation_level=None)) as reader:
         reader.executescript("BEGIN; SELECT count(*) FROM state")
         await apply(store, entries[5:7])
-        scrubbing = asyncio.get_running_loop().create_task(store.scrub())
+        scrubbing = asyncio.get_running_loop().create_task(store.scrub_deleted_data())
         await asyncio.sleep(0)
         async with asyncio.timeout(2):
             for entry in entries[7:]:
@@ -582,9 +594,9 @@ async def test_while_deleted_pages_wait_for_a_long_read_others_write(tmp_path: P
     await store.close()
 
 
-async def test_the_machine_names_its_own_run(tmp_path: Path) -> None:
+async def test_boot_id_is_read_from_the_machine(tmp_path: Path) -> None:
     store = await PrimaryStore.open(tmp_path / "projections.db")
-    await apply(store, entries_of([said("m1")]))
+    await apply(store, to_entries([appended("m1")]))
     killed = copy_of(tmp_path, "killed")
     await store.close()
 
@@ -596,8 +608,8 @@ async def test_the_machine_names_its_own_run(tmp_path: Path) -> None:
 
 async def test_a_file_that_is_mostly_blanked_is_compacted_when_it_is_opened(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
-    batch = [[said(f"m{n}-{k}", "x" * 200) for k in range(500)] for n in range(21)]
-    await apply(store, entries_of([*batch, ended(), said("kept", session_id="t")]), batch=7)
+    batch = [[appended(f"m{n}-{k}", "x" * 200) for k in range(500)] for n in range(21)]
+    await apply(store, to_entries([*batch, session_deleted(), appended("kept", session_id="t")]), batch=7)
     await store.save_recall_blob(23, BLOB)
     digest = await store.digest()
     await store.close()

@@ -10,9 +10,14 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from engram.projections.primary.time_index import TimeMark, agreed, index_at, time_at
+from engram.projections.primary.time_index import (
+    TimeMark,
+    log_index_at_time,
+    longest_monotonic_marks,
+    time_at_log_index,
+)
 from engram.recorder import Recorder
-from tests.projections.histories import Entry, MemoryLog, open_store, said, scratch_folder
+from tests.projections.histories import Entry, MemoryLog, appended, open_store, scratch_folder
 from tests.test_recorder import ACCEPTED, Applies, OneNodeLog, StoppedClock
 
 START_MS = 1_800_000_000_000
@@ -23,29 +28,29 @@ Writer = Literal["right", "ahead", "behind", "import"]
 OFFSETS_MS = {"right": 0, "ahead": 3 * DAY_MS, "behind": -DAY_MS}
 
 
-class Looked(NamedTuple):
+class Lookups(NamedTuple):
     """What was found: the place at the moment after each entry was written, the place now, the time at each entry."""
 
-    places: list[int]
+    log_indexes: list[int]
     now: int
     times_ms: list[int]
 
 
-def look(writers: Sequence[Writer], *, batch: int = 1024) -> Looked:
+def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
     """Write an entry each STEP_MS, stamped by the recorder of a node with such a clock, and look back when all is written."""
 
-    async def looked() -> Looked:
+    async def run() -> Lookups:
         clock, proposed = StoppedClock(START_MS), OneNodeLog()
         latest_ms = 0
         for number, writer in enumerate(writers):
             recorder = Recorder(proposed, Applies([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=1)  # noqa: B023
             written_ms = START_MS + number * STEP_MS
             if writer == "import":
-                await recorder.record_in_order([[said(f"m{number}", at_ms=START_MS - DAY_MS + number)]])
+                await recorder.record_in_order([[appended(f"m{number}", at_ms=START_MS - DAY_MS + number)]])
             else:
                 clock.shown_ms = written_ms + OFFSETS_MS[writer]
                 at_ms = recorder.stamp_ms()
-                await recorder.record([said(f"m{number}", at_ms=at_ms)])
+                await recorder.record([appended(f"m{number}", at_ms=at_ms)])
                 latest_ms = max(latest_ms, at_ms)
         log = MemoryLog(Entry(index, data) for index, data in enumerate(proposed.entries, 1))
         with scratch_folder() as folder:
@@ -55,55 +60,53 @@ def look(writers: Sequence[Writer], *, batch: int = 1024) -> Looked:
                     await store.apply(log.committed[start : start + batch])
                 now_ms = START_MS + len(writers) * STEP_MS
                 moments = [START_MS + number * STEP_MS + 1 for number in range(len(writers))]
-                return Looked(
-                    [await index_at(store, log, at_ms, now_ms) for at_ms in moments],
-                    await index_at(store, log, now_ms, now_ms),
-                    [await time_at(store, log, index) for index in range(1, len(writers) + 1)],
+                return Lookups(
+                    [await log_index_at_time(store, log, at_ms, now_ms) for at_ms in moments],
+                    await log_index_at_time(store, log, now_ms, now_ms),
+                    [await time_at_log_index(store, log, index) for index in range(1, len(writers) + 1)],
                 )
             finally:
                 await store.close()
 
-    return asyncio.run(looked())
+    return asyncio.run(run())
 
 
 @example(["ahead", "ahead", "right", "ahead"], 1)
 @given(st.lists(st.sampled_from(["right", "right", "ahead", "import"]), min_size=1, max_size=150), st.integers(1, 150))
-def test_a_clock_that_was_ahead_hides_nothing_that_was_there_and_shows_nothing_that_was_not(
-    writers: list[Writer], batch: int
-) -> None:
-    looked = look(writers, batch=batch)
+def test_fast_clock_neither_hides_nor_reveals_entries(writers: list[Writer], batch: int) -> None:
+    lookups = run_lookups(writers, batch=batch)
 
-    assert looked.now == len(writers)
+    assert lookups.now == len(writers)
     for number, writer in enumerate(writers):
         if writer == "right":
             brought = itertools.takewhile(lambda other: other == "import", writers[number + 1 :])
-            assert looked.places[number] == number + 1 + len(list(brought))
-            assert looked.times_ms[number] == START_MS + number * STEP_MS
+            assert lookups.log_indexes[number] == number + 1 + len(list(brought))
+            assert lookups.times_ms[number] == START_MS + number * STEP_MS
 
 
 @pytest.mark.parametrize("behind", [1, 3])
-def test_a_clock_that_was_behind_for_a_while_changes_no_look_at_what_was_before(behind: int) -> None:
+def test_slow_clock_does_not_change_lookups_of_earlier_times(behind: int) -> None:
     right: list[Writer] = ["right"] * 5
     wrong: list[Writer] = ["behind"] * behind
     writers = right + wrong + right
 
-    looked = look(writers)
+    lookups = run_lookups(writers)
 
-    assert looked.places[:4] == [1, 2, 3, 4]
-    assert looked.places[5 + behind :] == list(range(6 + behind, 11 + behind))
-    assert looked.now == len(writers)
+    assert lookups.log_indexes[:4] == [1, 2, 3, 4]
+    assert lookups.log_indexes[5 + behind :] == list(range(6 + behind, 11 + behind))
+    assert lookups.now == len(writers)
 
 
 def test_a_log_that_begins_with_a_clock_that_was_ahead_is_empty_before_the_first_right_time() -> None:
-    looked = look(["ahead", "ahead", "right", "right"])
+    lookups = run_lookups(["ahead", "ahead", "right", "right"])
 
-    assert looked.places == [0, 0, 3, 4]
+    assert lookups.log_indexes == [0, 0, 3, 4]
 
 
-def test_what_a_clock_stamped_that_was_ahead_is_there_now_and_was_not_before() -> None:
-    looked = look(["right", "right", "ahead"])
+def test_entry_of_a_fast_clock_is_visible_now_but_not_earlier() -> None:
+    lookups = run_lookups(["right", "right", "ahead"])
 
-    assert (looked.places[:1], looked.now) == ([1], 3)
+    assert (lookups.log_indexes[:1], lookups.now) == ([1], 3)
 
 
 MARKS = st.lists(st.tuples(st.integers(1, 5), st.integers(0, 6)), min_size=1, max_size=8).map(
@@ -115,7 +118,7 @@ MARKS = st.lists(st.tuples(st.integers(1, 5), st.integers(0, 6)), min_size=1, ma
 
 
 @given(MARKS)
-def test_the_times_that_are_agreed_on_are_those_of_the_most_entries(marks: list[TimeMark]) -> None:
+def test_longest_monotonic_marks_cover_the_most_entries(marks: list[TimeMark]) -> None:
     def entries(chosen: Sequence[TimeMark]) -> int:
         ends = {mark: after.log_index for mark, after in itertools.pairwise(marks)}
         return sum(ends.get(mark, mark.log_index + 1) - mark.log_index for mark in chosen)
@@ -127,7 +130,7 @@ def test_the_times_that_are_agreed_on_are_those_of_the_most_entries(marks: list[
         if all(one.at_ms <= other.at_ms for one, other in itertools.pairwise([*some, marks[-1]]))
     ]
 
-    found = agreed(marks)
+    longest = longest_monotonic_marks(marks)
 
-    assert found in possible
-    assert entries(found) == max(map(entries, possible))
+    assert longest in possible
+    assert entries(longest) == max(map(entries, possible))

@@ -33,23 +33,23 @@ async def store(server: RedisServer) -> AsyncIterator[RedisStore]:
     await opened.close()
 
 
-async def test_a_state_follows_on_the_one_that_was_written_last(store: RedisStore) -> None:
-    await store.begin(FIRST)
+async def test_write_replaces_the_last_written_state(store: RedisStore) -> None:
+    await store.overwrite_state(FIRST)
 
     await store.write(FIRST, SECOND)
 
-    assert await store.state() == SECOND
+    assert await store.read_state() == SECOND
 
 
-@pytest.mark.parametrize("is_there", [FIRST, THIRD, None])
+@pytest.mark.parametrize("server_state", [FIRST, THIRD, None])
 async def test_nothing_is_written_to_a_server_that_has_another_state(
-    store: RedisStore, is_there: RedisState | None
+    store: RedisStore, server_state: RedisState | None
 ) -> None:
     """It lost something, or was put back, or somebody else writes there."""
-    if is_there is not None:
-        await store.begin(is_there)
+    if server_state is not None:
+        await store.overwrite_state(server_state)
 
     with pytest.raises(RedisChangedError):
         await store.write(SECOND, THIRD)
 
-    assert await store.state() == is_there
+    assert await store.read_state() == server_state

@@ -15,8 +15,8 @@ from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.projections.redis.layout import KeySpace, RedisState
 from engram.projections.redis.status import RedisOptions
 from tests.log.nodes import until
-from tests.projections.histories import created, deleted, embedded, ended, pinned, said, unpinned
-from tests.projections.redis_scene import QUICK, WINDOW, WITHIN_S, Scene, needs_redis, primary_in
+from tests.projections.histories import appended, created, deleted, embedded, pinned, session_deleted, unpinned
+from tests.projections.redis_scene import QUICK, WINDOW, WITHIN_S, RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -47,20 +47,18 @@ def keys_of(server: RedisServer, session_id: str = "s") -> list[str]:
     return [key for key in server.contents() if f":{session_id}:" in key]
 
 
-class TestFilling:
-    async def test_what_was_there_before_is_written_at_the_start(
-        self, server: RedisServer, primary: PrimaryStore
-    ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"), embedded("m1"))
-        await scene.write(pinned("f1"))
-        await scene.write(created("empty"))
+class TestBackfill:
+    async def test_existing_sessions_are_written_at_the_start(self, server: RedisServer, primary: PrimaryStore) -> None:
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"), embedded("m1"))
+        await harness.write(pinned("f1"))
+        await harness.write(created("empty"))
 
-        async with scene.fed():
-            told = await scene.read()
+        async with harness.fed():
+            conversation = await harness.read()
 
-            assert [message.message_id for message in told.recent] == ["m1"]
-            assert await scene.differences() == []
+            assert [message.message_id for message in conversation.recent] == ["m1"]
+            assert await harness.differences() == []
         assert list(server.contents()) == [
             "engram:1:default:empty:session",
             "engram:1:default:s:core",
@@ -73,55 +71,55 @@ class TestFilling:
     async def test_more_sessions_than_a_step_takes_are_all_written(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
+        harness = RedisHarness(primary, server.url)
         for number in range(450):
-            await scene.write(said("m1", session_id=f"s{number}"))
+            await harness.write(appended("m1", session_id=f"s{number}"))
 
-        async with scene.fed():
-            assert await scene.differences() == []
+        async with harness.fed():
+            assert await harness.differences() == []
 
     async def test_a_session_keeps_its_latest_messages_only(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(*(said(f"m{number}") for number in range(2 * WINDOW)))
+        harness = RedisHarness(primary, server.url)
+        await harness.write(*(appended(f"m{number}") for number in range(2 * WINDOW)))
 
-        async with scene.fed():
+        async with harness.fed():
             assert len(server.contents()["engram:1:default:s:messages"]) == WINDOW
-            assert len((await scene.read(limit=WINDOW)).recent) == WINDOW
-            assert len((await scene.read(limit=WINDOW + 1)).recent) == WINDOW + 1
+            assert len((await harness.read(limit=WINDOW)).recent) == WINDOW
+            assert len((await harness.read(limit=WINDOW + 1)).recent) == WINDOW + 1
 
     async def test_messages_of_great_length_do_not_pile_up(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
+        harness = RedisHarness(primary, server.url)
         for number in range(WINDOW):
-            await scene.write(said(f"m{number}", "x" * 250_000))
+            await harness.write(appended(f"m{number}", "x" * 250_000))
 
-        async with scene.fed():
-            await scene.write(said("last", "x" * 250_000))
-            await scene.settle()
+        async with harness.fed():
+            await harness.write(appended("last", "x" * 250_000))
+            await harness.settle()
 
             assert len(server.contents()["engram:1:default:s:messages"]) == 4
-            await scene.read(limit=2)
-            await scene.read(limit=WINDOW)
+            await harness.read(limit=2)
+            await harness.read(limit=WINDOW)
 
-    async def test_a_fill_takes_in_what_changes_meanwhile(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
+    async def test_backfill_includes_concurrent_changes(self, server: RedisServer, primary: PrimaryStore) -> None:
+        harness = RedisHarness(primary, server.url)
         for number in range(300):
-            await scene.write(said("m1", session_id=f"s{number}"))
+            await harness.write(appended("m1", session_id=f"s{number}"))
 
-        async with scene.running():
+        async with harness.running():
             for number in range(0, 300, 7):
-                await scene.write(said("m2", session_id=f"s{number}"))
-                await scene.write(ended(f"s{number + 1}"))
-            await scene.settle()
+                await harness.write(appended("m2", session_id=f"s{number}"))
+                await harness.write(session_deleted(f"s{number + 1}"))
+            await harness.settle()
 
-            assert await scene.differences() == []
+            assert await harness.differences() == []
 
     @pytest.mark.parametrize("is_written", [False, True])
-    async def test_a_fill_whose_last_write_fails_comes_to_its_end(
+    async def test_backfill_completes_after_its_last_write_failed(
         self, server: RedisServer, primary: PrimaryStore, monkeypatch: pytest.MonkeyPatch, *, is_written: bool
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        write = scene.redis.write
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        write = harness.redis.write
         lost: list[RedisState] = []
 
         async def lose_one(before: RedisState, after: RedisState, *parts: Any) -> None:
@@ -132,100 +130,98 @@ class TestFilling:
                 await write(before, after, *parts)
             raise RedisFailedError("the connection is gone")
 
-        monkeypatch.setattr(scene.redis, "write", lose_one)
+        monkeypatch.setattr(harness.redis, "write", lose_one)
 
-        async with scene.fed():
-            await scene.read()
+        async with harness.fed():
+            await harness.read()
 
             assert lost
-            await until(lambda: scene.feed.status().compared_sessions is None)
-            assert await scene.differences() == []
+            await until(lambda: harness.feed.status().compared_sessions is None)
+            assert await harness.differences() == []
 
 
 class TestFeeding:
     async def test_each_kind_of_change_arrives(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
+        harness = RedisHarness(primary, server.url)
         changes: list[list[Event]] = [
-            [said("m1"), embedded("m1")],
-            [said("m2"), embedded("m2")],
+            [appended("m1"), embedded("m1")],
+            [appended("m2"), embedded("m2")],
             [pinned("f1", "one")],
             [pinned("f2", "two")],
             [unpinned("f1")],
             [pinned("f1", "one again")],
-            [said("m3")],
+            [appended("m3")],
             [embedded("m3", 7)],
             [deleted("m2")],
-            [said(f"n{number}") for number in range(WINDOW)],
-            [ended()],
-            [said("m1", "another life")],
+            [appended(f"n{number}") for number in range(WINDOW)],
+            [session_deleted()],
+            [appended("m1", "another life")],
         ]
-        async with scene.fed():
+        async with harness.fed():
             for events in changes:
-                await scene.write(*events)
-                await scene.settle()
+                await harness.write(*events)
+                await harness.settle()
 
-                assert await scene.differences() == []
-                if events != [ended()]:
-                    await scene.read()
+                assert await harness.differences() == []
+                if events != [session_deleted()]:
+                    await harness.read()
 
     async def test_only_new_messages_are_sent(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url, window=100)
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url, window=100)
+        async with harness.fed():
             for number in range(10):
-                await scene.write(said(f"m{number}"), embedded(f"m{number}"))
-                await scene.settle()
+                await harness.write(appended(f"m{number}"), embedded(f"m{number}"))
+                await harness.settle()
             with server.client() as client:
                 pushed = client.info("commandstats")["cmdstat_rpush"]["calls"]
                 dropped = client.info("commandstats")["cmdstat_ltrim"]["calls"]
 
             assert (pushed, dropped) == (10, 9)
-            assert await scene.differences() == []
+            assert await harness.differences() == []
 
     async def test_a_session_that_changed_is_not_read_from_redis_until_it_is_written(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        await scene.write(said("m1", session_id="other"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        await harness.write(appended("m1", session_id="other"))
+        async with harness.fed():
             server.pause()
-            await scene.write(said("m2"))
+            await harness.write(appended("m2"))
 
-            assert not scene.is_trusted("s")
-            assert scene.is_trusted("other")
-            assert len((await scene.read("s")).recent) == 2
+            assert not harness.is_trusted("s")
+            assert harness.is_trusted("other")
+            assert len((await harness.read("s")).recent) == 2
             server.resume()
-            await scene.settle()
-            assert scene.is_trusted("s")
+            await harness.settle()
+            assert harness.is_trusted("s")
 
-    async def test_the_applied_index_stands_beside_what_it_covers(
-        self, server: RedisServer, primary: PrimaryStore
-    ) -> None:
-        scene = Scene(primary, server.url)
-        async with scene.fed():
-            await scene.write(said("m1"))
-            index = await scene.write(said("m2"))
-            await scene.settle()
+    async def test_applied_index_is_stored_with_the_data(self, server: RedisServer, primary: PrimaryStore) -> None:
+        harness = RedisHarness(primary, server.url)
+        async with harness.fed():
+            await harness.write(appended("m1"))
+            index = await harness.write(appended("m2"))
+            await harness.settle()
 
         assert f'"applied":{index}' in server.contents()[STATE]
-        assert scene.feed.status().applied == index
+        assert harness.feed.status().applied == index
 
     async def test_too_many_changes_are_compared_instead(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
-        scene.feed.waiting().changes_max = 5
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        harness.feed.pending_sessions().changes_max = 5
+        async with harness.fed():
             server.kill()
             for number in range(20):
-                await scene.write(said("m1", session_id=f"s{number}"))
+                await harness.write(appended("m1", session_id=f"s{number}"))
             server.start()
-            await scene.settle()
+            await harness.settle()
 
-            assert await scene.differences() == []
+            assert await harness.differences() == []
 
-    async def test_what_waits_at_the_end_is_written(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
-        async with scene.fed():
-            await scene.write(said("m1"))
+    async def test_pending_changes_are_written_at_shutdown(self, server: RedisServer, primary: PrimaryStore) -> None:
+        harness = RedisHarness(primary, server.url)
+        async with harness.fed():
+            await harness.write(appended("m1"))
 
         assert len(server.contents()["engram:1:default:s:messages"]) == 1
 
@@ -234,98 +230,98 @@ class TestLoss:
     async def test_a_flushed_server_is_noticed_by_a_reader_and_filled_again(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url, options=QUICK._replace(check_s=60))
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.flush()
 
-            assert len((await scene.read()).recent) == 1
-            assert not scene.feed.status().ready
-            await scene.settle()
-            assert await scene.differences() == []
-            assert scene.failures.operations == ["read"]
+            assert len((await harness.read()).recent) == 1
+            assert not harness.feed.status().ready
+            await harness.settle()
+            assert await harness.differences() == []
+            assert harness.failures.operations == ["read"]
 
     async def test_a_flushed_server_is_noticed_by_a_write(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url, options=QUICK._replace(check_s=60))
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.flush()
-            await scene.write(said("m1", session_id="other"))
-            await scene.settle()
+            await harness.write(appended("m1", session_id="other"))
+            await harness.settle()
 
-            assert await scene.differences() == []
+            assert await harness.differences() == []
 
     async def test_a_flushed_server_is_noticed_when_nobody_reads_or_writes(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.flush()
-            await scene.until(lambda: bool(keys_of(server)), "it is filled again")
+            await harness.until(lambda: bool(keys_of(server)), "it is filled again")
 
     async def test_a_server_that_is_restored_to_an_older_state_is_brought_up_to_date(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        await scene.write(said("m1", session_id="gone"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        await harness.write(appended("m1", session_id="gone"))
+        async with harness.fed():
             older = server.save_copy()
-            await scene.write(said("m2"))
-            await scene.write(ended("gone"))
-            await scene.settle()
+            await harness.write(appended("m2"))
+            await harness.write(session_deleted("gone"))
+            await harness.settle()
             server.restore(older)
             assert keys_of(server, "gone")
 
-            assert len((await scene.read()).recent) == 2
-            await scene.settle()
-            assert await scene.differences() == []
+            assert len((await harness.read()).recent) == 2
+            await harness.settle()
+            assert await harness.differences() == []
             assert not keys_of(server, "gone")
 
     async def test_a_server_that_lost_its_last_second_is_brought_up_to_date(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
-        async with scene.fed():
-            await scene.write(said("m1"))
-            await scene.settle()
+        harness = RedisHarness(primary, server.url)
+        async with harness.fed():
+            await harness.write(appended("m1"))
+            await harness.settle()
             server.kill()
             server.start()
-            await scene.write(said("m2"))
-            await scene.settle()
+            await harness.write(appended("m2"))
+            await harness.settle()
 
-            assert await scene.differences() == []
+            assert await harness.differences() == []
 
     async def test_another_server_under_the_same_address_is_filled(
         self, server: RedisServer, primary: PrimaryStore, tmp_path: Path
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.kill()
             with RedisServer(tmp_path / "other", server.port) as other:
                 with other.client() as client:
                     client.set("engram:1:default:x:messages", "of somebody else")
                     client.set("engram:1:nonsense", "of somebody else")
                     client.set("engram:11:default:s:session", "another node's")
-                await scene.until(lambda: "engram:1:nonsense" not in other.contents(), "it is noticed")
-                await scene.settle()
+                await harness.until(lambda: "engram:1:nonsense" not in other.contents(), "it is noticed")
+                await harness.settle()
 
-                assert await scene.differences() == []
+                assert await harness.differences() == []
                 assert "engram:11:default:s:session" in other.contents()
 
     async def test_a_killed_server_that_kept_everything_is_not_filled_again(
         self, durable: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, durable.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, durable.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             state = durable.contents()[STATE]
             durable.kill()
-            await scene.until(lambda: not scene.feed.status().ready, "it is noticed")
+            await harness.until(lambda: not harness.feed.status().ready, "it is noticed")
             durable.start()
-            await scene.settle()
+            await harness.settle()
 
             assert epoch_of(durable.contents()[STATE]) == epoch_of(state)
 
@@ -333,15 +329,15 @@ class TestLoss:
     async def test_sessions_that_ended_while_redis_was_away_are_gone_when_it_is_back(
         self, durable: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, durable.url)
-        await scene.write(said("m1", "to be forgotten"))
-        async with scene.fed():
-            await scene.until(lambda: not scene.feed.status().unscrubbed, "the first files are written")
+        harness = RedisHarness(primary, durable.url)
+        await harness.write(appended("m1", "to be forgotten"))
+        async with harness.fed():
+            await harness.until(lambda: not harness.feed.status().unscrubbed, "the first files are written")
             durable.kill()
-            await scene.write(ended())
+            await harness.write(session_deleted())
             durable.start()
-            await scene.settle()
-            await scene.until(lambda: not scene.feed.status().unscrubbed, "its files are written anew")
+            await harness.settle()
+            await harness.until(lambda: not harness.feed.status().unscrubbed, "its files are written anew")
 
         assert keys_of(durable) == []
         assert list(durable.files_with("to be forgotten")) == []
@@ -349,71 +345,69 @@ class TestLoss:
     async def test_sessions_that_ended_while_nobody_fed_redis_are_gone_after_the_next_start(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        first = Scene(primary, server.url)
-        await first.write(said("m1"))
-        await first.write(said("m1", session_id="stays"))
+        first = RedisHarness(primary, server.url)
+        await first.write(appended("m1"))
+        await first.write(appended("m1", session_id="stays"))
         async with first.fed():
             pass
-        await first.write(ended())
+        await first.write(session_deleted())
 
-        async with Scene(primary, server.url).fed() as second:
+        async with RedisHarness(primary, server.url).fed() as second:
             assert keys_of(server) == []
             assert await second.differences() == []
 
     async def test_a_part_that_was_evicted_is_written_again(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url, options=QUICK._replace(check_s=60))
-        await scene.write(said("m1"), embedded("m1"), pinned("f1"))
-        async with scene.fed():
-            await scene.write(said("m2"), embedded("m2"))
-            await scene.settle()
+        harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
+        await harness.write(appended("m1"), embedded("m1"), pinned("f1"))
+        async with harness.fed():
+            await harness.write(appended("m2"), embedded("m2"))
+            await harness.settle()
             for part in ("session", "messages", "core"):
                 with server.client() as client:
                     client.delete(f"engram:1:default:s:{part}")
-                await scene.read()
-                await scene.settle()
+                await harness.read()
+                await harness.settle()
 
-                assert await scene.differences() == []
+                assert await harness.differences() == []
 
-    async def test_what_somebody_else_wrote_over_a_part_is_written_over(
+    async def test_key_overwritten_by_another_client_is_repaired(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url, options=QUICK._replace(check_s=60))
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url, options=QUICK._replace(check_s=60))
+        await harness.write(appended("m1"))
+        async with harness.fed():
             with server.client() as client:
                 client.lset("engram:1:default:s:messages", 0, "no message")
 
-            await scene.read()
-            await scene.settle()
-            assert await scene.differences() == []
+            await harness.read()
+            await harness.settle()
+            assert await harness.differences() == []
 
-    async def test_a_running_node_fills_it_again_when_it_is_told_to(
-        self, server: RedisServer, primary: PrimaryStore
-    ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1", "tea"))
-        async with scene.fed():
+    async def test_refill_rewrites_redis_on_a_running_node(self, server: RedisServer, primary: PrimaryStore) -> None:
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1", "tea"))
+        async with harness.fed():
             with server.client() as client:
                 (message,) = client.lrange("engram:1:default:s:messages", 0, -1)
                 client.lset("engram:1:default:s:messages", 0, message.replace(b"tea", b"gin"))
-            assert await scene.differences() != []
-            scene.feed.refill()
-            await scene.read()
+            assert await harness.differences() != []
+            harness.feed.refill()
+            await harness.read()
 
-            await scene.settle()
-            assert await scene.differences() == []
+            await harness.settle()
+            assert await harness.differences() == []
 
 
 class TestOthersOnTheServer:
     async def test_two_nodes_share_a_server(self, server: RedisServer, primary: PrimaryStore, tmp_path: Path) -> None:
-        one = Scene(primary, server.url, node_id=1)
+        one = RedisHarness(primary, server.url, node_id=1)
         async with primary_in(tmp_path / "second") as primary_two:
-            two = Scene(primary_two, server.url, node_id=2, log_store="another log")
-            await one.write(said("m1", "of the first"))
-            await two.write(said("m1", "of the second"))
+            two = RedisHarness(primary_two, server.url, node_id=2, log_store="another log")
+            await one.write(appended("m1", "of the first"))
+            await two.write(appended("m1", "of the second"))
             async with one.fed(), two.fed():
-                await one.write(said("m2"))
-                await two.write(ended())
+                await one.write(appended("m2"))
+                await two.write(session_deleted())
                 await one.settle()
                 await two.settle()
 
@@ -422,23 +416,23 @@ class TestOthersOnTheServer:
                 assert len((await one.read()).recent) == 2
 
     async def test_databases_are_apart(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url_of(3))
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url_of(3))
+        await harness.write(appended("m1"))
+        async with harness.fed():
             assert server.contents(0) == {}
             assert "engram:1:default:s:messages" in server.contents(3)
 
-    async def test_two_logs_in_one_key_space_mislead_nobody(
+    async def test_two_logs_in_one_key_space_never_give_wrong_reads(
         self, server: RedisServer, primary: PrimaryStore, tmp_path: Path
     ) -> None:
-        one = Scene(primary, server.url)
+        one = RedisHarness(primary, server.url)
         async with primary_in(tmp_path / "second") as primary_two:
-            two = Scene(primary_two, server.url, log_store="another log")
-            await one.write(said("m1", "of the first"))
-            await two.write(said("m1", "of the second"))
+            two = RedisHarness(primary_two, server.url, log_store="another log")
+            await one.write(appended("m1", "of the first"))
+            await two.write(appended("m1", "of the second"))
             async with one.running(), two.running():
                 for number in range(20):
-                    await one.write(said(f"n{number}"))
+                    await one.write(appended(f"n{number}"))
                     await one.read()
                     await two.read()
                     await asyncio.sleep(0)
@@ -447,13 +441,13 @@ class TestOthersOnTheServer:
     async def test_a_copy_of_the_log_that_went_another_way_is_not_mistaken_for_this_one(
         self, server: RedisServer, primary: PrimaryStore, tmp_path: Path
     ) -> None:
-        one = Scene(primary, server.url)
-        await one.write(said("m1", "of the first", at_ms=5))
+        one = RedisHarness(primary, server.url)
+        await one.write(appended("m1", "of the first", at_ms=5))
         async with one.fed():
             pass
         async with primary_in(tmp_path / "second") as primary_two:
-            two = Scene(primary_two, server.url)
-            await two.write(said("m1", "of the second", at_ms=6))
+            two = RedisHarness(primary_two, server.url)
+            await two.write(appended("m1", "of the second", at_ms=6))
             async with two.fed():
                 assert (await two.read()).recent[0].text == "of the second"
 
@@ -461,137 +455,139 @@ class TestOthersOnTheServer:
         with server.client() as client:
             client.set("engram:1", "not in the key space")
             client.set("session:1", "of another program")
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             assert {"engram:1", "session:1"} < set(server.contents())
 
 
-class TestAway:
+class TestUnreachable:
     async def test_a_server_that_is_not_there_yet_is_used_once_it_is(
         self, primary: PrimaryStore, tmp_path: Path
     ) -> None:
         server = RedisServer(tmp_path / "redis", find_free_port())
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.running():
-            await scene.until(lambda: scene.feed.status().last_error is not None, "it is noticed")
-            await scene.read()
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.running():
+            await harness.until(lambda: harness.feed.status().last_error is not None, "it is noticed")
+            await harness.read()
             with server:
-                await scene.settle()
-                assert await scene.differences() == []
+                await harness.settle()
+                assert await harness.differences() == []
 
-    async def test_a_wrong_password_is_said_and_not_shown(self, primary: PrimaryStore, tmp_path: Path) -> None:
+    async def test_wrong_password_is_reported_without_showing_it(self, primary: PrimaryStore, tmp_path: Path) -> None:
         with RedisServer(tmp_path / "redis", find_free_port(), password="right") as server:
-            scene = Scene(primary, f"redis://:hunter2@127.0.0.1:{server.port}/0")
-            await scene.write(said("m1"))
-            async with scene.running():
-                await scene.until(lambda: scene.feed.status().last_error is not None, "it is noticed")
-                await scene.read()
+            harness = RedisHarness(primary, f"redis://:hunter2@127.0.0.1:{server.port}/0")
+            await harness.write(appended("m1"))
+            async with harness.running():
+                await harness.until(lambda: harness.feed.status().last_error is not None, "it is noticed")
+                await harness.read()
 
-                error = str(scene.feed.status().last_error)
+                error = str(harness.feed.status().last_error)
                 assert "password" in error
                 assert "hunter2" not in error
 
-    async def test_a_full_server_is_no_fault_of_the_readers(self, primary: PrimaryStore, tmp_path: Path) -> None:
+    async def test_reads_succeed_when_the_server_is_full(self, primary: PrimaryStore, tmp_path: Path) -> None:
         full = ("--maxmemory", "1mb", "--maxmemory-policy", "noeviction")
         with RedisServer(tmp_path / "redis", find_free_port(), options=full) as server:
-            scene = Scene(primary, server.url)
-            await scene.write(said("m1"))
-            async with scene.running():
-                await scene.until(lambda: "OutOfMemory" in str(scene.feed.status().last_error), "it is said")
-                await scene.read()
+            harness = RedisHarness(primary, server.url)
+            await harness.write(appended("m1"))
+            async with harness.running():
+                await harness.until(lambda: "OutOfMemory" in str(harness.feed.status().last_error), "it is said")
+                await harness.read()
 
     @pytest.mark.thorough
     async def test_a_full_server_answers_and_forgets(self, primary: PrimaryStore, tmp_path: Path) -> None:
         with RedisServer(tmp_path / "full", find_free_port(), appendonly=True) as server:
-            scene = Scene(primary, server.url)
-            await scene.write(said("m1", "SECRET " * 100), said("m2", "fine"))
-            await scene.write(said("m3", "SAFE", session_id="other"))
-            async with scene.fed():
-                await scene.until(lambda: not scene.feed.status().unscrubbed, "the first files are written")
+            harness = RedisHarness(primary, server.url)
+            await harness.write(appended("m1", "SECRET " * 100), appended("m2", "fine"))
+            await harness.write(appended("m3", "SAFE", session_id="other"))
+            async with harness.fed():
+                await harness.until(lambda: not harness.feed.status().unscrubbed, "the first files are written")
                 with server.client() as client:
                     client.config_set("maxmemory", 1)
-                failures = scene.failures.operations.count("read")
-                await scene.read()
-                await scene.write(said("m4", "more", session_id="new"))
-                await scene.until(lambda: "OutOfMemory" in str(scene.feed.status().last_error), "it is said")
-                await scene.read("other")
-                assert scene.is_trusted("other")
-                assert not scene.feed.status().ready
+                failures = harness.failures.operations.count("read")
+                await harness.read()
+                await harness.write(appended("m4", "more", session_id="new"))
+                await harness.until(lambda: "OutOfMemory" in str(harness.feed.status().last_error), "it is said")
+                await harness.read("other")
+                assert harness.is_trusted("other")
+                assert not harness.feed.status().ready
 
-                index = await scene.write(deleted("m1"))
-                await scene.feed.wait_past(index, WITHIN_S)
+                index = await harness.write(deleted("m1"))
+                await harness.feed.wait_until_written(index, WITHIN_S)
 
                 assert "SECRET" not in str(server.contents())
-                await scene.until(lambda: not list(server.files_with("SECRET")), "nor is it in its files")
-                assert scene.failures.operations.count("read") == failures
-                await scene.read()
+                await harness.until(lambda: not list(server.files_with("SECRET")), "nor is it in its files")
+                assert harness.failures.operations.count("read") == failures
+                await harness.read()
                 with server.client() as client:
                     client.config_set("maxmemory", 0)
-                await scene.settle()
-                assert await scene.differences() == []
+                await harness.settle()
+                assert await harness.differences() == []
 
-    async def test_an_outage_is_told_once_and_so_is_its_end(
+    async def test_outage_and_recovery_are_each_logged_once(
         self, server: RedisServer, primary: PrimaryStore, caplog: pytest.LogCaptureFixture
     ) -> None:
         caplog.set_level("INFO", "engram")
-        scene = Scene(primary, server.url)
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        async with harness.fed():
             caplog.clear()
             server.kill()
-            await scene.until(lambda: len(scene.failures.operations) >= 5, "it is tried again and again")
+            await harness.until(lambda: len(harness.failures.operations) >= 5, "it is tried again and again")
             server.start()
-            await scene.settle()
-            await scene.until(lambda: "Redis is used again" in caplog.messages, "it is told")
+            await harness.settle()
+            await harness.until(lambda: "Redis is used again" in caplog.messages, "it is told")
 
         assert [record.getMessage() for record in caplog.records if record.levelname == "WARNING"] == [
             "Redis failed; the primary store answers for it"
         ]
 
-    async def test_a_read_only_server_is_no_fault_of_the_readers(self, primary: PrimaryStore, tmp_path: Path) -> None:
+    async def test_reads_succeed_when_the_server_is_read_only(self, primary: PrimaryStore, tmp_path: Path) -> None:
         replica = ("--replicaof", "127.0.0.1 1", "--replica-serve-stale-data", "yes")
         with RedisServer(tmp_path / "redis", find_free_port(), options=replica) as server:
-            scene = Scene(primary, server.url)
-            await scene.write(said("m1"))
-            async with scene.running():
-                await scene.until(lambda: "ReadOnly" in str(scene.feed.status().last_error), "it is said")
-                await scene.read()
+            harness = RedisHarness(primary, server.url)
+            await harness.write(appended("m1"))
+            async with harness.running():
+                await harness.until(lambda: "ReadOnly" in str(harness.feed.status().last_error), "it is said")
+                await harness.read()
 
 
 class TestForgetting:
     async def test_a_deletion_is_out_of_redis_when_it_is_waited_for(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1", "a secret"), pinned("f1", "another secret"))
-        async with scene.fed():
-            for event in (deleted("m1"), unpinned("f1"), ended()):
-                index = await scene.write(event)
-                await scene.feed.wait_past(index, 10)
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1", "a secret"), pinned("f1", "another secret"))
+        async with harness.fed():
+            for event in (deleted("m1"), unpinned("f1"), session_deleted()):
+                index = await harness.write(event)
+                await harness.feed.wait_until_written(index, 10)
 
-                assert not scene.feed.status().waiting_sessions
+                assert not harness.feed.status().waiting_sessions
             assert "secret" not in str(server.contents())
 
-    async def test_nobody_waits_for_a_server_that_is_away(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+    async def test_deletion_does_not_wait_for_an_unreachable_server(
+        self, server: RedisServer, primary: PrimaryStore
+    ) -> None:
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.kill()
-            await scene.until(lambda: scene.feed.status().last_error is not None, "it is noticed")
-            index = await scene.write(ended())
+            await harness.until(lambda: harness.feed.status().last_error is not None, "it is noticed")
+            index = await harness.write(session_deleted())
 
-            await scene.feed.wait_past(index, 60)
-            assert scene.feed.status().waiting_sessions == 1
+            await harness.feed.wait_until_written(index, 60)
+            assert harness.feed.status().waiting_sessions == 1
 
     async def test_a_deletion_waits_no_longer_than_it_may(self, server: RedisServer, primary: PrimaryStore) -> None:
-        scene = Scene(primary, server.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
+        harness = RedisHarness(primary, server.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
             server.pause()
-            index = await scene.write(ended())
+            index = await harness.write(session_deleted())
 
-            await scene.feed.wait_past(index, 0.01)
+            await harness.feed.wait_until_written(index, 0.01)
             server.resume()
 
     @pytest.mark.parametrize(
@@ -603,61 +599,59 @@ class TestForgetting:
         ],
         ids=["aof", "rdb", "both"],
     )
-    async def test_what_was_forgotten_leaves_the_files_of_the_server(
+    async def test_deleted_data_is_removed_from_the_server_files(
         self, primary: PrimaryStore, tmp_path: Path, *, appendonly: bool, save: str
     ) -> None:
         with RedisServer(tmp_path / "redis", find_free_port(), appendonly=appendonly, save=save) as server:
-            scene = Scene(primary, server.url)
+            harness = RedisHarness(primary, server.url)
             for session_id in ("s", "t", "u"):
-                await scene.write(
-                    said("m1", "SECRET", session_id=session_id), pinned("f1", "SECRET", session_id=session_id)
+                await harness.write(
+                    appended("m1", "SECRET", session_id=session_id), pinned("f1", "SECRET", session_id=session_id)
                 )
-            async with scene.fed():
-                await scene.until(lambda: not scene.feed.status().unscrubbed, "the first files are written")
+            async with harness.fed():
+                await harness.until(lambda: not harness.feed.status().unscrubbed, "the first files are written")
                 server.save_copy()
                 assert list(server.files_with("SECRET"))
-                await scene.write(ended("s"))
-                await scene.write(deleted("m1", session_id="t"))
-                await scene.write(unpinned("f1", session_id="t"))
-                await scene.write(ended("u"))
-                await scene.settle()
-                assert scene.feed.status().unscrubbed
-                await scene.until(lambda: not scene.feed.status().unscrubbed, "they are written anew")
+                await harness.write(session_deleted("s"))
+                await harness.write(deleted("m1", session_id="t"))
+                await harness.write(unpinned("f1", session_id="t"))
+                await harness.write(session_deleted("u"))
+                await harness.settle()
+                assert harness.feed.status().unscrubbed
+                await harness.until(lambda: not harness.feed.status().unscrubbed, "they are written anew")
 
-                await scene.until(lambda: not list(server.files_with("SECRET")), "the secret is gone")
+                await harness.until(lambda: not list(server.files_with("SECRET")), "the secret is gone")
 
-    async def test_files_that_were_not_written_anew_before_a_crash_are_after_it(
-        self, durable: RedisServer, primary: PrimaryStore
-    ) -> None:
-        first = Scene(primary, durable.url)
-        await first.write(said("m1", "SECRET"))
+    async def test_file_rewrite_is_resumed_after_a_crash(self, durable: RedisServer, primary: PrimaryStore) -> None:
+        first = RedisHarness(primary, durable.url)
+        await first.write(appended("m1", "SECRET"))
         async with first.fed():
             await first.until(lambda: not first.feed.status().unscrubbed, "the first files are written")
             with durable.client() as client:
                 client.execute_command("ACL", "SETUSER", "default", "-bgrewriteaof")
-            await first.write(ended())
+            await first.write(session_deleted())
             await first.settle()
         assert list(durable.files_with("SECRET"))
         with durable.client() as client:
             client.execute_command("ACL", "SETUSER", "default", "+bgrewriteaof")
 
-        async with Scene(primary, durable.url).fed() as second:
+        async with RedisHarness(primary, durable.url).fed() as second:
             await second.until(lambda: not second.feed.status().unscrubbed, "they are written anew")
         assert list(durable.files_with("SECRET")) == []
 
-    async def test_a_server_that_does_not_allow_it_serves_all_the_same(
+    async def test_server_that_refuses_file_rewrites_still_serves_reads(
         self, durable: RedisServer, primary: PrimaryStore
     ) -> None:
         with durable.client() as client:
             client.execute_command("ACL", "SETUSER", "default", "-bgrewriteaof", "-config")
-        scene = Scene(primary, durable.url)
-        await scene.write(said("m1"))
-        async with scene.fed():
-            await scene.until(lambda: "scrub" in scene.failures.operations, "it is counted")
-            await scene.read()
+        harness = RedisHarness(primary, durable.url)
+        await harness.write(appended("m1"))
+        async with harness.fed():
+            await harness.until(lambda: "scrub" in harness.failures.operations, "it is counted")
+            await harness.read()
 
-            assert scene.feed.status().ready
-            assert scene.feed.status().unscrubbed
+            assert harness.feed.status().ready
+            assert harness.feed.status().unscrubbed
 
 
 def epoch_of(state: str) -> str:
@@ -667,6 +661,6 @@ def epoch_of(state: str) -> str:
 def test_a_node_has_keys_of_its_own() -> None:
     one, eleven = KeySpace(1), KeySpace(11)
 
-    assert one.session_of(eleven.of(SessionName("t", "s")).header) is None
+    assert one.parse_session_name(eleven.session_keys(SessionName("t", "s")).header) is None
     assert RedisOptions().check_s < 5, "a flushed server that nobody reads is filled soon"
     assert RedisStore("redis://localhost", one, window=1).window == 1

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from engram.projections.primary.rows import FactRow, MessageRow, SessionName, SessionRow
 from engram.projections.redis import layout as redis_rows
-from engram.projections.redis.layout import KeySpace, RedisState, UnreadableError
+from engram.projections.redis.layout import KeySpace, RedisState, UnreadableValueError
 
 texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
 numbers = st.integers(0, 2**62)
@@ -51,44 +51,44 @@ facts = st.builds(FactRow, texts, texts, numbers, numbers, numbers)
 
 
 @given(st.lists(messages, max_size=3))
-def test_messages_come_back(rows: list[MessageRow]) -> None:
+def test_messages_round_trip(rows: list[MessageRow]) -> None:
     assert repr(redis_rows.decode_messages([redis_rows.encode_message(row) for row in rows])) == repr(rows)
 
 
 @given(st.lists(facts, max_size=5, unique_by=lambda fact: fact.fact_id))
-def test_facts_come_back_in_their_order(rows: list[FactRow]) -> None:
+def test_facts_round_trip_in_order(rows: list[FactRow]) -> None:
     stored = {name.encode(): value for name, value in reversed(redis_rows.encode_facts(rows).items())}
 
     assert redis_rows.decode_facts(stored) == rows
 
 
 @given(sessions, st.integers(0, 9))
-def test_sessions_come_back(row: SessionRow, count: int) -> None:
-    known = redis_rows.decode_header(redis_rows.encode_header(row, "log", window=5, messages=count, facts=count))
+def test_sessions_round_trip(row: SessionRow, count: int) -> None:
+    decoded = redis_rows.decode_header(redis_rows.encode_header(row, "log", window=5, messages=count, facts=count))
 
-    assert known is not None
-    header, session = known
+    assert decoded is not None
+    header, session = decoded
     assert repr(session) == repr(row)
     assert (header.store, header.window, header.messages, header.facts) == ("log", 5, count, count)
 
 
-def test_the_state_comes_back() -> None:
+def test_state_round_trips() -> None:
     state = RedisState(store="log", epoch="e", number=3, applied=7, complete=True, unscrubbed=True)
 
     assert redis_rows.decode_state(redis_rows.encode_state(state)) == state
 
 
 @pytest.mark.parametrize("data", [None, b"", b"{}", b"[1]", b'{"format":1}', b"\xff"])
-def test_what_is_no_state_or_header_is_none(data: bytes | None) -> None:
+def test_invalid_state_or_header_decodes_to_none(data: bytes | None) -> None:
     assert redis_rows.decode_state(data) is None
     assert redis_rows.decode_header(data) is None
 
 
 @pytest.mark.parametrize("data", [b"", b"{}", b"null", b"\xff\xfe"])
-def test_what_is_no_message_or_fact_cannot_be_read(data: bytes) -> None:
-    with pytest.raises(UnreadableError):
+def test_invalid_message_or_fact_is_unreadable(data: bytes) -> None:
+    with pytest.raises(UnreadableValueError):
         redis_rows.decode_messages([data])
-    with pytest.raises(UnreadableError):
+    with pytest.raises(UnreadableValueError):
         redis_rows.decode_facts({b"f": data})
 
 
@@ -97,36 +97,36 @@ session_names = st.builds(SessionName, names, names)
 
 
 @given(session_names)
-def test_a_key_tells_whose_it_is(name: SessionName) -> None:
+def test_session_name_is_parsed_from_its_keys(name: SessionName) -> None:
     space = KeySpace(7)
 
-    assert {space.session_of(key) for key in space.of(name)} == {name}
+    assert {space.parse_session_name(key) for key in space.session_keys(name)} == {name}
 
 
 @given(session_names, session_names)
 def test_two_sessions_never_share_a_key(one: SessionName, other: SessionName) -> None:
     space = KeySpace(1)
 
-    assert (one == other) == bool(set(space.of(one)) & set(space.of(other)))
+    assert (one == other) == bool(set(space.session_keys(one)) & set(space.session_keys(other)))
 
 
 @given(session_names)
 def test_no_session_has_the_key_of_the_state(name: SessionName) -> None:
     space = KeySpace(1)
 
-    assert space.state not in space.of(name)
+    assert space.state not in space.session_keys(name)
 
 
 def test_keys_are_as_they_are_published() -> None:
-    keys = KeySpace(3).of(SessionName("default", "a:b"))
+    keys = KeySpace(3).session_keys(SessionName("default", "a:b"))
 
     assert keys.messages == "engram:3:default:a%3Ab:messages"
-    assert keys.core == "engram:3:default:a%3Ab:core"
+    assert keys.facts == "engram:3:default:a%3Ab:core"
     assert keys.header == "engram:3:default:a%3Ab:session"
 
 
-def test_what_was_not_written_here_is_nobodys() -> None:
+def test_foreign_keys_belong_to_no_session() -> None:
     space = KeySpace(1)
 
     for key in ("engram:1:state", "engram:1:a:b:c", "engram:1:a:messages", "engram:2:a:b:core", "x", "engram:1:"):
-        assert space.session_of(key) is None
+        assert space.parse_session_name(key) is None

@@ -11,8 +11,8 @@ import pytest_asyncio
 from engram.events import TENANT_DEFAULT
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.projection import ShortTermMemory
-from tests.projections.histories import embedded, ended, pinned, said
-from tests.projections.redis_scene import QUICK, Scene, needs_redis, primary_in
+from tests.projections.histories import appended, embedded, pinned, session_deleted
+from tests.projections.redis_scene import QUICK, RedisHarness, needs_redis, primary_in
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -42,130 +42,128 @@ def commands(server: RedisServer, name: str) -> int:
 
 
 async def test_a_conversation_is_read_from_redis_in_one_transaction(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
-    await scene.write(said("m1"), embedded("m1"), pinned("f1"))
-    async with scene.fed():
-        await scene.until(lambda: not scene.feed.status().unscrubbed, "nothing else is asked")
+    harness = RedisHarness(primary, server.url)
+    await harness.write(appended("m1"), embedded("m1"), pinned("f1"))
+    async with harness.fed():
+        await harness.until(lambda: not harness.feed.status().unscrubbed, "nothing else is asked")
         before = commands(server, "exec")
 
-        told = await scene.read()
+        conversation = await harness.read()
 
         assert commands(server, "exec") == before + 1
-        assert [message.message_id for message in told.recent] == ["m1"]
-        assert [fact.fact_id for fact in told.facts] == ["f1"]
+        assert [message.message_id for message in conversation.recent] == ["m1"]
+        assert [fact.fact_id for fact in conversation.facts] == ["f1"]
 
 
 async def test_core_memory_is_read_from_redis(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
-    await scene.write(pinned("f2", "second"), pinned("f1", "first"))
-    async with scene.fed():
-        assert await scene.memory.core("s", TENANT_DEFAULT) == await primary.core("s", TENANT_DEFAULT)
-        assert await scene.memory.core("unknown", TENANT_DEFAULT) is None
+    harness = RedisHarness(primary, server.url)
+    await harness.write(pinned("f2", "second"), pinned("f1", "first"))
+    async with harness.fed():
+        assert await harness.memory.core_memory("s", TENANT_DEFAULT) == await primary.core_memory("s", TENANT_DEFAULT)
+        assert await harness.memory.core_memory("unknown", TENANT_DEFAULT) is None
         assert commands(server, "hgetall") > 0
 
 
 async def test_an_unknown_session_is_unknown(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
-    async with scene.fed():
-        assert await scene.memory.conversation("unknown", TENANT_DEFAULT, 5) is None
-        assert not scene.feed.status().waiting_sessions
+    harness = RedisHarness(primary, server.url)
+    async with harness.fed():
+        assert await harness.memory.conversation("unknown", TENANT_DEFAULT, 5) is None
+        assert not harness.feed.status().waiting_sessions
 
 
 async def test_a_session_that_ended_is_unknown_at_once(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
-    await scene.write(said("m1"))
-    async with scene.fed():
-        await scene.write(ended())
+    harness = RedisHarness(primary, server.url)
+    await harness.write(appended("m1"))
+    async with harness.fed():
+        await harness.write(session_deleted())
 
-        assert await scene.memory.conversation("s", TENANT_DEFAULT, 5) is None
+        assert await harness.memory.conversation("s", TENANT_DEFAULT, 5) is None
 
 
 async def test_a_paused_server_costs_one_bounded_wait(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url, options=IDLE)
-    await scene.write(said("m1"))
-    async with scene.fed():
-        await scene.read()  # as patiently as it takes: on a busy machine a short deadline may pass here already
-        assert scene.is_trusted()
-        scene.memory = ShortTermMemory(scene.redis, scene.feed, primary, deadline_s=DEADLINE_S)
+    harness = RedisHarness(primary, server.url, options=IDLE)
+    await harness.write(appended("m1"))
+    async with harness.fed():
+        await harness.read()  # as patiently as it takes: on a busy machine a short deadline may pass here already
+        assert harness.is_trusted()
+        harness.memory = ShortTermMemory(harness.redis, harness.feed, primary, deadline_s=DEADLINE_S)
         server.pause()
         started_s = time.perf_counter()
-        await scene.read()
+        await harness.read()
         first_s = time.perf_counter() - started_s
         assert first_s >= DEADLINE_S
-        assert scene.failures.operations == ["read"]
-        assert not scene.feed.status().ready
+        assert harness.failures.operations == ["read"]
+        assert not harness.feed.status().ready
 
         for _ in range(20):
-            await scene.read()
-        assert scene.failures.operations == ["read"]
+            await harness.read()
+        assert harness.failures.operations == ["read"]
 
         server.resume()
-        await scene.settle()
-        assert scene.is_trusted()
+        await harness.settle()
+        assert harness.is_trusted()
 
 
-async def test_all_who_read_while_it_hangs_wait_together(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url, options=IDLE, deadline_s=DEADLINE_S)
-    await scene.write(said("m1"))
-    async with scene.fed():
+async def test_concurrent_reads_of_a_hanging_server_wait_together(server: RedisServer, primary: PrimaryStore) -> None:
+    harness = RedisHarness(primary, server.url, options=IDLE, deadline_s=DEADLINE_S)
+    await harness.write(appended("m1"))
+    async with harness.fed():
         server.pause()
 
-        told = await asyncio.gather(*(scene.read() for _ in range(100)))
+        conversations = await asyncio.gather(*(harness.read() for _ in range(100)))
 
-        assert len(told) == 100
+        assert len(conversations) == 100
         server.resume()
 
 
-async def test_answers_that_came_too_late_are_never_taken_for_others(
-    server: RedisServer, primary: PrimaryStore
-) -> None:
-    scene = Scene(primary, server.url, deadline_s=0.02)
+async def test_late_responses_are_never_given_to_other_reads(server: RedisServer, primary: PrimaryStore) -> None:
+    harness = RedisHarness(primary, server.url, deadline_s=0.02)
     for number in range(40):
-        await scene.write(said(f"m{number}", session_id=f"s{number}"))
-    async with scene.fed():
+        await harness.write(appended(f"m{number}", session_id=f"s{number}"))
+    async with harness.fed():
         for _ in range(5):
             server.pause()
-            await asyncio.gather(*(scene.read(f"s{number}") for number in range(40)))
+            await asyncio.gather(*(harness.read(f"s{number}") for number in range(40)))
             server.resume()
-            await scene.settle()
+            await harness.settle()
             for number in range(40):
-                told = await scene.read(f"s{number}")
-                assert told.recent[0].message_id == f"m{number}"
+                conversation = await harness.read(f"s{number}")
+                assert conversation.recent[0].message_id == f"m{number}"
 
 
 async def test_a_reader_that_gives_up_leaves_nothing_behind(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
+    harness = RedisHarness(primary, server.url)
     for number in range(40):
-        await scene.write(said(f"m{number}", session_id=f"s{number}"))
-    async with scene.fed(), asyncio.TaskGroup() as group:
+        await harness.write(appended(f"m{number}", session_id=f"s{number}"))
+    async with harness.fed(), asyncio.TaskGroup() as group:
         for number in range(40):
-            reader = group.create_task(scene.read(f"s{number}"))
+            reader = group.create_task(harness.read(f"s{number}"))
             for _ in range(number % 7):
                 await asyncio.sleep(0)
             reader.cancel()
         for number in range(40):
-            assert (await scene.read(f"s{number}")).recent[0].message_id == f"m{number}"
+            assert (await harness.read(f"s{number}")).recent[0].message_id == f"m{number}"
 
 
 async def test_a_stopped_server_costs_no_wait(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url, options=IDLE, deadline_s=60)
-    await scene.write(said("m1"))
-    async with scene.fed():
+    harness = RedisHarness(primary, server.url, options=IDLE, deadline_s=60)
+    await harness.write(appended("m1"))
+    async with harness.fed():
         server.stop()
 
-        await scene.read()
-        await scene.read()
+        await harness.read()
+        await harness.read()
 
-        assert not scene.feed.status().ready
+        assert not harness.feed.status().ready
 
 
-async def test_a_write_is_seen_by_every_read_behind_it(server: RedisServer, primary: PrimaryStore) -> None:
-    scene = Scene(primary, server.url)
-    async with scene.fed():
+async def test_write_is_seen_by_every_later_read(server: RedisServer, primary: PrimaryStore) -> None:
+    harness = RedisHarness(primary, server.url)
+    async with harness.fed():
         for number in range(60):
-            await scene.write(said(f"m{number}"), embedded(f"m{number}"))
-            told = await scene.read()
-            assert told.recent[-1].message_id == f"m{number}"
+            await harness.write(appended(f"m{number}"), embedded(f"m{number}"))
+            conversation = await harness.read()
+            assert conversation.recent[-1].message_id == f"m{number}"
             for _ in range(number % 5):
                 await asyncio.sleep(0)
 
@@ -173,14 +171,14 @@ async def test_a_write_is_seen_by_every_read_behind_it(server: RedisServer, prim
 async def test_reads_of_a_server_that_is_flushed_again_and_again_are_right(
     server: RedisServer, primary: PrimaryStore
 ) -> None:
-    scene = Scene(primary, server.url)
+    harness = RedisHarness(primary, server.url)
     for number in range(30):
-        await scene.write(said("m1", session_id=f"s{number}"), pinned("f1", session_id=f"s{number}"))
-    async with scene.running():
+        await harness.write(appended("m1", session_id=f"s{number}"), pinned("f1", session_id=f"s{number}"))
+    async with harness.running():
         for number in range(30):
             server.flush()
-            await scene.write(said("m2", session_id=f"s{number}"))
+            await harness.write(appended("m2", session_id=f"s{number}"))
             for other in range(0, 30, 5):
-                await scene.read(f"s{other}")
-        await scene.settle()
-        assert await scene.differences() == []
+                await harness.read(f"s{other}")
+        await harness.settle()
+        assert await harness.differences() == []

@@ -5,8 +5,8 @@ import pytest
 from engram.events import Event, KeyMade, KeyRevoked, KeysUsed, Reach, SessionCreated
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.state import Outcome
-from tests.projections.histories import created, ended, said
-from tests.projections.state_machine.test_fold import judged, seen
+from tests.projections.histories import appended, created, session_deleted
+from tests.projections.state_machine.test_fold import fold_state, fold_verdicts
 
 ACCEPTED, FORBIDDEN = Outcome.ACCEPTED, Outcome.FORBIDDEN
 PUBLIC = bytes(32)
@@ -50,34 +50,34 @@ def by(event: Event, key_id: str | None = "k1", *, at_ms: int = 1, reach: Reach 
         ([key(expires_at_ms=5), revoked(ends_at_ms=9)], FORBIDDEN),
     ],
 )
-def test_a_write_counts_while_its_key_is_good(before: list[Event], outcome: Outcome) -> None:
-    [(judged_as, _)] = judged(*before, by(said("m1"), at_ms=5))
+def test_write_is_accepted_while_its_key_is_valid(before: list[Event], outcome: Outcome) -> None:
+    [(judged_as, _)] = fold_verdicts(*before, by(appended("m1"), at_ms=5))
 
     assert judged_as == outcome
 
 
 def test_nothing_of_a_refused_entry_stays() -> None:
-    view = seen(key(), revoked(), [by(said("m1")), said("m2")])
+    view = fold_state(key(), revoked(), [by(appended("m1")), appended("m2")])
 
-    assert not view.lives
+    assert not view.sessions
     assert [(erasure.log_index, erasure.kind) for erasure in view.erasures] == [(3, ErasureKind.ENTRY)]
 
 
 @pytest.mark.parametrize(
     ("write", "outcome"),
     [
-        ([said("m1", session_id="of-ann")], ACCEPTED),
-        ([said("m1", session_id="of-bob")], FORBIDDEN),
-        ([ended("of-bob")], FORBIDDEN),
-        ([said("m1", session_id="new")], FORBIDDEN),
-        ([SessionCreated(session_id="new", at_ms=1, user_id="ann"), said("m1", session_id="new")], ACCEPTED),
-        ([SessionCreated(session_id="new", at_ms=1, user_id="bob"), said("m1", session_id="new")], FORBIDDEN),
+        ([appended("m1", session_id="of-ann")], ACCEPTED),
+        ([appended("m1", session_id="of-bob")], FORBIDDEN),
+        ([session_deleted("of-bob")], FORBIDDEN),
+        ([appended("m1", session_id="new")], FORBIDDEN),
+        ([SessionCreated(session_id="new", at_ms=1, user_id="ann"), appended("m1", session_id="new")], ACCEPTED),
+        ([SessionCreated(session_id="new", at_ms=1, user_id="bob"), appended("m1", session_id="new")], FORBIDDEN),
     ],
 )
 def test_a_key_of_one_user_writes_to_sessions_of_that_user(write: list[Event], outcome: Outcome) -> None:
     sessions = [created("of-ann", user_id="ann"), created("of-bob", user_id="bob")]
 
-    verdicts = judged(key(user_id="ann"), *sessions, [by(write[0]), *write[1:]])
+    verdicts = fold_verdicts(key(user_id="ann"), *sessions, [by(write[0]), *write[1:]])
     assert {judged_as for judged_as, _ in verdicts} == {outcome}
 
 
@@ -85,39 +85,37 @@ def test_a_key_of_one_user_writes_to_sessions_of_that_user(write: list[Event], o
 @pytest.mark.parametrize(
     ("write", "outcome"),
     [
-        (said("m1", session_id="of-ann"), ACCEPTED),
-        (said("m1", session_id="of-bob"), FORBIDDEN),
-        (ended("of-bob"), FORBIDDEN),
-        (said("m1", session_id="new"), FORBIDDEN),
+        (appended("m1", session_id="of-ann"), ACCEPTED),
+        (appended("m1", session_id="of-bob"), FORBIDDEN),
+        (session_deleted("of-bob"), FORBIDDEN),
+        (appended("m1", session_id="new"), FORBIDDEN),
     ],
 )
-def test_a_token_writes_where_it_may_although_its_key_may_write_elsewhere(
-    write: Event, outcome: Outcome, key_id: str | None
-) -> None:
+def test_token_is_restricted_even_if_its_key_is_not(write: Event, outcome: Outcome, key_id: str | None) -> None:
     sessions = [created("of-ann", user_id="ann"), created("of-bob", user_id="bob")]
 
-    assert judged(key(), *sessions, by(write, key_id, reach=Reach(user_id="ann")))[0][0] == outcome
+    assert fold_verdicts(key(), *sessions, by(write, key_id, reach=Reach(user_id="ann")))[0][0] == outcome
 
 
 def test_a_token_does_not_reach_further_than_its_key() -> None:
-    write = by(said("m1", session_id="of-bob"), reach=Reach(session_prefix="of-"))
+    write = by(appended("m1", session_id="of-bob"), reach=Reach(session_prefix="of-"))
 
-    assert judged(key(user_id="ann"), created("of-bob", user_id="bob"), write) == [(FORBIDDEN, 0)]
+    assert fold_verdicts(key(user_id="ann"), created("of-bob", user_id="bob"), write) == [(FORBIDDEN, 0)]
 
 
 def test_a_key_with_a_prefix_writes_to_sessions_that_begin_so() -> None:
     limited = key(session_prefix="chat-")
 
-    assert judged(limited, by(said("m1", session_id="chat-1"))) == [(ACCEPTED, 2)]
-    assert judged(limited, by(said("m1", session_id="mail-1"))) == [(FORBIDDEN, 0)]
+    assert fold_verdicts(limited, by(appended("m1", session_id="chat-1"))) == [(ACCEPTED, 2)]
+    assert fold_verdicts(limited, by(appended("m1", session_id="mail-1"))) == [(FORBIDDEN, 0)]
 
 
 def test_the_last_day_of_use_is_known() -> None:
-    view = seen(
+    view = fold_state(
         key(),
         KeysUsed(session_id="", at_ms=9, key_ids=["k1", "unknown"]),
         KeysUsed(session_id="", at_ms=7, key_ids=["k1"]),
     )
 
-    assert view.keys.known["k1"].used_at_ms == 9
-    assert list(view.keys.changed) == ["k1"]
+    assert view.keys.by_id["k1"].used_at_ms == 9
+    assert list(view.keys.changed_keys) == ["k1"]

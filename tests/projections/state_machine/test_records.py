@@ -10,7 +10,16 @@ from msgspec.structs import replace
 from engram.events import Event, KeyMade
 from engram.projections.eraser import Eraser
 from engram.projections.state_machine.state import Outcome
-from tests.projections.histories import MemoryLog, apply, created, deleted, ended, entries_of, open_store, said
+from tests.projections.histories import (
+    MemoryLog,
+    appended,
+    apply,
+    created,
+    deleted,
+    open_store,
+    session_deleted,
+    to_entries,
+)
 from tests.property.test_records import forgotten, gone, put
 
 ACCEPTED, CONFLICT, UNKNOWN = Outcome.ACCEPTED, Outcome.CONFLICT, Outcome.UNKNOWN
@@ -33,22 +42,22 @@ def of(message_id: str, source_index: int, key: str = "k") -> Event:
         ([put("k", A), gone("k"), put("k", B, expected_index=0)], ACCEPTED),
         ([put("k", A, expires_at_ms=1), put("k", B), gone("k", expected_index=1)], CONFLICT),
         ([[put("k", A), put("k", B)]], CONFLICT),
-        ([said("m"), of("m", 1)], ACCEPTED),
-        ([[said("m"), of("m", 0)]], ACCEPTED),
-        ([said("m"), deleted("m"), of("m", 1)], UNKNOWN),
+        ([appended("m"), of("m", 1)], ACCEPTED),
+        ([[appended("m"), of("m", 0)]], ACCEPTED),
+        ([appended("m"), deleted("m"), of("m", 1)], UNKNOWN),
         ([of("m", 1)], UNKNOWN),
-        ([said("m"), ended(), said("m"), of("m", 1)], UNKNOWN),
-        ([said("m"), ended(), said("m"), of("m", 3)], ACCEPTED),
-        ([said("m"), put("k", A), of("m", 1)], CONFLICT),
-        ([said("m"), of("m", 1), deleted("m"), gone("k")], UNKNOWN),
+        ([appended("m"), session_deleted(), appended("m"), of("m", 1)], UNKNOWN),
+        ([appended("m"), session_deleted(), appended("m"), of("m", 3)], ACCEPTED),
+        ([appended("m"), put("k", A), of("m", 1)], CONFLICT),
+        ([appended("m"), of("m", 1), deleted("m"), gone("k")], UNKNOWN),
     ],
 )
 @pytest.mark.parametrize("batch", [1, 9])
-async def test_the_last_entry_counts_by_what_was_there(
+async def test_last_entry_gets_its_verdict_from_the_earlier_state(
     tmp_path: Path, history: Sequence[Event], outcome: Outcome, batch: int
 ) -> None:
     store = await open_store(tmp_path)
-    verdicts = await apply(store, entries_of(history), batch=batch)
+    verdicts = await apply(store, to_entries(history), batch=batch)
     await store.close()
 
     assert verdicts[-1][-1].outcome is outcome
@@ -64,31 +73,31 @@ async def test_the_last_entry_counts_by_what_was_there(
         ({"session_prefix": "s"}, Outcome.FORBIDDEN),
     ],
 )
-async def test_a_user_is_forgotten_by_who_sees_all_sessions_of_the_user(
+async def test_forgetting_a_user_requires_access_to_all_of_their_sessions(
     tmp_path: Path, limits: Mapping[str, Any], outcome: Outcome
 ) -> None:
     key = KeyMade(session_id="", at_ms=1, key_id="k", public_key=b"k", name="a key", rights=["forget"], **limits)
     store = await open_store(tmp_path)
-    verdicts = await apply(store, entries_of([key, created("s1", user_id="ann"), replace(forgotten("ann"), by="k")]))
-    there = await store.sessions(tenant="default", limit=9)
+    verdicts = await apply(store, to_entries([key, created("s1", user_id="ann"), replace(forgotten("ann"), by="k")]))
+    sessions = await store.sessions(tenant="default", limit=9)
     await store.close()
 
     assert verdicts[-1][0].outcome is outcome
-    assert bool(there) is (outcome is Outcome.FORBIDDEN)
+    assert bool(sessions) is (outcome is Outcome.FORBIDDEN)
 
 
 async def test_a_user_who_comes_back_is_a_new_one(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     log = MemoryLog(
-        entries_of([[created(f"s{n}", user_id="ann"), said("m1", "secret", session_id=f"s{n}")] for n in range(5)])
+        to_entries([[created(f"s{n}", user_id="ann"), appended("m1", "secret", session_id=f"s{n}")] for n in range(5)])
     )
     log.append(forgotten("ann"))
     log.append(created("s1", user_id="ann"))
     await apply(store, log.committed)
-    while await Eraser(log, store, None).clean_log():
+    while await Eraser(log, store, None).erase_log_batch():
         pass
-    there = await store.sessions(tenant="default", limit=9, user_id="ann")
+    sessions = await store.sessions(tenant="default", limit=9, user_id="ann")
     await store.close()
 
-    assert [(session.session_id, session.session_key, session.message_count) for session in there] == [("s1", 7, 0)]
+    assert [(session.session_id, session.session_key, session.message_count) for session in sessions] == [("s1", 7, 0)]
     assert not any(b"secret" in entry.data for entry in log.committed)

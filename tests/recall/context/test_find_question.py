@@ -2,8 +2,8 @@
 
 import pytest
 
-from engram.recall.context.find_question import asking
-from engram.recall.context.truncation import shorten
+from engram.recall.context.find_question import find_question_span
+from engram.recall.context.truncation import shorten_text
 from tests.recall.rows import TOKENS
 
 LOGS = {
@@ -13,7 +13,7 @@ LOGS = {
     "a table": "Ann;{0};Oslo;{0}.50",
     "a stack": "  at com.example.orders.Worker{0}.run(Worker.java:{0})",
 }
-ASKED = [
+QUESTIONS = [
     "Why is the total wrong?",
     "Find out why the total is wrong and fix it, but leave the tests alone.",
     "Fix the failing test please",
@@ -23,32 +23,35 @@ ASKED = [
 ]
 
 
-@pytest.mark.parametrize("asked", ASKED)
+@pytest.mark.parametrize("question", QUESTIONS)
 @pytest.mark.parametrize("line", LOGS.values(), ids=LOGS)
-def test_a_question_is_shown_wherever_it_stands_in_a_log(line: str, asked: str) -> None:
-    lines = [line.format(place) for place in range(600)]
-    for place in (0, 300, 600):
-        text = "\n".join([*lines[:place], asked, *lines[place:]])
+def test_a_question_is_shown_wherever_it_stands_in_a_log(line: str, question: str) -> None:
+    lines = [line.format(position) for position in range(600)]
+    for position in (0, 300, 600):
+        text = "\n".join([*lines[:position], question, *lines[position:]])
         tokens = TOKENS.count(text)
-        for room in (48, 100, 1000):
-            short = shorten(text, tokens, room, TOKENS.count, asking(text))
+        for tokens_max in (48, 100, 1000):
+            short = shorten_text(text, tokens, tokens_max, TOKENS.count, find_question_span(text))
 
-            assert short.text.count(asked) == 1
-            assert TOKENS.count(short.text) <= room
+            assert short.text.count(question) == 1
+            assert TOKENS.count(short.text) <= tokens_max
             assert 0 < short.left_out_tokens < tokens
 
 
 def test_a_question_of_several_lines_is_found_whole() -> None:
-    asked = "The total is wrong since yesterday.\nWhat do I have to do about that, and who is to blame for it all"
-    text = "\n".join(["12:30 GET /"] * 50 + ["", asked, ""] + ["12:31 GET /"] * 50)
-    place = asking(text)
+    question = "The total is wrong since yesterday.\nWhat do I have to do about that, and who is to blame for it all"
+    text = "\n".join(["12:30 GET /"] * 50 + ["", question, ""] + ["12:31 GET /"] * 50)
+    span = find_question_span(text)
 
-    assert place is not None
-    assert text[place.start : place.end] == asked
+    assert span is not None
+    assert text[span.start : span.end] == question
 
 
-def test_nothing_stands_out_of_prose_and_of_a_log() -> None:
+def test_no_question_is_found_in_pure_prose_or_a_pure_log() -> None:
     assert (
-        asking("\n".join(f"This is the sentence {place} of a long story that I told." for place in range(99))) is None
+        find_question_span(
+            "\n".join(f"This is the sentence {position} of a long story that I told." for position in range(99))
+        )
+        is None
     )
-    assert asking("\n".join(f"12:{place} GET /" for place in range(99))) is None
+    assert find_question_span("\n".join(f"12:{position} GET /" for position in range(99))) is None

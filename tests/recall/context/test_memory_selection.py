@@ -28,7 +28,7 @@ class User:
     def __init__(self, connection: http.client.HTTPConnection) -> None:
         self._connection = connection
         self.user_id = f"user{next(_numbers)}"
-        self.say("01-05", *CHORES)
+        self.store_conversation("01-05", *CHORES)
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         self._connection.request(
@@ -39,7 +39,7 @@ class User:
         assert response.status < 300, text
         return json.loads(text) if text else None
 
-    def say(self, day: str, *texts: str) -> None:
+    def store_conversation(self, day: str, *texts: str) -> None:
         """Store a conversation of 2026 in which user and assistant take turns."""
         self.store(day, [{"role": ("user", "assistant")[n % 2], "content": text} for n, text in enumerate(texts)])
 
@@ -50,8 +50,8 @@ class User:
 
     def context(self, query: str, **parameters: object) -> Any:
         defaults = {"user_id": self.user_id, "query": query, "max_tokens": 2000, "now": NOW, "explain": "true"}
-        given = {name: value for name, value in (defaults | parameters).items() if value is not None}
-        return self.call("GET", f"/context?{urlencode(given)}")
+        query_parameters = {name: value for name, value in (defaults | parameters).items() if value is not None}
+        return self.call("GET", f"/context?{urlencode(query_parameters)}")
 
     def search(self, query: str, **options: object) -> Any:
         return self.call("POST", "/search", {"user_id": self.user_id, "query": query, "now": NOW, **options})
@@ -69,7 +69,7 @@ def user(server: ServerProcess) -> Iterator[User]:
         yield User(connection)
 
 
-def reasons(context: Any) -> dict[str, tuple[str, str | None]]:
+def reasons_by_excerpt(context: Any) -> dict[str, tuple[str, str | None]]:
     """Return the reason and the anchor's id of each memory, by its excerpt."""
     return {
         each["excerpt"]: (each["reason"], each["anchor"] and each["anchor"]["id"])
@@ -78,17 +78,19 @@ def reasons(context: Any) -> dict[str, tuple[str, str | None]]:
     }
 
 
-def memories(context: Any) -> Any:
+def memory_items(context: Any) -> Any:
     return next(part["items"] for part in context["sections"] if part["name"] == "memories")
 
 
 def test_explain_names_the_match_that_brings_an_answer_a_correction_and_a_later_change(user: User) -> None:
-    user.say("02-02", "Our maths tutor is Ottilie Brandvold.", "She charges 35 euros.", "no wait, 40", "Noted.")
-    user.say("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
+    user.store_conversation(
+        "02-02", "Our maths tutor is Ottilie Brandvold.", "She charges 35 euros.", "no wait, 40", "Noted."
+    )
+    user.store_conversation("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
 
     context = user.context("Who is our maths tutor?")
 
-    assert reasons(context) == {
+    assert reasons_by_excerpt(context) == {
         "Our maths tutor is Ottilie Brandvold.": ("match", None),
         "She charges 35 euros.": ("answer", "m0"),
         "no wait, 40": ("follow_up", "m0"),
@@ -97,19 +99,21 @@ def test_explain_names_the_match_that_brings_an_answer_a_correction_and_a_later_
 
 
 def test_explain_names_the_time_and_the_previous_conversation(user: User) -> None:
-    user.say("03-19", "The lease needs a second signature.", "Noted.")
-    user.say("03-11", "Nadia has the ladder.", "Noted.")
+    user.store_conversation("03-19", "The lease needs a second signature.", "Noted.")
+    user.store_conversation("03-11", "Nadia has the ladder.", "Noted.")
 
-    assert reasons(user.context("what came up last week?")) == {"Nadia has the ladder.": ("time", None)}
-    assert {reason for reason, _ in reasons(user.context("ok lets carry on")).values()} == {"previous_conversation"}
+    assert reasons_by_excerpt(user.context("what came up last week?")) == {"Nadia has the ladder.": ("time", None)}
+    assert {reason for reason, _ in reasons_by_excerpt(user.context("ok lets carry on")).values()} == {
+        "previous_conversation"
+    }
 
 
 def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_previous_conversation(user: User) -> None:
-    user.say("03-19", "Our cat Momo hates the vacuum cleaner.", "Poor Momo!")
-    user.say("03-20", "Which pet do we have?")
+    user.store_conversation("03-19", "Our cat Momo hates the vacuum cleaner.", "Poor Momo!")
+    user.store_conversation("03-20", "Which pet do we have?")
     before = user.context("Which pet do we have?")["context"]
     user.call("DELETE", f"/sessions/{user.user_id}-03-20")
-    user.say("03-20", "ok lets carry on")
+    user.store_conversation("03-20", "ok lets carry on")
 
     assert "cat Momo" in before
     assert "cat Momo" in user.context("ok lets carry on")["context"]
@@ -117,25 +121,27 @@ def test_a_question_that_is_stored_already_is_neither_its_own_answer_nor_the_pre
 
 def test_the_best_match_brings_the_end_of_its_conversation(user: User) -> None:
     middle = ["Begin with the bridge?", "Yes, that works.", "And then the tunnel?", "Good idea."]
-    user.say(
+    user.store_conversation(
         "02-02", "Help me outline my podcast on viaducts.", "Gladly.", *middle, "enough for now", "Part 3 is next."
     )
 
-    found = reasons(user.context("back to my podcast on viaducts"))
+    recall_reasons = reasons_by_excerpt(user.context("back to my podcast on viaducts"))
 
-    assert [found[text] for text in ("enough for now", "Part 3 is next.")] == [("ending", "m0")] * 2
+    assert [recall_reasons[text] for text in ("enough for now", "Part 3 is next.")] == [("ending", "m0")] * 2
 
 
 def test_a_short_reply_comes_with_the_question_that_it_answers(user: User) -> None:
-    user.say("02-02", "hello", "Which seat do you prefer?", "aisle", "Noted.")
+    user.store_conversation("02-02", "hello", "Which seat do you prefer?", "aisle", "Noted.")
 
     assert "Which seat do you prefer?" in user.context("aisle")["context"]
 
 
 def test_a_mere_yes_comes_with_its_question_and_what_followed(user: User) -> None:
-    user.say("02-02", "hello", "Shall I book the Casa do Largo?", "Yes, please.", "Booked: Casa do Largo, room 4.")
+    user.store_conversation(
+        "02-02", "hello", "Shall I book the Casa do Largo?", "Yes, please.", "Booked: Casa do Largo, room 4."
+    )
 
-    assert list(reasons(user.context("yes please")))[:3] == [
+    assert list(reasons_by_excerpt(user.context("yes please")))[:3] == [
         "Yes, please.",
         "Shall I book the Casa do Largo?",
         "Booked: Casa do Largo, room 4.",
@@ -144,46 +150,51 @@ def test_a_mere_yes_comes_with_its_question_and_what_followed(user: User) -> Non
 
 def test_a_name_finds_the_only_message(user: User) -> None:
     user.call("DELETE", f"/sessions/{user.user_id}-01-05")
-    user.say("02-02", "My sister Ana is allergic to nuts.")
+    user.store_conversation("02-02", "My sister Ana is allergic to nuts.")
 
-    assert len(memories(user.context("What can Ana eat?"))) == 1
+    assert len(memory_items(user.context("What can Ana eat?"))) == 1
 
 
 def test_a_short_statement_does_not_bring_an_open_question(user: User) -> None:
-    user.say("02-02", "hi", "Hello! How can I help?", "theo hates cashews", "Noted.")
+    user.store_conversation("02-02", "hi", "Hello! How can I help?", "theo hates cashews", "Noted.")
 
-    assert list(reasons(user.context("cashews"))) == ["theo hates cashews"]
+    assert list(reasons_by_excerpt(user.context("cashews"))) == ["theo hates cashews"]
 
 
-def test_a_correction_gets_room_before_weaker_matches(user: User) -> None:
-    user.say("02-02", "My son is allergic to peanuts.", "Noted.", "No wait, I mixed that up completely.", "Noted.")
-    user.say("02-01", "My son is nine.", "Noted.")
+def test_a_correction_gets_budget_before_weaker_matches(user: User) -> None:
+    user.store_conversation(
+        "02-02", "My son is allergic to peanuts.", "Noted.", "No wait, I mixed that up completely.", "Noted."
+    )
+    user.store_conversation("02-01", "My son is nine.", "Noted.")
 
     unlimited, limited = (user.context("What is my son allergic to?", max_tokens=tokens) for tokens in (2000, 58))
 
     assert "My son is nine." in unlimited["context"]
-    assert list(reasons(limited)) == ["My son is allergic to peanuts.", "No wait, I mixed that up completely."]
+    assert list(reasons_by_excerpt(limited)) == [
+        "My son is allergic to peanuts.",
+        "No wait, I mixed that up completely.",
+    ]
 
 
 def test_a_similarity_threshold_does_not_part_a_memory_from_its_correction(user: User) -> None:
-    user.say("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
+    user.store_conversation("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
 
     assert "oops 9052" in user.context("gate code", similarity_threshold=0.5)["context"]
-    assert memories(user.context("gate code", similarity_threshold=0.99)) == []
+    assert memory_items(user.context("gate code", similarity_threshold=0.99)) == []
 
 
 def test_a_forgotten_correction_does_not_come_along(user: User) -> None:
-    user.say("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
+    user.store_conversation("02-02", "the gate code is 9025", "Saved.", "oops 9052", "Fine.")
 
     user.call("DELETE", f"/sessions/{user.user_id}-02-02/messages/m2")
 
-    assert list(reasons(user.context("gate code"))) == ["the gate code is 9025"]
+    assert list(reasons_by_excerpt(user.context("gate code"))) == ["the gate code is 9025"]
 
 
 def test_a_context_of_the_past_has_no_later_correction(user: User) -> None:
-    user.say("02-02", "Our maths tutor is Ottilie Brandvold.", "Noted.")
+    user.store_conversation("02-02", "Our maths tutor is Ottilie Brandvold.", "Noted.")
     index = user.context("tutor")["index"]
-    user.say("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
+    user.store_conversation("03-02", "Ottilie Brandvold is off to Canada, Jasper takes over.", "Noted.")
 
     assert "Jasper" in user.context("Who is our maths tutor?")["context"]
     assert "Jasper" not in user.context("Who is our maths tutor?", as_of=index)["context"]
@@ -195,19 +206,21 @@ def test_a_tool_result_in_the_role_of_the_user_is_a_step_of_the_exchange(user: U
     contents = ["Book my ferry to Gotland.", [call], [result], "It leaves at 7:15.", "make that two cabins"]
     user.store("02-02", [{"role": ("user", "assistant")[n % 2], "content": each} for n, each in enumerate(contents)])
 
-    found = reasons(user.context("When is my ferry to Gotland?"))
+    recall_reasons = reasons_by_excerpt(user.context("When is my ferry to Gotland?"))
 
-    assert [found[text][0] for text in ("ok, ref ZK4", "It leaves at 7:15.")] == ["answer", "answer"]
-    assert "make that two cabins" in found
+    assert [recall_reasons[text][0] for text in ("ok, ref ZK4", "It leaves at 7:15.")] == ["answer", "answer"]
+    assert "make that two cabins" in recall_reasons
 
 
 def test_a_long_answer_is_cut_to_its_matching_passage_and_says_so(user: User) -> None:
     filler = " ".join(f"Step {number} is routine paperwork." for number in range(300))
-    user.say("02-02", "How do I register a beehive?", f"{filler} The varroa certificate costs 12 euros. {filler}")
+    user.store_conversation(
+        "02-02", "How do I register a beehive?", f"{filler} The varroa certificate costs 12 euros. {filler}"
+    )
 
     context = user.context("What does the varroa certificate for my beehive cost?")
 
-    [item] = [each for each in memories(context) if each["role"] == "assistant"]
+    [item] = [each for each in memory_items(context) if each["role"] == "assistant"]
     assert "[…] " in context["context"]
     assert "The varroa certificate costs 12 euros." in context["context"]
     assert item["tokens"] < 400 < item["left_out_tokens"]
@@ -218,13 +231,15 @@ def test_a_large_budget_completes_a_long_list(user: User) -> None:
     shapes = ["round", "oval", "square", "flat", "tiny", "heavy"]
     stamps = [f"I bought a {shape} {colour} stamp for my stamp album." for colour in colours for shape in shapes]
     for day, first in enumerate(range(0, len(stamps), 6), start=10):
-        user.say(f"02-{day}", *(text for stamp in stamps[first : first + 6] for text in (stamp, "Noted.")))
+        user.store_conversation(
+            f"02-{day}", *(text for stamp in stamps[first : first + 6] for text in (stamp, "Noted."))
+        )
     for day in range(10, 20):
-        user.say(f"01-{day}", *(f"{text} {day}" for text in CHORES))
+        user.store_conversation(f"01-{day}", *(f"{text} {day}" for text in CHORES))
 
     small, large = (user.context("Which stamps are in my album?", max_tokens=tokens) for tokens in (600, 7000))
 
-    assert len(memories(small)) <= 20
+    assert len(memory_items(small)) <= 20
     assert [stamp for stamp in stamps if stamp not in large["context"]] == []
 
 
@@ -248,7 +263,7 @@ def test_a_memory_that_is_all_about_one_topic_is_related_to_a_question_about_it(
     user.call("DELETE", f"/sessions/{user.user_id}-01-05")
     user.store("02-02", [{"role": "user", "content": f"Bird diary: this morning I saw a {bird}."} for bird in birds])
 
-    assert len(memories(user.context("Please list all the birds that I saw this spring."))) == len(birds)
+    assert len(memory_items(user.context("Please list all the birds that I saw this spring."))) == len(birds)
 
 
 def test_an_exact_identifier_leaves_its_lookalikes_out(user: User) -> None:
@@ -257,9 +272,11 @@ def test_an_exact_identifier_leaves_its_lookalikes_out(user: User) -> None:
     notes = [f"Release {version} {changes[n % 5]}" for n, version in enumerate(versions)]
     user.store("02-02", [{"role": "user", "content": note} for note in notes])
 
-    found = reasons(user.context("what did our release 2.4.1 change?"))
+    recall_reasons = reasons_by_excerpt(user.context("what did our release 2.4.1 change?"))
 
-    assert [text for text, (reason, _) in found.items() if reason == "match"] == [notes[versions.index("2.4.1")]]
+    assert [text for text, (reason, _) in recall_reasons.items() if reason == "match"] == [
+        notes[versions.index("2.4.1")]
+    ]
 
 
 @pytest.mark.parametrize(
@@ -302,7 +319,7 @@ def test_a_search_for_relevant_hits_only_can_return_nothing(user: User) -> None:
 
 @pytest.mark.parametrize("query", ["Leipzig", "where does my sibling live?", "yesterday"])
 def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(user: User, query: str) -> None:
-    user.say("03-19", "My sister moved to Leipzig.")
+    user.store_conversation("03-19", "My sister moved to Leipzig.")
 
     hits = user.search(query, relevant_only=True)["results"]
 
@@ -311,7 +328,7 @@ def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(us
 
 def test_a_search_for_relevant_hits_only_keeps_a_word_that_all_messages_have(user: User) -> None:
     user.call("DELETE", f"/sessions/{user.user_id}-01-05")
-    things = ("The hydrangea cuttings rooted", "Quarterly invoices went astray", "Ferry timetables changed in Gotland")
-    user.store("02-02", [{"role": "user", "content": f"{thing}, about time."} for thing in things])
+    topics = ("The hydrangea cuttings rooted", "Quarterly invoices went astray", "Ferry timetables changed in Gotland")
+    user.store("02-02", [{"role": "user", "content": f"{topic}, about time."} for topic in topics])
 
-    assert len(user.search("time", relevant_only=True)["results"]) == len(things)
+    assert len(user.search("time", relevant_only=True)["results"]) == len(topics)

@@ -2,17 +2,17 @@
 
 import pytest
 
-from engram.recall.context.query import EARLY_MESSAGES, Question, question_of
+from engram.recall.context.query import EARLY_MESSAGES, ContextQuery, build_context_query
 from tests.recall.rows import NOON_MS, message
 
 GREETING = ("Hi!", "Hello! How can I help you today?")
 RICE = ("How long does basmati rice need?", "Twelve minutes. Shall I set a timer?")
 
 
-def asked(*texts: str) -> Question:
+def query_for_conversation(*texts: str) -> ContextQuery:
     """Return the question of a conversation in which user and assistant take turns."""
     messages = [message(n, text, "assistant" if n % 2 else "user") for n, text in enumerate(texts)]
-    question = question_of(None, messages[-1:], messages, NOON_MS, 0)
+    question = build_context_query(None, messages[-1:], messages, NOON_MS, 0)
     assert question is not None
     return question
 
@@ -22,13 +22,13 @@ def asked(*texts: str) -> Question:
     ["What did we do yesterday?", "recap our chat of monday", "what did I say today", "Was war gestern?", "昨天呢"],
 )
 def test_a_question_with_little_but_a_time_is_about_that_period(text: str) -> None:
-    question = asked(*GREETING, text)
+    question = query_for_conversation(*GREETING, text)
 
     assert (len(question.period), question.text, question.may_resume) == (1, text, False)
 
 
 def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> None:
-    assert len(asked("My diary has fallen behind badly. What did we discuss on 7. April?").period) == 1
+    assert len(query_for_conversation("My diary has fallen behind badly. What did we discuss on 7. April?").period) == 1
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_the_sentence_with_the_time_decides_whether_a_period_is_asked_for() -> N
     ],
 )
 def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str) -> None:
-    assert asked(*RICE, text).period == ()
+    assert query_for_conversation(*RICE, text).period == ()
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_a_subject_a_plan_or_an_answer_with_a_time_is_about_no_period(text: str)
     ],
 )
 def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(texts: tuple[str, ...]) -> None:
-    assert asked(*texts).may_resume
+    assert query_for_conversation(*texts).may_resume
 
 
 @pytest.mark.parametrize(
@@ -70,12 +70,12 @@ def test_a_vague_message_early_in_a_conversation_may_resume_the_previous_one(tex
     ],
 )
 def test_a_subject_a_reply_or_a_long_conversation_resumes_nothing(texts: tuple[str, ...]) -> None:
-    assert not asked(*texts).may_resume
+    assert not query_for_conversation(*texts).may_resume
 
 
 @pytest.mark.parametrize(("query", "may_resume"), [("tea", False), ("go on", True)])
 def test_a_keyword_of_a_client_resumes_nothing(query: str, *, may_resume: bool) -> None:
-    question = question_of(query, [], [], NOON_MS, 0)
+    question = build_context_query(query, [], [], NOON_MS, 0)
 
     assert question is not None
     assert question.may_resume == may_resume
@@ -84,6 +84,6 @@ def test_a_keyword_of_a_client_resumes_nothing(query: str, *, may_resume: bool) 
 def test_a_short_reply_is_searched_for_with_its_turns_but_not_with_a_greeting() -> None:
     offer = "Hello! Shall I book the ramen restaurant again?"
 
-    assert asked(*RICE, "yes please").text == "\n".join([*RICE, "yes please"])
-    assert asked(*GREETING, "go on").text == "go on"
-    assert asked("Hi!", offer, "yes please").text == f"{offer}\nyes please"
+    assert query_for_conversation(*RICE, "yes please").text == "\n".join([*RICE, "yes please"])
+    assert query_for_conversation(*GREETING, "go on").text == "go on"
+    assert query_for_conversation("Hi!", offer, "yes please").text == f"{offer}\nyes please"

@@ -4,28 +4,30 @@ import msgspec
 import pytest
 
 from engram.recall.context.inputs import ContextCandidates
-from engram.recall.context.packing import pack
-from engram.recall.context.response import Context, ContextFormat, answer
-from tests.recall.rows import TOKENS, fact, hit, listed, message, summary
+from engram.recall.context.packing import pack_context
+from engram.recall.context.response import Context, ContextFormat, build_context_response
+from tests.recall.rows import TOKENS, fact, hit, list_sections, message, summary
 
 
-def answered(max_tokens: int, form: ContextFormat = "text") -> Context:
-    material = ContextCandidates(
-        listed=listed(
+def make_response(max_tokens: int, form: ContextFormat = "text") -> Context:
+    candidates = ContextCandidates(
+        sections=list_sections(
             [fact(1, "Lives in Oslo")],
             [summary(4, "a word " * 100, days=1), summary(5, "Ann moved.", days=2)],
         ),
         recent=[message(9, "What do I like?")],
         hits=[hit(message(1, "I like tea"))],
-        asked=None,
+        question_message=None,
         memories_max=10,
         similarity_threshold=None,
     )
-    return answer(pack(material, max_tokens, TOKENS), "s1", max_tokens, 42, degraded=False, form=form)
+    return build_context_response(
+        pack_context(candidates, max_tokens, TOKENS), "s1", max_tokens, 42, degraded=False, context_format=form
+    )
 
 
-def test_a_summary_says_of_which_messages_it_is() -> None:
-    context = answered(100)
+def test_a_summary_item_has_the_time_range_of_its_messages() -> None:
+    context = make_response(100)
 
     assert [part.name for part in context.sections] == ["core", "summaries", "memories", "conversation"]
     assert msgspec.to_builtins(context.sections[1].items) == [
@@ -41,15 +43,15 @@ def test_a_summary_says_of_which_messages_it_is() -> None:
     assert context.tokens == TOKENS.count(context.context) == sum(part.tokens for part in context.sections)
 
 
-def test_a_summary_without_room_is_named_among_what_is_left_out() -> None:
-    assert msgspec.to_builtins(answered(100).omitted) == [
+def test_a_summary_that_does_not_fit_is_listed_as_omitted() -> None:
+    assert msgspec.to_builtins(make_response(100).omitted) == [
         {"id": "s4", "section": "summaries", "tokens": TOKENS.count("a word " * 100), "reason": "budget"}
     ]
 
 
 @pytest.mark.parametrize("form", ["openai", "anthropic"])
-def test_a_model_is_told_summaries_beside_the_conversation(form: ContextFormat) -> None:
-    context = answered(100, form)
+def test_chat_formats_include_summaries_beside_the_conversation(form: ContextFormat) -> None:
+    context = make_response(100, form)
 
     assert context.messages is not None
     system = context.messages[0].content if form == "openai" else context.system

@@ -4,15 +4,22 @@ from typing import Any
 
 import pytest
 
-from engram.recall.documents.filters import AnyOf, Comparing, Every, NoneOf, Part, holds
-from engram.recall.documents.json_paths import read_path
+from engram.recall.documents.filters import (
+    AllOf,
+    AnyOf,
+    ComparisonOperator,
+    Negation,
+    PathComparison,
+    matches_condition,
+)
+from engram.recall.documents.json_paths import parse_path
 from engram.recall.documents.read_budget import ReadBudget
 
 VALUE = {"n": 3, "text": "green tea", "tags": ["a", "b"], "deep": {"x": [1, {"y": None}]}, "yes": True}
 
 
 @pytest.mark.parametrize(
-    ("path", "comparing", "wanted", "is_held"),
+    ("path", "comparing", "operand", "expected"),
     [
         ("n", "eq", 3.0, True),
         ("yes", "eq", 1, False),
@@ -42,13 +49,15 @@ VALUE = {"n": 3, "text": "green tea", "tags": ["a", "b"], "deep": {"x": [1, {"y"
         ("tags[*]", "eq", "b", True),
     ],
 )
-def test_a_part_is_compared_as_json_is(path: str, comparing: Comparing, wanted: Any, is_held: bool) -> None:  # noqa: FBT001
-    assert holds(Part(read_path(path), comparing, wanted), VALUE, ReadBudget()) is is_held
+def test_values_at_a_path_are_compared_with_json_semantics(
+    path: str, comparing: ComparisonOperator, operand: Any, *, expected: bool
+) -> None:
+    assert matches_condition(PathComparison(parse_path(path), comparing, operand), VALUE, ReadBudget()) is expected
 
 
 def test_conditions_are_combined() -> None:
-    yes, no = Part(("n",), "eq", 3), Part(("n",), "eq", 4)
+    yes, no = PathComparison(("n",), "eq", 3), PathComparison(("n",), "eq", 4)
 
-    assert [holds(each, VALUE, ReadBudget()) for each in (Every([yes, no]), AnyOf([yes, no]), NoneOf(no), Every([]), AnyOf([]))] == [
+    assert [matches_condition(each, VALUE, ReadBudget()) for each in (AllOf([yes, no]), AnyOf([yes, no]), Negation(no), AllOf([]), AnyOf([]))] == [
         False, True, True, True, False,
     ]  # fmt: skip

@@ -8,13 +8,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.errors import InvalidError
-from engram.recall.documents.json_paths import at_path, read_path, searched_texts
+from engram.recall.documents.json_paths import extract_searchable_texts, parse_path, select_at_path
 
 VALUE = {"name": "Ann", "a b": 1, "home": {"city": "Porto", "zip": None}, "tags": ["tea", {"en": "rain"}], "ok": True}
 
 
 @pytest.mark.parametrize(
-    ("path", "found"),
+    ("path", "expected"),
     [
         ("name", ["Ann"]),
         ("a b", [1]),
@@ -36,23 +36,23 @@ VALUE = {"name": "Ann", "a b": 1, "home": {"city": "Porto", "zip": None}, "tags"
         ("", [VALUE]),
     ],
 )
-def test_a_path_leads_to_the_parts_of_a_value(path: str, found: Sequence[Any]) -> None:
-    assert list(at_path(VALUE, read_path(path))) == found
+def test_a_path_leads_to_the_parts_of_a_value(path: str, expected: Sequence[Any]) -> None:
+    assert list(select_at_path(VALUE, parse_path(path))) == expected
 
 
 @pytest.mark.parametrize("path", ["a[", "a[x]", "[1", "a{b", "a]b", ".", '["a', '["a"b]'])
-def test_what_is_no_path_is_named(path: str) -> None:
+def test_a_malformed_path_is_rejected(path: str) -> None:
     with pytest.raises(InvalidError, match="is not a valid path"):
-        read_path(path)
+        parse_path(path)
 
 
 @given(st.text(alphabet="ab.[]{}*-01 ,", max_size=12))
 def test_any_text_is_a_path_or_refused(text: str) -> None:
     try:
-        path = read_path(text)
+        path = parse_path(text)
     except InvalidError:
         return
-    list(at_path({"a": [{"b": "x"}], "b": {"a": 1}}, path))
+    list(select_at_path({"a": [{"b": "x"}], "b": {"a": 1}}, path))
 
 
 @pytest.mark.parametrize(
@@ -71,11 +71,11 @@ def test_any_text_is_a_path_or_refused(text: str) -> None:
     ],
 )
 def test_a_document_is_found_by_its_texts(value: dict[str, Any], paths: Sequence[str] | None, texts: list[str]) -> None:
-    assert searched_texts(value, paths) == texts
+    assert extract_searchable_texts(value, paths) == texts
 
 
 @pytest.mark.parametrize(
-    ("path", "told"),
+    ("path", "error_text"),
     [
         ("a[" + "9" * 5000 + "]", "5003 characters; the limit is 1024"),
         ("{a,a}" * 7, "128 paths; the limit is 64"),
@@ -83,10 +83,10 @@ def test_a_document_is_found_by_its_texts(value: dict[str, Any], paths: Sequence
     ],
     ids=["long", "many", "empty"],
 )
-def test_a_path_that_would_take_long_is_refused(path: str, told: str) -> None:
-    with pytest.raises(InvalidError, match=told):
-        read_path(path)
+def test_a_path_that_would_take_long_is_refused(path: str, error_text: str) -> None:
+    with pytest.raises(InvalidError, match=error_text):
+        parse_path(path)
 
 
-def test_a_stored_path_that_is_none_finds_nothing() -> None:
-    assert searched_texts({"a": "tea"}, ["a[", "a"]) == ["tea"]
+def test_a_malformed_stored_path_selects_nothing() -> None:
+    assert extract_searchable_texts({"a": "tea"}, ["a[", "a"]) == ["tea"]

@@ -11,75 +11,75 @@ from engram.disk.database import Connection
 from engram.projections.primary.rows import RecallBlob, RecallDelta
 from engram.recall.index import cache
 from engram.recall.index.cache import (
-    CUTS_MAX,
     PAGE_ROWS,
+    REMOVALS_MAX,
     SLICE_CHARS,
     SLICE_ROWS,
     SLICE_VECTORS,
-    Cursors,
-    Indexes,
-    slices,
+    IndexCache,
+    IndexCursors,
+    split_delta,
 )
 from engram.recall.index.session import SPEAKERS_MAX, SessionIndex
-from tests.recall.conversation import Answer, MemoryReads, index_of, said, vector
+from tests.recall.conversation import MemoryReads, T, build_index, make_message, make_vector
 
 
 @asynccontextmanager
-async def indexes_of(reads: MemoryReads, *, cache_bytes_max: int = 10**8) -> AsyncIterator[Indexes]:
-    indexes = Indexes(reads, cache_bytes_max=cache_bytes_max)
+async def open_index_cache(reads: MemoryReads, *, cache_bytes_max: int = 10**8) -> AsyncIterator[IndexCache]:
+    indexes = IndexCache(reads, cache_bytes_max=cache_bytes_max)
     try:
         yield indexes
     finally:
         indexes.close()
 
 
-def built(reads: MemoryReads) -> SessionIndex:
+def build_fresh_index(reads: MemoryReads) -> SessionIndex:
     """Return an index that was built afresh of the messages that are there."""
     stored = reads.held[1]
-    return index_of(list(stored.messages.values()), [row for _, row in stored.vectors.values()])
+    return build_index(list(stored.messages.values()), [row for _, row in stored.vectors.values()])
 
 
-async def sealed(indexes: Indexes, reads: MemoryReads) -> RecallBlob:
+async def make_blob(indexes: IndexCache, reads: MemoryReads) -> RecallBlob:
     row = reads.row()
-    cached = await indexes.current(row)
+    cached = await indexes.get_current(row)
     return RecallBlob(row.next_ordinal, row.vectors_index, row.deletions, cached.index.to_bytes())
 
 
 async def test_an_index_that_is_current_costs_no_read() -> None:
     reads = MemoryReads()
-    reads.say("the lake", numbers=[1, 0])
-    async with indexes_of(reads) as indexes:
-        first = await indexes.current(reads.row())
-        reads.asked.clear()
+    reads.add_message("the lake", numbers=[1, 0])
+    async with open_index_cache(reads) as indexes:
+        first = await indexes.get_current(reads.row())
+        reads.calls.clear()
 
-        again = await indexes.current(reads.row())
+        second = await indexes.get_current(reads.row())
 
-    assert again is first
-    assert reads.asked == []
+    assert second is first
+    assert reads.calls == []
 
 
-async def test_what_came_since_is_folded() -> None:
+async def test_new_messages_are_folded_into_a_cached_index() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
-        reads.say("the garden", numbers=[1, 0])
-        reads.asked.clear()
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
+        reads.add_message("the garden", numbers=[1, 0])
+        reads.calls.clear()
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
     assert len(cached.index) == 2
-    assert reads.asked == ["recall_delta"]
+    assert reads.calls == ["recall_delta"]
 
 
 async def test_vectors_that_come_later_are_folded() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        before = (await indexes.current(reads.row())).index.to_bytes()
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        before = (await indexes.get_current(reads.row())).index.to_bytes()
         reads.embed(0, [1, 0])
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
     assert cached.index.to_bytes() != before
 
@@ -87,39 +87,39 @@ async def test_vectors_that_come_later_are_folded() -> None:
 async def test_a_deletion_takes_the_row_out_of_the_index_and_reads_no_other_message() -> None:
     reads = MemoryReads()
     for text in ("the lake", "the secret garden", "tea"):
-        reads.say(text, numbers=[1, 0])
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
+        reads.add_message(text, numbers=[1, 0])
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
         reads.delete(1)
-        reads.say("the violin", numbers=[0, 1])
-        reads.asked.clear()
+        reads.add_message("the violin", numbers=[0, 1])
+        reads.calls.clear()
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
-    assert reads.asked == ["ask", "recall_delta"]
-    assert cached.index.to_bytes() == built(reads).to_bytes()
+    assert reads.calls == ["ask", "recall_delta"]
+    assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes()
 
 
 async def test_deleted_messages_are_out_of_memory_when_they_are_forgotten() -> None:
     reads = MemoryReads()
     for text in ("the lake", "the secret garden", "tea"):
-        reads.say(text)
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(before := reads.row())
+        reads.add_message(text)
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(before := reads.row())
         reads.delete(1)
 
         await indexes.forget([1])
 
-        assert await indexes.current(before) is cached
-        assert cached.index.to_bytes() == built(reads).to_bytes()
+        assert await indexes.get_current(before) is cached
+        assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes()
 
 
-async def test_forgetting_waits_for_what_an_earlier_call_forgets() -> None:
+async def test_forget_waits_for_an_earlier_forget_call() -> None:
     reads = MemoryReads()
-    reads.say("the secret garden")
-    reads.say("tea")
-    async with indexes_of(reads) as indexes, asyncio.TaskGroup() as group:
-        cached = await indexes.current(reads.row())
+    reads.add_message("the secret garden")
+    reads.add_message("tea")
+    async with open_index_cache(reads) as indexes, asyncio.TaskGroup() as group:
+        cached = await indexes.get_current(reads.row())
         reads.delete(0)
         group.create_task(indexes.forget([1]))
         await asyncio.sleep(0)
@@ -131,9 +131,9 @@ async def test_forgetting_waits_for_what_an_earlier_call_forgets() -> None:
 
 async def test_the_index_of_a_session_that_is_gone_is_dropped() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
         del reads.held[1]
 
         await indexes.forget([1])
@@ -142,19 +142,19 @@ async def test_the_index_of_a_session_that_is_gone_is_dropped() -> None:
 
 
 @pytest.mark.parametrize("fails", [True, False])
-async def test_an_index_that_cannot_be_cut_in_time_is_dropped(monkeypatch: pytest.MonkeyPatch, *, fails: bool) -> None:
+async def test_an_index_is_dropped_when_removal_times_out(monkeypatch: pytest.MonkeyPatch, *, fails: bool) -> None:
     class Away(MemoryReads):
-        async def ask(self, question: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
+        async def ask(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             if fails:
                 raise OSError("away")
             await asyncio.Event().wait()
-            return await super().ask(question, is_small=is_small)
+            return await super().run_query(question, is_small=is_small)
 
-    monkeypatch.setattr(cache, "FORGET_S", 0.01)
+    monkeypatch.setattr(cache, "FORGET_TIMEOUT_S", 0.01)
     reads = Away()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
 
         with pytest.raises(OSError, match="away") if fails else nullcontext():
             await indexes.forget([1])
@@ -167,25 +167,25 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
     may_end = asyncio.Event()
 
     class Slow(MemoryReads):
-        async def ask(self, question: Callable[[Connection], Answer], *, is_small: bool = False) -> Answer:
+        async def ask(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             await asyncio.Event().wait()
-            return await super().ask(question, is_small=is_small)
+            return await super().run_query(question, is_small=is_small)
 
         async def recall_delta(self, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:
             if next_ordinal:
                 await may_end.wait()
             return await super().recall_delta(session_key, next_ordinal=next_ordinal, vectors_index=vectors_index)
 
-    monkeypatch.setattr(cache, "FORGET_S", 0.01)
+    monkeypatch.setattr(cache, "FORGET_TIMEOUT_S", 0.01)
     reads = Slow()
-    async with indexes_of(reads) as indexes, asyncio.TaskGroup() as group:
+    async with open_index_cache(reads) as indexes, asyncio.TaskGroup() as group:
         for session_key in (1, 2):
-            reads.say("the lake", session_key=session_key)
-            await indexes.current(reads.row(session_key))
-        reads.say("tea", session_key=2)
+            reads.add_message("the lake", session_key=session_key)
+            await indexes.get_current(reads.row(session_key))
+        reads.add_message("tea", session_key=2)
         forgetting = group.create_task(indexes.forget([1, 2]))
         await asyncio.sleep(0)
-        searching = group.create_task(indexes.current(reads.row(2)))
+        searching = group.create_task(indexes.get_current(reads.row(2)))
         await forgetting
         may_end.set()
         await searching
@@ -195,12 +195,12 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
 
 async def test_an_index_that_is_not_searched_is_dropped_after_many_deletions() -> None:
     reads = MemoryReads()
-    for _ in range(2 * CUTS_MAX + 3):
-        reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        for ordinal in range(2 * CUTS_MAX + 1):
-            if ordinal in {0, CUTS_MAX}:
-                await indexes.current(reads.row())
+    for _ in range(2 * REMOVALS_MAX + 3):
+        reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        for ordinal in range(2 * REMOVALS_MAX + 1):
+            if ordinal in {0, REMOVALS_MAX}:
+                await indexes.get_current(reads.row())
             assert indexes.size_bytes > 0
             reads.delete(ordinal)
             await indexes.forget([1])
@@ -210,9 +210,9 @@ async def test_an_index_that_is_not_searched_is_dropped_after_many_deletions() -
 
 async def test_an_index_that_is_loaded_while_messages_are_forgotten_is_not_kept() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        loading = asyncio.get_running_loop().create_task(indexes.current(reads.row(), lambda _: 1e-3))
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        loading = asyncio.get_running_loop().create_task(indexes.get_current(reads.row(), lambda _: 1e-3))
         await asyncio.sleep(0)
 
         await indexes.forget([1])
@@ -224,51 +224,51 @@ async def test_an_index_that_is_loaded_while_messages_are_forgotten_is_not_kept(
 async def test_an_index_is_built_afresh_when_its_speakers_cannot_be_numbered_anew() -> None:
     reads = MemoryReads()
     for number in range(SPEAKERS_MAX + 1):
-        reads.say(f"N{number}: tea")
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
+        reads.add_message(f"N{number}: tea")
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
         reads.delete(0)
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
-    assert cached.index.to_bytes() == built(reads).to_bytes()
+    assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes()
 
 
 async def test_a_deleted_last_message_is_not_looked_for_again() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    reads.say("tea")
+    reads.add_message("the lake")
+    reads.add_message("tea")
     reads.delete(1)
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
-        reads.asked.clear()
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
+        reads.calls.clear()
 
-        await indexes.current(reads.row())
+        await indexes.get_current(reads.row())
 
-    assert reads.asked == []
+    assert reads.calls == []
 
 
 async def test_a_sealed_index_is_opened_and_caught_up() -> None:
     reads = MemoryReads()
-    reads.say("the lake", numbers=[1, 0])
-    async with indexes_of(reads) as indexes:
-        reads.held[1].blob = await sealed(indexes, reads)
-    reads.say("the garden", numbers=[0, 1])
+    reads.add_message("the lake", numbers=[1, 0])
+    async with open_index_cache(reads) as indexes:
+        reads.held[1].blob = await make_blob(indexes, reads)
+    reads.add_message("the garden", numbers=[0, 1])
     del reads.held[1].messages[0]  # Only the blob knows it now.
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
     assert len(cached.index) == 2
 
 
 async def test_a_damaged_blob_is_not_used(caplog: pytest.LogCaptureFixture) -> None:
     reads = MemoryReads()
-    reads.say("the lake")
+    reads.add_message("the lake")
     reads.held[1].blob = RecallBlob(1, 0, 0, b"damaged")
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
     assert len(cached.index) == 1
     assert "rebuilding the recall index" in caplog.text
@@ -276,30 +276,30 @@ async def test_a_damaged_blob_is_not_used(caplog: pytest.LogCaptureFixture) -> N
 
 async def test_a_blob_without_the_terms_of_identifiers_is_built_afresh() -> None:
     reads = MemoryReads()
-    reads.say("Release 2.4.1")
-    words_only = index_of([said(0, "Release 2 4 1")]).to_bytes()
+    reads.add_message("Release 2.4.1")
+    words_only = build_index([make_message(0, "Release 2 4 1")]).to_bytes()
     last_version_without = 9
     reads.held[1].blob = RecallBlob(
         1, 0, 0, words_only[:4] + last_version_without.to_bytes(4, "little") + words_only[8:]
     )
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
-    assert cached.index.to_bytes() == built(reads).to_bytes() != words_only
+    assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes() != words_only
 
 
 async def test_a_blob_from_before_a_deletion_is_not_used() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
-    reads.say("the secret")
-    async with indexes_of(reads) as indexes:
-        blob = await sealed(indexes, reads)
+    reads.add_message("the lake")
+    reads.add_message("the secret")
+    async with open_index_cache(reads) as indexes:
+        blob = await make_blob(indexes, reads)
     reads.delete(1)
     reads.held[1].blob = blob
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
     assert len(cached.index) == 1
 
@@ -307,22 +307,22 @@ async def test_a_blob_from_before_a_deletion_is_not_used() -> None:
 async def test_a_long_session_is_read_in_pages() -> None:
     reads = MemoryReads()
     for number in range(PAGE_ROWS * 2 + 10):
-        reads.say(f"word{number}", numbers=[1, 0])
+        reads.add_message(f"word{number}", numbers=[1, 0])
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
-    assert reads.asked == ["recall_blob", "messages", "messages", "recall_delta"]
-    assert cached.index.to_bytes() == built(reads).to_bytes()
+    assert reads.calls == ["recall_blob", "messages", "messages", "recall_delta"]
+    assert cached.index.to_bytes() == build_fresh_index(reads).to_bytes()
 
 
 async def test_messages_without_a_text_have_no_row_however_many_are_read_at_once() -> None:
     reads = MemoryReads()
     for number in range(PAGE_ROWS + 10):
-        reads.say("the lake" if number % 2 else "")
+        reads.add_message("the lake" if number % 2 else "")
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(reads.row())
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(reads.row())
 
     assert cached.index.rows.ordinals.tolist() == list(range(1, PAGE_ROWS + 10, 2))
 
@@ -331,32 +331,32 @@ async def test_a_session_that_is_gone_ends_the_paging() -> None:
     reads = MemoryReads()
     row = reads.row()._replace(next_ordinal=PAGE_ROWS * 3)
 
-    async with indexes_of(reads) as indexes:
-        cached = await indexes.current(row)
+    async with open_index_cache(reads) as indexes:
+        cached = await indexes.get_current(row)
 
     assert len(cached.index) == 0
 
 
 async def test_searches_at_a_time_load_a_session_once() -> None:
     reads = MemoryReads()
-    reads.say("the lake")
+    reads.add_message("the lake")
 
-    async with indexes_of(reads) as indexes:
-        found = await asyncio.gather(*(indexes.current(reads.row()) for _ in range(10)))
+    async with open_index_cache(reads) as indexes:
+        loaded = await asyncio.gather(*(indexes.get_current(reads.row()) for _ in range(10)))
 
-    assert reads.asked == ["recall_blob", "recall_delta"]
-    assert all(cached is found[0] for cached in found)
+    assert reads.calls == ["recall_blob", "recall_delta"]
+    assert all(cached is loaded[0] for cached in loaded)
 
 
-async def test_what_was_dropped_from_the_cache_is_loaded_again() -> None:
+async def test_an_evicted_index_is_loaded_again() -> None:
     reads = MemoryReads()
-    reads.say("the lake", session_key=1)
-    reads.say("the garden", session_key=2)
-    async with indexes_of(reads, cache_bytes_max=1) as indexes:
-        await indexes.current(reads.row(1))
-        await indexes.current(reads.row(2))
+    reads.add_message("the lake", session_key=1)
+    reads.add_message("the garden", session_key=2)
+    async with open_index_cache(reads, cache_bytes_max=1) as indexes:
+        await indexes.get_current(reads.row(1))
+        await indexes.get_current(reads.row(2))
 
-        cached = await indexes.current(reads.row(1))
+        cached = await indexes.get_current(reads.row(1))
 
         assert len(cached.index) == 1
         assert indexes.size_bytes == cached.index.size_bytes
@@ -366,34 +366,34 @@ async def test_a_load_that_failed_is_done_again() -> None:
     class Failing(MemoryReads):
         async def recall_delta(self, session_key: int, *, next_ordinal: int, vectors_index: int) -> RecallDelta:
             delta = await super().recall_delta(session_key, next_ordinal=next_ordinal, vectors_index=vectors_index)
-            if self.asked.count("recall_delta") == 2:
+            if self.calls.count("recall_delta") == 2:
                 raise OSError("away")
             return delta
 
     reads = Failing()
-    reads.say("the lake")
-    async with indexes_of(reads) as indexes:
-        await indexes.current(reads.row())
-        reads.say("tea")
+    reads.add_message("the lake")
+    async with open_index_cache(reads) as indexes:
+        await indexes.get_current(reads.row())
+        reads.add_message("tea")
         with pytest.raises(OSError, match="away"):
-            await indexes.current(reads.row())
+            await indexes.get_current(reads.row())
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
     assert len(cached.index) == 2
 
 
 def test_a_small_delta_is_folded_whole() -> None:
-    delta = RecallDelta([said(0, "tea")], [vector(0, [1, 0])])
+    delta = RecallDelta([make_message(0, "tea")], [make_vector(0, [1, 0])])
 
-    assert list(slices(delta)) == [delta]
+    assert list(split_delta(delta)) == [delta]
 
 
 def test_a_large_delta_is_cut_into_slices() -> None:
-    messages = [said(ordinal, "tea") for ordinal in range(2 * SLICE_ROWS + 1)]
-    vectors = [vector(0, [1, 0])] * (SLICE_VECTORS + 1)
+    messages = [make_message(ordinal, "tea") for ordinal in range(2 * SLICE_ROWS + 1)]
+    vectors = [make_vector(0, [1, 0])] * (SLICE_VECTORS + 1)
 
-    parts = list(slices(RecallDelta(messages, vectors)))
+    parts = list(split_delta(RecallDelta(messages, vectors)))
 
     assert [len(part.messages) for part in parts] == [SLICE_ROWS, SLICE_ROWS, 1, 0]
     assert [len(part.vectors) for part in parts] == [0, 0, SLICE_VECTORS, 1]
@@ -401,68 +401,66 @@ def test_a_large_delta_is_cut_into_slices() -> None:
 
 
 def test_long_messages_make_short_slices() -> None:
-    messages = [said(ordinal, "x" * SLICE_CHARS) for ordinal in range(3)]
+    messages = [make_message(ordinal, "x" * SLICE_CHARS) for ordinal in range(3)]
 
-    assert [len(part.messages) for part in slices(RecallDelta(messages, []))] == [1, 1, 1]
+    assert [len(part.messages) for part in split_delta(RecallDelta(messages, []))] == [1, 1, 1]
 
 
 def test_an_empty_delta_has_no_slices() -> None:
-    assert list(slices(RecallDelta([], []))) == []
+    assert list(split_delta(RecallDelta([], []))) == []
 
 
 def test_cursors_cover_a_session_until_something_happens_to_it() -> None:
     reads = MemoryReads()
-    reads.say("tea", numbers=[1, 0])
+    reads.add_message("tea", numbers=[1, 0])
     row = reads.row()
-    cursors = Cursors(row.next_ordinal, row.vectors_index, row.deletions)
-    assert cursors.cover(row)
+    cursors = IndexCursors(row.next_ordinal, row.vectors_index, row.deletions)
+    assert cursors.is_current_for(row)
 
-    assert not cursors.cover(row._replace(next_ordinal=2))
-    assert not cursors.cover(row._replace(vectors_index=row.vectors_index + 1))
-    assert not cursors.cover(row._replace(deletions=1))
+    assert not cursors.is_current_for(row._replace(next_ordinal=2))
+    assert not cursors.is_current_for(row._replace(vectors_index=row.vectors_index + 1))
+    assert not cursors.is_current_for(row._replace(deletions=1))
 
 
 def test_cursors_ahead_of_an_older_row_cover_it() -> None:
     row = MemoryReads().row()
 
-    assert Cursors(5, 9, 1).cover(row)
+    assert IndexCursors(5, 9, 1).is_current_for(row)
 
 
-async def test_nobody_waits_for_an_index_that_is_loaded_at_leisure() -> None:
+async def test_a_background_load_stops_pausing_when_a_search_waits() -> None:
     reads = MemoryReads()
     for _ in range(3 * SLICE_ROWS):
-        reads.say("the lake")
+        reads.add_message("the lake")
     rested = asyncio.Event()
 
     def rest(_: float) -> float:
         rested.set()
         return 1e6
 
-    async with indexes_of(reads) as indexes, asyncio.timeout(60):
-        at_leisure = asyncio.get_running_loop().create_task(indexes.current(reads.row(), rest))
+    async with open_index_cache(reads) as indexes, asyncio.timeout(60):
+        at_leisure = asyncio.get_running_loop().create_task(indexes.get_current(reads.row(), rest))
         await rested.wait()
 
-        cached = await indexes.current(reads.row())
+        cached = await indexes.get_current(reads.row())
 
         assert len(cached.index) == 3 * SLICE_ROWS
         assert await at_leisure is cached
 
 
 @pytest.mark.parametrize("come", [True, False])
-async def test_an_index_that_takes_long_lets_requests_pass_that_come_meanwhile(
-    monkeypatch: pytest.MonkeyPatch, *, come: bool
-) -> None:
+async def test_a_long_load_yields_to_incoming_requests(monkeypatch: pytest.MonkeyPatch, *, come: bool) -> None:
     reads, rests, sleep = MemoryReads(), list[float](), asyncio.sleep
     for _ in range(3 * SLICE_ROWS):
-        reads.say("the lake")
+        reads.add_message("the lake")
 
     async def rest(seconds: float) -> None:
         rests.append(seconds)
         await sleep(0)
 
-    async with indexes_of(reads) as indexes:
-        indexes.let_pass(itertools.count().__next__ if come else lambda: 7)
+    async with open_index_cache(reads) as indexes:
+        indexes.yield_to_requests(itertools.count().__next__ if come else lambda: 7)
         monkeypatch.setattr(asyncio, "sleep", rest)
-        await indexes.current(reads.row())
+        await indexes.get_current(reads.row())
 
     assert len(rests) == (3 if come else 0)

@@ -10,20 +10,20 @@ from engram.recall.index.index_thread import IndexThread
 
 
 @pytest.fixture
-def owner() -> Iterator[IndexThread]:
+def index_thread() -> Iterator[IndexThread]:
     """An owner whose thread ends with the test."""
     owner = IndexThread()
     yield owner
     owner.close()
 
 
-async def test_small_work_is_done_where_it_is_asked_for(owner: IndexThread) -> None:
-    await owner.run([1], threading.get_ident)
+async def test_small_work_runs_inline(index_thread: IndexThread) -> None:
+    await index_thread.run([1], threading.get_ident)
 
-    assert await owner.run_small([1], threading.get_ident) == threading.get_ident()
+    assert await index_thread.run_inline_if_idle([1], threading.get_ident) == threading.get_ident()
 
 
-async def test_small_work_waits_for_nothing_but_the_thread_s_work_on_the_same_index(owner: IndexThread) -> None:
+async def test_small_work_waits_only_for_jobs_on_the_same_index(index_thread: IndexThread) -> None:
     may_end, order = threading.Event(), list[str]()
 
     def long() -> None:
@@ -31,24 +31,24 @@ async def test_small_work_waits_for_nothing_but_the_thread_s_work_on_the_same_in
         order.append("long")
 
     async with asyncio.TaskGroup() as group:
-        group.create_task(owner.run([1], long))
+        group.create_task(index_thread.run([1], long))
         await asyncio.sleep(0)
-        group.create_task(owner.run_small([2, 1], order.append, "small"))
-        await owner.run_small([2], order.append, "another")
+        group.create_task(index_thread.run_inline_if_idle([2, 1], order.append, "small"))
+        await index_thread.run_inline_if_idle([2], order.append, "another")
         await asyncio.sleep(0)
         may_end.set()
 
     assert order == ["another", "long", "small"]
 
 
-async def test_work_that_was_given_up_does_not_keep_the_thread_busy_for_ever(owner: IndexThread) -> None:
+async def test_a_cancelled_job_does_not_keep_the_thread_marked_busy(index_thread: IndexThread) -> None:
     may_end = threading.Event()
     async with asyncio.TaskGroup() as group:
-        group.create_task(owner.run([1], may_end.wait))
+        group.create_task(index_thread.run([1], may_end.wait))
         await asyncio.sleep(0)
-        waiting = group.create_task(owner.run([1], threading.get_ident))
+        waiting = group.create_task(index_thread.run([1], threading.get_ident))
         await asyncio.sleep(0)
         waiting.cancel()
         may_end.set()
 
-    assert await owner.run_small([1], threading.get_ident) == threading.get_ident()
+    assert await index_thread.run_inline_if_idle([1], threading.get_ident) == threading.get_ident()

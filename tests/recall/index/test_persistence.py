@@ -5,24 +5,24 @@ import asyncio
 import pytest
 
 from engram.projections.primary.rows import RecallBlob, RecallDelta
-from engram.recall.index.cache import KEPT_ROWS_MIN, Indexes
-from engram.recall.index.persistence import ROWS_MIN, SHARE, IndexPersister
+from engram.recall.index.cache import PERSIST_ROWS_MIN, IndexCache
+from engram.recall.index.persistence import GROWTH_DIVISOR, ROWS_MIN, IndexPersister
 from engram.recall.index.session import SessionIndex
 from engram.util.clock import SystemClock
 from tests.recall.conversation import MemoryReads
 
 
-def talk(reads: MemoryReads, messages: int, session_key: int = 1) -> None:
+def add_messages(reads: MemoryReads, messages: int, session_key: int = 1) -> None:
     for _ in range(messages):
-        reads.say("the lake", session_key=session_key, numbers=[1, 0])
+        reads.add_message("the lake", session_key=session_key, numbers=[1, 0])
 
 
 async def test_a_session_that_grew_is_sealed() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
+    add_messages(reads, ROWS_MIN)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
 
-    sealed = await IndexPersister(reads, indexes, SystemClock(), rests=0).seal_due()
+    sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
     blob, row = reads.held[1].blob, reads.row()
     indexes.close()
@@ -34,10 +34,10 @@ async def test_a_session_that_grew_is_sealed() -> None:
 
 async def test_a_session_that_grew_a_little_is_left_alone() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN - 1)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
+    add_messages(reads, ROWS_MIN - 1)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
 
-    sealed = await IndexPersister(reads, indexes, SystemClock(), rests=0).seal_due()
+    sealed = await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
     indexes.close()
     assert (sealed, reads.held[1].blob) == (0, None)
@@ -45,45 +45,45 @@ async def test_a_session_that_grew_a_little_is_left_alone() -> None:
 
 async def test_a_sealed_session_is_not_sealed_again() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
-    sealer = IndexPersister(reads, indexes, SystemClock(), rests=0)
-    await sealer.seal_due()
+    add_messages(reads, ROWS_MIN)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
+    await sealer.persist_due_sessions()
 
-    assert await sealer.seal_due() == 0
+    assert await sealer.persist_due_sessions() == 0
     indexes.close()
 
 
-async def test_what_a_search_had_to_build_is_written_down_however_short_it_is() -> None:
+async def test_an_index_built_by_a_search_is_stored_however_short() -> None:
     reads = MemoryReads()
-    talk(reads, KEPT_ROWS_MIN)
-    talk(reads, KEPT_ROWS_MIN - 1, 2)
-    indexes = Indexes(reads, cache_bytes_max=0)
-    sealer = IndexPersister(reads, indexes, SystemClock(), rests=0)
+    add_messages(reads, PERSIST_ROWS_MIN)
+    add_messages(reads, PERSIST_ROWS_MIN - 1, 2)
+    indexes = IndexCache(reads, cache_bytes_max=0)
+    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
 
     for key in (1, 2):
-        await indexes.current(reads.row(key))
-    await sealer.write_kept()
+        await indexes.get_current(reads.row(key))
+    await sealer.flush_queue()
 
     blob = reads.held[1].blob
     assert blob is not None
-    assert len(SessionIndex.from_bytes(blob.data)) == blob.next_ordinal == KEPT_ROWS_MIN
+    assert len(SessionIndex.from_bytes(blob.data)) == blob.next_ordinal == PERSIST_ROWS_MIN
     assert reads.held[2].blob is None
     indexes.close()
 
 
-async def test_a_long_session_waits_for_its_share() -> None:
+async def test_a_long_session_is_stored_only_after_growing_by_its_share() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN * SHARE * 2)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
-    sealer = IndexPersister(reads, indexes, SystemClock(), rests=0)
-    assert await sealer.seal_due() == 1
+    add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
+    assert await sealer.persist_due_sessions() == 1
 
-    talk(reads, ROWS_MIN)
-    assert await sealer.seal_due() == 0
+    add_messages(reads, ROWS_MIN)
+    assert await sealer.persist_due_sessions() == 0
 
-    talk(reads, ROWS_MIN * 2)
-    assert await sealer.seal_due() == 1
+    add_messages(reads, ROWS_MIN * 2)
+    assert await sealer.persist_due_sessions() == 1
     indexes.close()
 
 
@@ -98,11 +98,11 @@ async def test_sealing_goes_on_until_it_is_cancelled() -> None:
             return await super().save_recall_blob(session_key, blob)
 
     reads = Counting()
-    indexes = Indexes(reads, cache_bytes_max=10**8)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
     async with asyncio.TaskGroup() as group:
-        task = group.create_task(IndexPersister(reads, indexes, SystemClock(), interval_s=0, rests=0).run())
+        task = group.create_task(IndexPersister(reads, indexes, SystemClock(), interval_s=0, pause_factor=0).run())
         for key in (1, 2):
-            talk(reads, ROWS_MIN, key)
+            add_messages(reads, ROWS_MIN, key)
             assert await reads.saved.get() == key
 
         task.cancel()
@@ -119,40 +119,40 @@ async def test_a_session_that_lost_a_message_meanwhile_is_not_sealed() -> None:
             return delta
 
     reads = Forgetting()
-    talk(reads, ROWS_MIN)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
+    add_messages(reads, ROWS_MIN)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
 
-    await IndexPersister(reads, indexes, SystemClock(), rests=0).seal_due()
+    await IndexPersister(reads, indexes, SystemClock(), pause_factor=0).persist_due_sessions()
 
     indexes.close()
     assert reads.held[1].blob is None
 
 
 @pytest.mark.thorough
-async def test_read_models_that_were_built_again_have_no_blob_and_get_one() -> None:
+async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN * SHARE * 2)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
-    sealer = IndexPersister(reads, indexes, SystemClock(), rests=0)
-    await sealer.seal_due()
-    talk(reads, ROWS_MIN)
-    assert await sealer.seal_due() == 0
+    add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
+    sealer = IndexPersister(reads, indexes, SystemClock(), pause_factor=0)
+    await sealer.persist_due_sessions()
+    add_messages(reads, ROWS_MIN)
+    assert await sealer.persist_due_sessions() == 0
 
     reads.held[1].blob = None
-    indexes.drop()
+    indexes.drop_all()
 
-    assert await sealer.seal_due() == 1
+    assert await sealer.persist_due_sessions() == 1
     indexes.close()
 
 
 @pytest.mark.thorough
-async def test_it_rests_no_longer_than_somebody_writes() -> None:
+async def test_the_persister_pauses_only_while_the_log_is_written() -> None:
     reads = MemoryReads()
-    talk(reads, ROWS_MIN, 1)
-    talk(reads, ROWS_MIN, 2)
-    indexes = Indexes(reads, cache_bytes_max=10**8)
+    add_messages(reads, ROWS_MIN, 1)
+    add_messages(reads, ROWS_MIN, 2)
+    indexes = IndexCache(reads, cache_bytes_max=10**8)
 
     async with asyncio.timeout(60):
-        assert await IndexPersister(reads, indexes, SystemClock(), rests=1e9).seal_due() == 2
+        assert await IndexPersister(reads, indexes, SystemClock(), pause_factor=1e9).persist_due_sessions() == 2
 
     indexes.close()

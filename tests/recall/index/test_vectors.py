@@ -8,208 +8,214 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.projections.primary.rows import RecallDelta
-from engram.recall.index.embedding_spaces import by_space
+from engram.recall.index.embedding_spaces import to_vectors_by_space
 from engram.recall.index.session import SessionIndex
 from engram.recall.index.vectors import (
     BLOCK_BYTES,
     FLOAT_BYTES,
-    WARM_BYTES,
-    WARM_PART,
+    FLOAT_CACHE_BYTES,
+    FLOAT_CACHE_SESSION_DIVISOR,
     RowVectors,
-    no_chunks,
-    none_known,
+    empty_similarities,
+    empty_vectors,
 )
 from engram.recall.ranking.bm25 import CELLS_MAX
-from engram.recall.ranking.rank import rank, understand
+from engram.recall.ranking.rank import parse_query, rank_messages
 from engram.util.allocator import MMAP_BYTES_MIN
-from tests.recall.conversation import index_of, said, similarities, vector
+from tests.recall.conversation import build_index, compute_similarities, make_message, make_vector
 
 EAST = np.array([1.0, 0.0], np.float32)
 WIDTH = 64
 BLOCK_ROWS = BLOCK_BYTES // (FLOAT_BYTES * WIDTH)
 
 
-def talk(rows: int) -> SessionIndex:
-    return index_of([said(ordinal, "x") for ordinal in range(rows)])
+def build_index_with_rows(rows: int) -> SessionIndex:
+    return build_index([make_message(ordinal, "x") for ordinal in range(rows)])
 
 
 def cosines(index: SessionIndex) -> list[float | None]:
-    found = similarities(index, by_space(EAST))
+    compared = compute_similarities(index, to_vectors_by_space(EAST))
     return [
-        round(cosine, 2) if known else None
-        for cosine, known in zip(found.cosines.tolist(), found.known.tolist(), strict=True)
+        round(cosine, 2) if has_vector else None
+        for cosine, has_vector in zip(compared.cosines.tolist(), compared.has_vector.tolist(), strict=True)
     ]
 
 
 @given(st.integers(1, 3 * BLOCK_ROWS), st.integers(0, 2**32 - 1))
-def test_bytes_are_as_near_as_floats_to_a_percent(rows: int, seed: int) -> None:
+def test_quantized_cosines_are_within_a_percent_of_floats(rows: int, seed: int) -> None:
     random = np.random.default_rng(seed)
     floats = random.normal(size=(rows, WIDTH)).astype(np.float32)
     floats /= np.linalg.norm(floats, axis=1, keepdims=True)
     query = floats[0]
-    vectors = RowVectors(no_chunks())
+    vectors = RowVectors(empty_vectors())
 
     vectors.replace(floats, np.arange(rows))
-    found = none_known(rows)
-    vectors.compare(query, found)
+    compared = empty_similarities(rows)
+    vectors.compute_similarities(query, compared)
 
-    np.testing.assert_allclose(found.cosines, floats @ query, atol=0.01)
+    np.testing.assert_allclose(compared.cosines, floats @ query, atol=0.01)
 
 
 @given(
     st.lists(st.lists(st.integers(0, 40), min_size=1, max_size=60), min_size=2, max_size=8), st.integers(0, 2**32 - 1)
 )
-def test_vectors_that_are_searched_again_and_again_are_as_near_as_the_first_time(
-    changes: Sequence[Sequence[int]], seed: int
-) -> None:
+def test_cached_floats_give_the_same_cosines(changes: Sequence[Sequence[int]], seed: int) -> None:
     """To the bit: floats are kept of them then, while some are added, replaced and dropped."""
     random = np.random.default_rng(seed)
-    vectors, query = RowVectors(no_chunks()), random.normal(size=WIDTH).astype(np.float32)
+    vectors, query = RowVectors(empty_vectors()), random.normal(size=WIDTH).astype(np.float32)
     for rows in changes:
         vectors.replace(random.normal(size=(len(rows), WIDTH)).astype(np.float32), np.array(rows))
-        again, once = none_known(41), none_known(41)
+        repeated, once = empty_similarities(41), empty_similarities(41)
         for _ in range(3):
-            vectors.compare(query, again)
-        RowVectors(vectors.chunks).compare(query, once)
+            vectors.compute_similarities(query, repeated)
+        RowVectors(vectors.chunks).compute_similarities(query, once)
 
-        np.testing.assert_array_equal(again.cosines, once.cosines)
+        np.testing.assert_array_equal(repeated.cosines, once.cosines)
 
 
 @pytest.mark.parametrize("rows", [127, 128, 129, 1000])
-def test_so_are_those_of_several_blocks(rows: int) -> None:
+def test_cached_floats_give_the_same_cosines_across_blocks(rows: int) -> None:
     random = np.random.default_rng(rows)
-    vectors, query = RowVectors(no_chunks()), random.normal(size=256).astype(np.float32)
+    vectors, query = RowVectors(empty_vectors()), random.normal(size=256).astype(np.float32)
     vectors.replace(random.normal(size=(rows, 256)).astype(np.float32), np.arange(rows))
-    once, again = none_known(rows), none_known(rows)
+    once, repeated = empty_similarities(rows), empty_similarities(rows)
 
-    vectors.compare(query, once)
-    vectors.compare(query, again)
+    vectors.compute_similarities(query, once)
+    vectors.compute_similarities(query, repeated)
 
-    assert vectors.is_warm
-    np.testing.assert_array_equal(again.cosines, once.cosines)
+    assert vectors.has_cached_floats
+    np.testing.assert_array_equal(repeated.cosines, once.cosines)
 
 
-def test_floats_are_kept_within_a_bound_and_of_what_was_searched_last() -> None:
-    rows = WARM_BYTES // WARM_PART // FLOAT_BYTES // WIDTH
-    searched = [RowVectors(no_chunks()) for _ in range(WARM_PART + 1)]
+def test_the_float_cache_is_bounded_and_keeps_the_latest() -> None:
+    rows = FLOAT_CACHE_BYTES // FLOAT_CACHE_SESSION_DIVISOR // FLOAT_BYTES // WIDTH
+    searched = [RowVectors(empty_vectors()) for _ in range(FLOAT_CACHE_SESSION_DIVISOR + 1)]
     for vectors in searched:
         vectors.replace(np.ones((rows, WIDTH), np.float32), np.arange(rows))
         for _ in range(2):
-            vectors.compare(np.ones(WIDTH, np.float32), none_known(rows))
+            vectors.compute_similarities(np.ones(WIDTH, np.float32), empty_similarities(rows))
 
-    assert [vectors.is_warm for vectors in searched] == [False] + [True] * WARM_PART
+    assert [vectors.has_cached_floats for vectors in searched] == [False] + [True] * FLOAT_CACHE_SESSION_DIVISOR
 
 
-def test_what_a_search_works_on_at_once_is_no_new_memory_from_the_system() -> None:
+def test_the_block_size_stays_below_the_mmap_threshold() -> None:
     assert max(BLOCK_BYTES, FLOAT_BYTES * CELLS_MAX) < MMAP_BYTES_MIN
 
 
-def test_a_text_is_no_nearer_to_itself_than_1_though_its_bytes_are_rounded_up() -> None:
+def test_similarity_is_clamped_to_1_despite_quantization() -> None:
     direction = np.array([2.0, 1.0], np.float32) / np.sqrt(np.float32(5))
-    index = index_of([said(0, "x")], [vector(0, direction.tolist())])
+    index = build_index([make_message(0, "x")], [make_vector(0, direction.tolist())])
 
-    [found] = rank([index], understand("x", 0), lambda _: direction, 1)
+    [hit] = rank_messages([index], parse_query("x", 0), lambda _: direction, 1)
 
-    assert similarities(index, by_space(direction)).cosines[0] > 1
-    assert found.similarity == 1
+    assert compute_similarities(index, to_vectors_by_space(direction)).cosines[0] > 1
+    assert hit.similarity == 1
 
 
 def test_a_row_is_as_near_as_its_nearest_chunk() -> None:
-    index = talk(3)
+    index = build_index_with_rows(3)
 
-    index.fold(RecallDelta([], [vector(0, [0, 1]), vector(1, [-1, 0]), vector(1, [0.6, 0.8]), vector(2, [1, 0])]))
+    index.fold(
+        RecallDelta(
+            [], [make_vector(0, [0, 1]), make_vector(1, [-1, 0]), make_vector(1, [0.6, 0.8]), make_vector(2, [1, 0])]
+        )
+    )
 
     assert cosines(index) == [0.0, 0.6, 1.0]
 
 
-def test_rows_without_a_vector_are_not_known() -> None:
-    index = talk(3)
+def test_rows_without_a_vector_have_no_similarity() -> None:
+    index = build_index_with_rows(3)
 
-    index.fold(RecallDelta([], [vector(1, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(1, [1, 0])]))
 
     assert cosines(index) == [None, 1.0, None]
 
 
 def test_as_many_vectors_as_rows_need_not_be_one_each() -> None:
-    index = talk(2)
+    index = build_index_with_rows(2)
 
-    index.fold(RecallDelta([], [vector(0, [1, 0]), vector(0, [0, 1])]))
+    index.fold(RecallDelta([], [make_vector(0, [1, 0]), make_vector(0, [0, 1])]))
 
     assert cosines(index) == [1.0, None]
 
 
 def test_new_vectors_replace_old_ones() -> None:
-    index = talk(3)
-    index.fold(RecallDelta([], [vector(ordinal, [1, 0]) for ordinal in range(3)]))
+    index = build_index_with_rows(3)
+    index.fold(RecallDelta([], [make_vector(ordinal, [1, 0]) for ordinal in range(3)]))
 
-    index.fold(RecallDelta([], [vector(1, [0, 1])]))
+    index.fold(RecallDelta([], [make_vector(1, [0, 1])]))
 
     assert cosines(index) == [1.0, 0.0, 1.0]
 
 
 def test_new_vectors_replace_those_of_a_reopened_index() -> None:
-    index = talk(2)
-    index.fold(RecallDelta([], [vector(0, [1, 0]), vector(1, [1, 0])]))
+    index = build_index_with_rows(2)
+    index.fold(RecallDelta([], [make_vector(0, [1, 0]), make_vector(1, [1, 0])]))
     data = index.to_bytes()
     reopened = SessionIndex.from_bytes(data)
 
-    reopened.fold(RecallDelta([], [vector(1, [0, 1])]))
+    reopened.fold(RecallDelta([], [make_vector(1, [0, 1])]))
 
     assert cosines(reopened) == [1.0, 0.0]
     assert cosines(SessionIndex.from_bytes(data)) == [1.0, 1.0]
 
 
 def test_a_different_number_of_chunks_replaces_all_of_them() -> None:
-    index = talk(3)
-    index.fold(RecallDelta([], [vector(0, [0, 1]), vector(1, [1, 0]), vector(1, [0, 1]), vector(2, [0, 1])]))
+    index = build_index_with_rows(3)
+    index.fold(
+        RecallDelta(
+            [], [make_vector(0, [0, 1]), make_vector(1, [1, 0]), make_vector(1, [0, 1]), make_vector(2, [0, 1])]
+        )
+    )
 
-    index.fold(RecallDelta([], [vector(1, [0, 1])]))
+    index.fold(RecallDelta([], [make_vector(1, [0, 1])]))
     assert cosines(index) == [0.0, 0.0, 0.0]
 
-    index.fold(RecallDelta([], [vector(1, [0, 1]), vector(1, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(1, [0, 1]), make_vector(1, [1, 0])]))
     assert cosines(index) == [0.0, 1.0, 0.0]
 
 
 def test_a_delta_may_repeat_old_vectors_before_new_ones() -> None:
-    index = talk(4)
-    index.fold(RecallDelta([], [vector(0, [1, 0]), vector(1, [1, 0])]))
+    index = build_index_with_rows(4)
+    index.fold(RecallDelta([], [make_vector(0, [1, 0]), make_vector(1, [1, 0])]))
 
-    index.fold(RecallDelta([], [vector(1, [1, 0]), vector(2, [0, 1]), vector(3, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(1, [1, 0]), make_vector(2, [0, 1]), make_vector(3, [1, 0])]))
 
     assert cosines(index) == [1.0, 1.0, 0.0, 1.0]
 
 
 def test_vectors_of_unknown_messages_are_left_alone() -> None:
-    index = index_of([said(0, "x"), said(3, "x")])
+    index = build_index([make_message(0, "x"), make_message(3, "x")])
 
-    index.fold(RecallDelta([], [vector(0, [1, 0]), vector(2, [1, 0]), vector(7, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(0, [1, 0]), make_vector(2, [1, 0]), make_vector(7, [1, 0])]))
 
     assert cosines(index) == [1.0, None]
 
 
 @pytest.mark.parametrize("broken", [[0.0, 0.0], [float("nan"), 1.0], [float("inf"), 0.0]])
-def test_a_vector_without_a_direction_is_none(broken: list[float]) -> None:
-    index = talk(2)
-    index.fold(RecallDelta([], [vector(0, [1, 0])]))
+def test_a_vector_without_a_direction_is_ignored(broken: list[float]) -> None:
+    index = build_index_with_rows(2)
+    index.fold(RecallDelta([], [make_vector(0, [1, 0])]))
 
-    index.fold(RecallDelta([], [vector(0, broken), vector(1, broken)]))
+    index.fold(RecallDelta([], [make_vector(0, broken), make_vector(1, broken)]))
 
     assert cosines(index) == [None, None]
 
 
-def test_vectors_of_another_width_start_everything_again() -> None:
-    index = talk(2)
-    index.fold(RecallDelta([], [vector(0, [1, 0, 0]), vector(1, [1, 0, 0])]))
+def test_vectors_of_another_dimension_replace_all_others() -> None:
+    index = build_index_with_rows(2)
+    index.fold(RecallDelta([], [make_vector(0, [1, 0, 0]), make_vector(1, [1, 0, 0])]))
     assert cosines(index) == [None, None]
 
-    index.fold(RecallDelta([], [vector(1, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(1, [1, 0])]))
 
     assert cosines(index) == [None, 1.0]
 
 
 def test_of_mixed_widths_the_latest_counts() -> None:
-    index = talk(2)
+    index = build_index_with_rows(2)
 
-    index.fold(RecallDelta([], [vector(0, [1, 0, 0]), vector(1, [1, 0])]))
+    index.fold(RecallDelta([], [make_vector(0, [1, 0, 0]), make_vector(1, [1, 0])]))
 
     assert cosines(index) == [None, 1.0]

@@ -2,8 +2,8 @@
 
 import pytest
 
-from engram.recall.text.confusables import plain_letters
-from engram.recall.text.terms import query_terms
+from engram.recall.text.confusables import normalize_confusables
+from engram.recall.text.terms import extract_query_terms
 
 
 @pytest.mark.parametrize(
@@ -18,9 +18,9 @@ from engram.recall.text.terms import query_terms
     ],
 )
 def test_letters_that_look_alike_make_one_term(one: str, other: str) -> None:
-    assert [*query_terms(one, words_max=9).values()] == [*query_terms(other, words_max=9).values()]
+    assert [*extract_query_terms(one, words_max=9).values()] == [*extract_query_terms(other, words_max=9).values()]
 
 
 @pytest.mark.parametrize("word", ["stra\u00dfe", "\u0434\u043e\u043c", "z\u0444", "caf\u00e9", "\u6771\u4eac"])
 def test_a_word_that_no_replacement_makes_whole_stays(word: str) -> None:
-    assert plain_letters(word) == word
+    assert normalize_confusables(word) == word

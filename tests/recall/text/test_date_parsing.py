@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.recall.text import date_parsing, date_words
-from engram.recall.text.date_parsing import SPANS_MAX, Span, read, read_loosely
+from engram.recall.text.date_parsing import SPANS_MAX, TimeSpan, parse_times, parse_times_loosely
 from engram.recall.text.date_words import MONTH_NUMBERS
 from engram.recall.text.terms import MONTHS, WEEKDAYS
 
@@ -23,7 +23,7 @@ def days(query: str, now_ms: int = NOW_MS) -> list[tuple[str, str]]:
             (epoch + timedelta(milliseconds=span.start_ms)).isoformat(),
             (epoch + timedelta(milliseconds=span.end_ms - 1)).isoformat(),
         )
-        for span in read(query, now_ms).spans
+        for span in parse_times(query, now_ms).spans
     ]
 
 
@@ -173,13 +173,13 @@ def test_last_month_in_january_was_in_another_year() -> None:
 
 
 def test_a_span_ends_where_the_next_day_starts() -> None:
-    assert read("1970-01-02", NOW_MS).spans == [Span(86_400_000, 2 * 86_400_000)]
+    assert parse_times("1970-01-02", NOW_MS).spans == [TimeSpan(86_400_000, 2 * 86_400_000)]
 
 
 def test_days_begin_where_the_user_is() -> None:
     late = int(datetime(2023, 5, 18, 20, tzinfo=UTC).timestamp() * 1000)
 
-    [tokyo], [utc] = read("yesterday", late, 9 * 60).spans, read("yesterday", late).spans
+    [tokyo], [utc] = parse_times("yesterday", late, 9 * 60).spans, parse_times("yesterday", late).spans
 
     assert tokyo.start_ms == utc.start_ms + (24 - 9) * 3_600_000
     assert tokyo.end_ms - tokyo.start_ms == 86_400_000
@@ -195,58 +195,60 @@ def test_days_begin_where_the_user_is() -> None:
     ],
 )
 def test_a_day_that_is_named_from_today_is_known_by_its_date(query: str, text: str, day: str) -> None:
-    named = read(query, NOW_MS)
+    named = parse_times(query, NOW_MS)
 
     assert (named.text, [(date(1970, 1, 1) + timedelta(each)).isoformat() for each in named.days]) == (text, [day])
 
 
 @pytest.mark.parametrize("query", ["last Friday, 23 January 2022", "two weeks ago", "on 7 May 2023", "3 days"])
 def test_other_times_are_left_in_the_query(query: str) -> None:
-    assert read(query, NOW_MS)[1:3] == ([], query)
+    assert parse_times(query, NOW_MS)[1:3] == ([], query)
 
 
 @pytest.mark.parametrize(("query", "rest"), [("Who called on 7 May 2023?", "who called on ; ?"), ("Who called?", "")])
 def test_the_rest_of_a_query_is_what_it_says_beside_its_times(query: str, rest: str) -> None:
-    assert " ".join(read(query, NOW_MS).rest.split()) == rest
+    assert " ".join(parse_times(query, NOW_MS).rest.split()) == rest
 
 
 @pytest.mark.parametrize("query", ["recap Tuesday for me", "anything from tuesday?", "what did i say on tue?"])
 def test_read_loosely_takes_a_weekday_by_itself_for_the_latest_one(query: str) -> None:
-    assert read(query, NOW_MS).spans == []
-    assert read_loosely(query, NOW_MS).spans == read("on Tuesday", NOW_MS).spans != []
+    assert parse_times(query, NOW_MS).spans == []
+    assert parse_times_loosely(query, NOW_MS).spans == parse_times("on Tuesday", NOW_MS).spans != []
 
 
 @pytest.mark.parametrize("query", ["am I free next Tuesday?", "advice on sun cream", "the cat sat"])
 def test_read_loosely_takes_no_coming_day_and_no_other_word_for_a_weekday(query: str) -> None:
-    assert read_loosely(query, NOW_MS).spans == []
+    assert parse_times_loosely(query, NOW_MS).spans == []
 
 
 def test_a_long_list_of_dates_is_cut() -> None:
-    assert len(read(" ".join(["2023-03-07"] * 1000), NOW_MS).spans) == SPANS_MAX
+    assert len(parse_times(" ".join(["2023-03-07"] * 1000), NOW_MS).spans) == SPANS_MAX
 
 
 def test_before_the_calendar_there_is_no_time() -> None:
-    assert read("yesterday", 10**18).spans == []
-    assert read("9999 years ago", NOW_MS).spans == []
+    assert parse_times("yesterday", 10**18).spans == []
+    assert parse_times("9999 years ago", NOW_MS).spans == []
 
 
 @given(st.text(alphabet="0123456789 -,aegiklmnorstuvwyMaydlstghonjf"), st.integers(-(2**63), 2**63))
 def test_no_text_and_no_moment_fails(text: str, now_ms: int) -> None:
-    assert all(span.start_ms < span.end_ms for span in read(text, now_ms).spans)
+    assert all(span.start_ms < span.end_ms for span in parse_times(text, now_ms).spans)
 
 
 WORDS = f"""
 {" ".join([*MONTHS, *WEEKDAYS, *MONTH_NUMBERS, *date_words.NUMBERS])} {date_words.TODAY} {date_words.YESTERDAY}
-{date_words.AGO_BEGINS} {date_words.AGO_ENDS} {date_words.LAST_BEGINS} {date_words.LAST_ENDS}
+{date_words.AGO_PREFIX_WORDS} {date_words.AGO_SUFFIX_WORDS} {date_words.LAST_PREFIX_WORDS} {date_words.LAST_SUFFIX_WORDS}
 jan feb mar sep sept dec. 2 7 1st 2022 2023-03-07 il y a hace tagen jours settimane week days months year ago past last previous
 this on in of the over a few couple weekend im en de early late today tonight boat, ; _ '
 """
 
 
 @given(st.lists(st.sampled_from(WORDS.split()), max_size=8).map(" ".join))
-def test_a_pattern_is_left_out_only_where_it_reads_nothing(text: str) -> None:
-    found = read(text, NOW_MS)
+def test_hint_words_skip_only_patterns_that_would_not_match(text: str) -> None:
+    parsed = parse_times(text, NOW_MS)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(date_parsing, "READERS", [each._replace(words=()) for each in date_parsing.READERS])
-        assert read(text, NOW_MS) == found
+        patch.setattr(
+            date_parsing, "TIME_PATTERNS", [each._replace(hint_words=()) for each in date_parsing.TIME_PATTERNS]
+        )
+        assert parse_times(text, NOW_MS) == parsed

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.recall.text.identifiers import contained_in, identifiers_of, row_identifiers
+from engram.recall.text.identifiers import count_identifier_terms, extract_identifiers, extract_nested_identifiers
 
 IDENTIFIERS = [
     *("2.4.1", "2.4.1-rc1", "10.0.3.71", "10.0.3.71:8080", "fe80::1", "ann.lee+news@example.com", "t-118", "proj-1234"),
@@ -36,7 +36,7 @@ SURROUNDINGS = [
 def test_case_and_surrounding_punctuation_do_not_matter(identifier: str) -> None:
     texts = [around.format(each) for around in SURROUNDINGS for each in (identifier, identifier.upper())]
 
-    assert {text: identifiers_of(text) for text in texts} == {text: [identifier] for text in texts}
+    assert {text: extract_identifiers(text) for text in texts} == {text: [identifier] for text in texts}
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_case_and_surrounding_punctuation_do_not_matter(identifier: str) -> None
     ],
 )
 def test_an_identifier_has_one_spelling(text: str, expected: list[str]) -> None:
-    assert identifiers_of(text) == expected
+    assert extract_identifiers(text) == expected
 
 
 def test_ordinary_words_and_numbers_are_no_identifiers() -> None:
@@ -62,7 +62,7 @@ def test_ordinary_words_and_numbers_are_no_identifiers() -> None:
         "It cost $4.50 or 1,234.56 or 1500, up 2.5% since the 80s. #blessed @ann ____"
     )
 
-    assert identifiers_of(text) == []
+    assert extract_identifiers(text) == []
 
 
 @pytest.mark.parametrize(
@@ -83,17 +83,17 @@ def test_ordinary_words_and_numbers_are_no_identifiers() -> None:
     ],
 )
 def test_a_longer_identifier_contains_shorter_ones(identifier: str, inner: str) -> None:
-    assert inner in contained_in(identifier)
+    assert inner in extract_nested_identifiers(identifier)
 
 
 @pytest.mark.parametrize("identifier", ["2.4.10", "10.0.3.71", "t-118", "ledger.py", "7(b)"])
 def test_some_of_the_digits_or_words_are_no_identifier_inside(identifier: str) -> None:
-    assert contained_in(identifier) == []
+    assert extract_nested_identifiers(identifier) == []
 
 
 @given(st.text(st.sampled_from("av1 0./:@#-_()\\%$,é版\n"), max_size=40) | st.text(max_size=40))
 def test_any_text_has_terms_of_32_bits(text: str) -> None:
-    assert all(0 <= term < 2**32 for term in row_identifiers(text))
+    assert all(0 <= term < 2**32 for term in count_identifier_terms(text))
 
 
 @pytest.mark.parametrize(
@@ -102,6 +102,6 @@ def test_any_text_has_terms_of_32_bits(text: str) -> None:
 def test_a_long_repetition_takes_linear_time(unit: str) -> None:
     began_s = time.process_time()
 
-    row_identifiers(f"1{unit * (200_000 // len(unit))}é1(")
+    count_identifier_terms(f"1{unit * (200_000 // len(unit))}é1(")
 
     assert time.process_time() - began_s < 2.0

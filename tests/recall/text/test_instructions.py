@@ -2,10 +2,10 @@
 
 import pytest
 
-from engram.recall.text.instructions import SaidText, find, standing
-from engram.recall.text.terms import words
+from engram.recall.text.instructions import NumberedMessage, detect_instructions, resolve_standing_instructions
+from engram.recall.text.terms import split_words
 
-WISHES = [
+INSTRUCTIONS = [
     "From now on always answer me in French.",
     "And never use emojis, please.",
     "Please call me Sam.",
@@ -29,7 +29,7 @@ WISHES = [
     "Vanaf nu antwoord je altijd in het Nederlands.",
     "Svara alltid på svenska från och med nu.",
 ]
-NO_WISHES = [
+NON_INSTRUCTIONS = [
     "I always forget my keys.",
     "He never answers.",
     "From now on the shop closes at six.",
@@ -81,26 +81,31 @@ OTHERS_WORDS = [
 ]
 
 
-def held(*said: str) -> list[str]:
-    return [wish.text for wish in standing(SaidText(text, place) for place, text in enumerate(said))]
+def active_instructions(*messages: str) -> list[str]:
+    return [
+        instruction.text
+        for instruction in resolve_standing_instructions(
+            NumberedMessage(text, position) for position, text in enumerate(messages)
+        )
+    ]
 
 
-@pytest.mark.parametrize("text", WISHES)
-def test_a_wish_that_lasts_is_known_by_its_words(text: str) -> None:
-    assert find(text, words(text)).says
-    assert held(text) == [text]
+@pytest.mark.parametrize("text", INSTRUCTIONS)
+def test_a_standing_instruction_is_recognized(text: str) -> None:
+    assert detect_instructions(text, split_words(text)).has_instruction
+    assert active_instructions(text) == [text]
 
 
-@pytest.mark.parametrize("text", NO_WISHES)
-def test_what_only_sounds_like_one_is_none(text: str) -> None:
-    assert not find(text, words(text)).says
-    assert held(text) == []
+@pytest.mark.parametrize("text", NON_INSTRUCTIONS)
+def test_similar_wording_is_no_instruction(text: str) -> None:
+    assert not detect_instructions(text, split_words(text)).has_instruction
+    assert active_instructions(text) == []
 
 
 @pytest.mark.parametrize("text", OTHERS_WORDS)
 def test_what_is_pasted_or_quoted_is_no_instruction(text: str) -> None:
-    assert not find(text, words(text)).says
-    assert held(text) == []
+    assert not detect_instructions(text, split_words(text)).has_instruction
+    assert active_instructions(text) == []
 
 
 @pytest.mark.parametrize(
@@ -113,19 +118,22 @@ def test_what_is_pasted_or_quoted_is_no_instruction(text: str) -> None:
     ],
 )
 def test_an_instruction_is_found_beside_the_users_own_words(before: str, instruction: str, after: str) -> None:
-    assert held(before + instruction + after) == [instruction]
+    assert active_instructions(before + instruction + after) == [instruction]
 
 
 def test_each_line_of_a_message_may_be_an_instruction() -> None:
-    assert held("Always answer in French.\nNever use emojis.") == ["Always answer in French.", "Never use emojis."]
+    assert active_instructions("Always answer in French.\nNever use emojis.") == [
+        "Always answer in French.",
+        "Never use emojis.",
+    ]
 
 
 def test_a_message_that_takes_nothing_back_is_not_flagged() -> None:
-    assert not find("Can I see all of them?", words("Can I see all of them?")).may_end
+    assert not detect_instructions("Can I see all of them?", split_words("Can I see all of them?")).may_revoke
 
 
 @pytest.mark.parametrize(
-    ("wish", "later"),
+    ("instruction", "later"),
     [
         ("From now on always answer in French.", "English again, please."),
         ("Never use emojis.", "You can use emojis again."),
@@ -134,28 +142,32 @@ def test_a_message_that_takes_nothing_back_is_not_flagged() -> None:
         ("N'utilise plus d'emojis.", "Tu peux de nouveau utiliser des emojis."),
     ],
 )
-def test_a_wish_ends_when_it_is_taken_back(wish: str, later: str) -> None:
-    assert find(later, words(later)).may_end
-    assert held(wish, later) == []
+def test_a_revoked_instruction_ends(instruction: str, later: str) -> None:
+    assert detect_instructions(later, split_words(later)).may_revoke
+    assert active_instructions(instruction, later) == []
 
 
-def test_a_later_wish_about_the_same_replaces_an_earlier_one() -> None:
-    assert held("Call me Sam.", "Please call me Samantha from now on.") == ["Please call me Samantha from now on."]
-    assert held("From now on answer in French.", "Always answer in German.") == ["Always answer in German."]
+def test_a_later_instruction_on_the_same_topic_replaces_an_earlier_one() -> None:
+    assert active_instructions("Call me Sam.", "Please call me Samantha from now on.") == [
+        "Please call me Samantha from now on."
+    ]
+    assert active_instructions("From now on answer in French.", "Always answer in German.") == [
+        "Always answer in German."
+    ]
 
 
-def test_other_wishes_hold_beside_it() -> None:
+def test_instructions_on_other_topics_stay_in_force() -> None:
     both = ["Always add type hints to Python code.", "Never use globals in Python code."]
 
-    assert held(*both) == both
-    assert held("Never use emojis.", "I go to Ghent again in May.") == ["Never use emojis."]
+    assert active_instructions(*both) == both
+    assert active_instructions("Never use emojis.", "I go to Ghent again in May.") == ["Never use emojis."]
 
 
-def test_of_a_message_only_the_sentence_counts_that_says_it() -> None:
-    assert held("The soup was great! Never use coriander again, please. What is for lunch?") == [
+def test_only_the_instruction_sentence_of_a_message_is_kept() -> None:
+    assert active_instructions("The soup was great! Never use coriander again, please. What is for lunch?") == [
         "Never use coriander again, please."
     ]
 
 
 def test_a_repeated_phrase_does_not_take_exponential_time() -> None:
-    assert held("No nunca más, " * 20 + "responde") == []
+    assert active_instructions("No nunca más, " * 20 + "responde") == []

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.recall.ranking.rank import rank, understand
-from engram.recall.text.languages import ENGLISH, SMALL_WORDS, language_of
-from engram.recall.text.terms import counted, query_terms, terms, words
-from tests.recall.conversation import DAY_MS, START_MS, index_of, said
+from engram.recall.ranking.rank import parse_query, rank_messages
+from engram.recall.text.languages import ENGLISH, FUNCTION_WORDS_BY_LANGUAGE, detect_language
+from engram.recall.text.terms import count_terms, extract_query_terms, hash_terms, split_words
+from tests.recall.conversation import DAY_MS, START_MS, build_index, make_message
 
 # A message, others of its language beside it, and a question with other forms of its words.
 TALKS = {
@@ -67,9 +67,9 @@ TALKS = {
 @pytest.mark.parametrize("language", TALKS)
 def test_a_message_is_found_by_other_forms_of_its_words(language: str) -> None:
     message, others, question = TALKS[language]
-    index = index_of([said(n, text, when_ms=n * DAY_MS) for n, text in enumerate([*others, message])])
+    index = build_index([make_message(n, text, when_ms=n * DAY_MS) for n, text in enumerate([*others, message])])
 
-    first, second = rank([index], understand(question, START_MS), lambda _: None, 2)
+    first, second = rank_messages([index], parse_query(question, START_MS), lambda _: None, 2)
 
     assert first.ordinal == len(others)
     assert first.score > second.score
@@ -91,7 +91,7 @@ def test_a_message_is_found_by_other_forms_of_its_words(language: str) -> None:
     ],
 )
 def test_accents_widths_and_missing_spaces_do_not_matter(text: str, query: str) -> None:
-    assert set(query_terms(query, words_max=99).values()) & set(counted(words(text), []).counts)
+    assert set(extract_query_terms(query, words_max=99).values()) & set(count_terms(split_words(text), []).counts)
 
 
 @pytest.mark.parametrize(
@@ -120,58 +120,64 @@ def test_accents_widths_and_missing_spaces_do_not_matter(text: str, query: str) 
         ("", ENGLISH),
     ],
 )
-def test_a_text_is_taken_for_the_language_of_its_small_words(text: str, language: str) -> None:
-    assert language_of(words(text), 2) == language
+def test_the_language_is_detected_by_its_function_words(text: str, language: str) -> None:
+    assert detect_language(split_words(text), 2) == language
 
 
 @pytest.mark.parametrize(
-    ("text", "kept"), [("私は何の本が好きですか", {"私", "本", "好"}), ("我的猫叫什么名字", {"猫", "叫", "名", "字"})]
+    ("text", "expected"),
+    [("私は何の本が好きですか", {"私", "本", "好"}), ("我的猫叫什么名字", {"猫", "叫", "名", "字"})],
 )
-def test_grammar_of_scripts_without_spaces_is_no_term(text: str, kept: set[str]) -> None:
-    assert {word for word in query_terms(text, words_max=99) if len(word) == 1} - {"何"} == kept
+def test_grammar_of_scripts_without_spaces_is_no_term(text: str, expected: set[str]) -> None:
+    assert {word for word in extract_query_terms(text, words_max=99) if len(word) == 1} - {"何"} == expected
 
 
 def test_one_foreign_word_in_a_query_changes_nothing() -> None:
-    assert query_terms("Los Angeles trips", words_max=9)["angeles"] == terms(["angeles"])[0]
+    assert extract_query_terms("Los Angeles trips", words_max=9)["angeles"] == hash_terms(["angeles"])[0]
 
 
 def test_a_row_keeps_its_english_forms_and_its_length_in_any_language() -> None:
-    found = words("Ich habe gestern zwei Hunde gekauft")
+    text_words = split_words("Ich habe gestern zwei Hunde gekauft")
 
-    row = counted(found, [])
+    row = count_terms(text_words, [])
 
-    assert set(terms(found)) <= set(row.counts)
-    assert row.length == len(terms(found))
-    assert set(terms(["gekauft", "hunde"], "german")) <= set(row.counts)
+    assert set(hash_terms(text_words)) <= set(row.counts)
+    assert row.length == len(hash_terms(text_words))
+    assert set(hash_terms(["gekauft", "hunde"], "german")) <= set(row.counts)
 
 
 def test_small_words_of_the_querys_language_are_no_terms() -> None:
-    assert set(query_terms("Wo habe ich meine Schlüssel verloren?", words_max=9)) == {"schlüssel", "verloren"}
+    assert set(extract_query_terms("Wo habe ich meine Schlüssel verloren?", words_max=9)) == {"schlüssel", "verloren"}
 
 
 def test_every_list_has_words_of_its_own() -> None:
-    assert [name for name, small in SMALL_WORDS.items() if language_of(sorted(small), 2) != name] == []
+    assert [
+        name for name, small in FUNCTION_WORDS_BY_LANGUAGE.items() if detect_language(sorted(small), 2) != name
+    ] == []
 
 
 @given(st.text())
 def test_any_text_is_cut_the_same_way_each_time_and_into_short_words(text: str) -> None:
-    found = words(text)
+    text_words = split_words(text)
 
-    assert found == words(text)
-    assert all(word and not word.isspace() for word in found)
-    assert all(0 <= term < 2**32 for term in counted(found, []).counts)
+    assert text_words == split_words(text)
+    assert all(word and not word.isspace() for word in text_words)
+    assert all(0 <= term < 2**32 for term in count_terms(text_words, []).counts)
 
 
 def test_languages_that_share_letters_have_their_own_word_forms() -> None:
     """A Serbian's books are found by one book; Russian rules do not know that ending."""
-    found = counted(
-        words("\u041e\u0432\u043e \u0441\u0443 \u043c\u043e\u0458\u0435 \u043a\u045a\u0438\u0433\u0430\u043c\u0430"), []
+    counts = count_terms(
+        split_words(
+            "\u041e\u0432\u043e \u0441\u0443 \u043c\u043e\u0458\u0435 \u043a\u045a\u0438\u0433\u0430\u043c\u0430"
+        ),
+        [],
     ).counts
 
-    assert terms(["\u043a\u045a\u0438\u0433\u0430"], "serbian")[0] in found
-    assert terms(["\u043a\u045a\u0438\u0433\u0430"])[0] not in found
+    assert hash_terms(["\u043a\u045a\u0438\u0433\u0430"], "serbian")[0] in counts
+    assert hash_terms(["\u043a\u045a\u0438\u0433\u0430"])[0] not in counts
 
 
 @pytest.mark.parametrize("text", ["¿Pago de alquiler ahora?", "Ile tabletek rano?", "Na czym gra Ola i ja?"])
 def test_a_word_that_many_languages_have_makes_no_text_one_of_the_rarer_ones(text: str) -> None:
-    assert language_of(words(text), 1) == ENGLISH
+    assert detect_language(split_words(text), 1) == ENGLISH

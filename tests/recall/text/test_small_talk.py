@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.recall.text.first_person import is_of_reader, is_of_writer
+from engram.recall.text.first_person import is_about_addressee, is_about_author
 from engram.recall.text.small_talk import is_small_talk, needs_previous_turns
 from engram.recall.text.word_rarity import informativeness
 
@@ -27,7 +27,7 @@ def test_a_greeting_or_a_thank_you_is_small_talk(text: str) -> None:
 @pytest.mark.parametrize(
     "text", ["Hello, where is my order?", "ok", "yes please", "Thanks, and the second one?", "Good idea", ""]
 )
-def test_what_asks_or_answers_is_not(text: str) -> None:
+def test_a_question_or_an_answer_is_no_small_talk(text: str) -> None:
     assert not is_small_talk(text)
 
 
@@ -36,7 +36,7 @@ def test_what_asks_or_answers_is_not(text: str) -> None:
     ["yes please", "go ahead", "the second one", "why?", "no, the other", "same as last time", "ja gerne", "oui", "sí, claro", "And the price?",
      "Can you send it to him?"],
 )  # fmt: skip
-def test_a_short_answer_leans_on_what_it_answers(text: str) -> None:
+def test_a_short_answer_needs_the_previous_turns(text: str) -> None:
     assert needs_previous_turns(text)
 
 
@@ -50,14 +50,14 @@ def test_a_short_answer_leans_on_what_it_answers(text: str) -> None:
         "word " * 50,
     ],
 )
-def test_a_question_that_says_enough_does_not(text: str) -> None:
+def test_a_specific_question_needs_no_previous_turns(text: str) -> None:
     assert not needs_previous_turns(text)
 
 
-def test_a_text_is_about_who_writes_it_by_its_words() -> None:
+def test_first_person_words_make_a_text_about_its_author() -> None:
     assert all(
         map(
-            is_of_writer,
+            is_about_author,
             [
                 "How much is my rent?",
                 "Wo wohnt meine Schwester?",
@@ -69,14 +69,14 @@ def test_a_text_is_about_who_writes_it_by_its_words() -> None:
     )
     assert not any(
         map(
-            is_of_writer,
+            is_about_author,
             ["What is the capital of Peru?", "How do I boil eggs?", "Erkläre Quicksort.", "Tell me a joke."],
         )
     )
-    assert is_of_reader("Shall I book the hotel that you liked?")
+    assert is_about_addressee("Shall I book the hotel that you liked?")
 
 
-def test_a_word_tells_the_more_the_rarer_it_is_in_the_world() -> None:
+def test_rarer_words_are_more_informative() -> None:
     assert informativeness("about") == informativeness("4031") == 0
     assert (
         0

@@ -11,23 +11,23 @@ from engram.recall.text.terms import (
     PART_WORDS,
     STOP_WORDS,
     WORD_CHARS_MAX,
-    TermTable,
-    bare,
-    counted,
-    date_terms,
-    query_terms,
-    terms,
-    words,
+    TermCache,
+    compute_date_terms,
+    count_terms,
+    extract_query_terms,
+    hash_terms,
+    split_words,
+    strip_contractions,
 )
 
 
 def term(word: str) -> int:
-    (found,) = terms([word])
-    return found
+    (only_term,) = hash_terms([word])
+    return only_term
 
 
 def test_words_are_lower_case_runs_of_letters_and_digits() -> None:
-    assert words("Hello, WORLD_42! naïve Ünïcode 你好") == [
+    assert split_words("Hello, WORLD_42! naïve Ünïcode 你好") == [
         "hello",
         "world",
         "42",
@@ -40,27 +40,31 @@ def test_words_are_lower_case_runs_of_letters_and_digits() -> None:
 
 
 def test_an_apostrophe_inside_a_word_does_not_split_it() -> None:
-    assert words("O'Neil's 'quoted' don't") == ["o'neil's", "quoted", "don't"]
+    assert split_words("O'Neil's 'quoted' don't") == ["o'neil's", "quoted", "don't"]
 
 
 def test_a_typographic_apostrophe_is_an_apostrophe() -> None:
-    assert words("don\u2019t") == ["don't"]
+    assert split_words("don\u2019t") == ["don't"]
 
 
 def test_endings_after_an_apostrophe_are_dropped() -> None:
     endings = ["melanie's", "we're", "i've", "she'll", "he'd", "i'm"]
 
-    assert [bare(word) for word in endings] == ["melanie", "we", "i", "she", "he", "i"]
+    assert [strip_contractions(word) for word in endings] == ["melanie", "we", "i", "she", "he", "i"]
 
 
 def test_other_apostrophes_are_removed() -> None:
-    assert [bare("don't"), bare("o'neil"), bare("o'neil's")] == ["dont", "oneil", "oneil"]
+    assert [strip_contractions("don't"), strip_contractions("o'neil"), strip_contractions("o'neil's")] == [
+        "dont",
+        "oneil",
+        "oneil",
+    ]
 
 
 def test_there_are_56_stop_words_and_none_is_a_term() -> None:
     assert len(STOP_WORDS) == 56
-    assert terms(sorted(STOP_WORDS)) == []
-    assert terms(["it's", "she'll"]) == []
+    assert hash_terms(sorted(STOP_WORDS)) == []
+    assert hash_terms(["it's", "she'll"]) == []
 
 
 def test_forms_of_a_word_share_a_term() -> None:
@@ -69,44 +73,44 @@ def test_forms_of_a_word_share_a_term() -> None:
 
 
 def test_terms_keep_order_and_repeats() -> None:
-    assert terms(["sunset", "the", "lake", "sunset"]) == [term("sunset"), term("lake"), term("sunset")]
+    assert hash_terms(["sunset", "the", "lake", "sunset"]) == [term("sunset"), term("lake"), term("sunset")]
 
 
 def test_a_date_is_four_terms() -> None:
-    assert date_terms(1_683_504_000_000) == terms(["08", "may", "2023", "monday"])
+    assert compute_date_terms(1_683_504_000_000) == hash_terms(["08", "may", "2023", "monday"])
 
 
 def test_a_time_that_no_calendar_holds_has_no_date() -> None:
-    assert date_terms(10**18) == []
-    assert date_terms(-(10**18)) == []
+    assert compute_date_terms(10**18) == []
+    assert compute_date_terms(-(10**18)) == []
 
 
 def test_a_query_has_each_word_once_without_its_ending() -> None:
-    assert query_terms("Melanie's lake, Melanie and the Lake", words_max=9) == {
+    assert extract_query_terms("Melanie's lake, Melanie and the Lake", words_max=9) == {
         "melanie": term("melanie"),
         "lake": term("lake"),
     }
 
 
 def test_a_query_is_cut_after_so_many_words() -> None:
-    assert list(query_terms("one two three four", words_max=2)) == ["one", "two"]
+    assert list(extract_query_terms("one two three four", words_max=2)) == ["one", "two"]
 
 
 def test_a_query_of_stop_words_or_signs_has_no_terms() -> None:
-    assert query_terms("who are you?", words_max=9) == {}
-    assert query_terms("😀 🎉 ... !", words_max=9) == {}
-    assert query_terms("", words_max=9) == {}
+    assert extract_query_terms("who are you?", words_max=9) == {}
+    assert extract_query_terms("😀 🎉 ... !", words_max=9) == {}
+    assert extract_query_terms("", words_max=9) == {}
 
 
 def test_a_word_of_a_million_characters_is_one_term() -> None:
     long = "a" * 1_000_000
 
-    assert terms(words(long)) == [term(long)]
+    assert hash_terms(split_words(long)) == [term(long)]
     assert term(long) != term(long + "a")
 
 
 def test_no_more_words_are_remembered_than_the_bound() -> None:
-    table = TermTable(words_max=3)
+    table = TermCache(words_max=3)
     first = table["violin"]
 
     for number in range(10):
@@ -117,7 +121,7 @@ def test_no_more_words_are_remembered_than_the_bound() -> None:
 
 
 def test_a_very_long_word_is_not_remembered() -> None:
-    table = TermTable(words_max=3)
+    table = TermCache(words_max=3)
 
     assert table["a" * (WORD_CHARS_MAX + 1)] == term("a" * (WORD_CHARS_MAX + 1))
     assert len(table) == 0
@@ -125,30 +129,30 @@ def test_a_very_long_word_is_not_remembered() -> None:
 
 @given(st.text())
 def test_any_text_has_terms_of_32_bits(text: str) -> None:
-    assert all(0 <= found < 2**32 for found in terms(words(text)))
+    assert all(0 <= each < 2**32 for each in hash_terms(split_words(text)))
 
 
 @given(st.text(alphabet=st.characters(categories=["Cs", "Ll", "Zs"]), max_size=WORD_CHARS_MAX * 2))
 def test_lone_surrogates_do_no_harm(text: str) -> None:
-    assert len(terms(words(text))) <= len(words(text))
+    assert len(hash_terms(split_words(text))) <= len(split_words(text))
 
 
 def test_a_long_text_has_the_words_of_its_parts() -> None:
     story = "The boat's mast, 12 m high; Grüße from L'Aquila and 東京です。\n"
 
-    assert words(story * 2000) == words(story) * 2000
+    assert split_words(story * 2000) == split_words(story) * 2000
 
 
 def test_a_long_text_without_spaces_has_every_pair_also_where_it_is_read_in_parts() -> None:
     text = "".join(chr(0x4E00 + number * 7 % 20_000) for number in range(2 * PART_CHARS + 5))
 
-    assert words(text) == [*text, *map("".join, pairwise(text))]
+    assert split_words(text) == [*text, *map("".join, pairwise(text))]
 
 
 def test_the_terms_of_a_long_text_are_counted_as_if_at_once() -> None:
-    found = [f"word{number * 31 % 50_000}" for number in range(2 * PART_WORDS + 5)]
+    text_words = [f"word{number * 31 % 50_000}" for number in range(2 * PART_WORDS + 5)]
 
-    row = counted(found, [7])
+    row = count_terms(text_words, [7])
 
-    assert list(row.counts.items()) == list(Counter([7, *terms(found)]).items())
-    assert row.length == len(found) + 1
+    assert list(row.counts.items()) == list(Counter([7, *hash_terms(text_words)]).items())
+    assert row.length == len(text_words) + 1

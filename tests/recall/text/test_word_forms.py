@@ -5,10 +5,10 @@ from itertools import permutations
 
 import pytest
 
-from engram.inference.lexicon import own_lexicon
-from engram.recall.ranking.rank import understand
-from engram.recall.text.languages import language_of
-from engram.recall.text.terms import counted, query_terms, words
+from engram.inference.lexicon import get_lexicon
+from engram.recall.ranking.rank import parse_query
+from engram.recall.text.languages import detect_language
+from engram.recall.text.terms import count_terms, extract_query_terms, split_words
 
 PARADIGMS = [
     # Ukrainian
@@ -55,8 +55,8 @@ PARADIGMS = [
 
 
 def finds(query: str, message: str) -> bool:
-    parsed = understand(query, 0)
-    return not counted(words(message), []).counts.keys().isdisjoint({*parsed.terms.values(), *parsed.forms})
+    parsed = parse_query(query, 0)
+    return not count_terms(split_words(message), []).counts.keys().isdisjoint({*parsed.terms.values(), *parsed.forms})
 
 
 @pytest.mark.parametrize("paradigm", PARADIGMS, ids=range(len(PARADIGMS)))
@@ -77,7 +77,7 @@ def test_other_words_stay_apart(query: str, message: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("query", "kept"),
+    ("query", "expected"),
     [
         ("Де мої ключі і що це?", "ключі"),
         ("وماذا عن سيارتي ومتى؟", "سيارتي"),
@@ -85,21 +85,21 @@ def test_other_words_stay_apart(query: str, message: str) -> None:
         ("این کتاب از کجا است؟", "کتاب"),
     ],
 )
-def test_function_words_are_no_terms(query: str, kept: str) -> None:
-    assert [*query_terms(query, words_max=9)] == [kept]
+def test_function_words_are_no_terms(query: str, expected: str) -> None:
+    assert [*extract_query_terms(query, words_max=9)] == [expected]
 
 
 @pytest.mark.parametrize(
     "text", ["Ми були у лікаря на вулиці", "Он не был на работе и у врача", "Той не се върна от работа за да спи"]
 )
 def test_its_neighbours_are_not_taken_for_serbian(text: str) -> None:
-    assert language_of(words(text), 1) != "serbian"
+    assert detect_language(split_words(text), 1) != "serbian"
 
 
 def test_a_polish_name_leaves_a_text_english() -> None:
-    assert language_of(words("Trains to Łódź"), 1) == "english"
+    assert detect_language(split_words("Trains to Łódź"), 1) == "english"
 
 
 @pytest.mark.parametrize(("word", "meaning"), [("بشتائنا", "winter"), ("لجامعتهم", "university"), ("ובספרים", "books")])
 def test_a_word_with_attached_parts_has_its_meaning(word: str, meaning: str) -> None:
-    assert meaning in [each for entry in own_lexicon().words(word) for each in entry.meanings]
+    assert meaning in [each for entry in get_lexicon().find_words(word) for each in entry.meanings]

@@ -317,7 +317,7 @@ class Operator:
 
     def _leader(self, process: Process) -> Place | None:
         """Return who leads, as a node says when it sends somebody there."""
-        address = None if process.cluster is None else process.cluster.leader_http()
+        address = None if process.cluster is None else process.cluster.leader_http_address()
         return next((place for place in self._world.places if place.http_address == address), None)
 
     def _refused(self, name: str, error: EngramError) -> None:

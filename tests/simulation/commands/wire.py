@@ -14,8 +14,8 @@ from unittest.mock import patch
 
 from engram.errors import ConfigError
 from engram.log.wire import transport
-from engram.log.wire.grpc_io import StreamError, UnansweredError
-from engram.log.wire.handshake import Refusal
+from engram.log.wire.grpc_io import StreamError, UnsupportedRequestError
+from engram.log.wire.handshake import RefusalReason
 from tests.simulation.dice import Dice
 
 KEEP_ALIVE_S = 7.0
@@ -50,7 +50,7 @@ class _Way:
 
 
 class Link:
-    """A stream between two processes; the client's end, as `engram.log.wire.grpc_io.Outgoing` has it, is the link itself."""
+    """A stream between two processes; the client's end, as `engram.log.wire.grpc_io.OutgoingStream` has it, is the link itself."""
 
     def __init__(self, network: "Network", client: Host, address: str, method: str) -> None:
         self.client = client
@@ -154,7 +154,7 @@ def _cancel(task: asyncio.Task[None]) -> None:
 
 
 class Incoming:
-    """The server's end of a link, as `engram.log.wire.grpc_io.Incoming` is one."""
+    """The server's end of a link, as `engram.log.wire.grpc_io.IncomingStream` is one."""
 
     named = None
 
@@ -167,7 +167,7 @@ class Incoming:
     async def write(self, frame: bytes) -> None:
         self.link.answer(frame)
 
-    async def refuse(self, refusal: Refusal, detail: str) -> None:
+    async def refuse(self, refusal: RefusalReason, detail: str) -> None:
         self.link.close(StreamError(detail, refusal))
         raise _AbortedError
 
@@ -221,7 +221,7 @@ class Server:
             self._answer(self._answers[method], request), context=self._context()
         )
         if answer is None:
-            raise UnansweredError("UNIMPLEMENTED: not yet")
+            raise UnsupportedRequestError("UNIMPLEMENTED: not yet")
         return answer
 
     def _context(self) -> Context:
@@ -308,7 +308,7 @@ class Network:
     async def ask(
         self, address: str, method: str, request: bytes, timeout_s: float, _node_id: int, _tls: None
     ) -> bytes:
-        """Return the answer to a request, as `engram.log.wire.grpc_io.ask` does."""
+        """Return the answer to a request, as `engram.log.wire.grpc_io.call_unary` does."""
         client = HERE.get()
         try:
             async with asyncio.timeout(timeout_s):

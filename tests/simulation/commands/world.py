@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from engram.errors import EngramError
 from engram.log.consensus.types import Entry
-from engram.log.options import Options
+from engram.log.options import ReplicaOptions
 from tests.simulation.commands.judge import Judge
 from tests.simulation.commands.place import Place, Process
 from tests.simulation.commands.wire import Network
@@ -28,7 +28,7 @@ class World:
         self.judge = Judge()
         self.network = Network(dice, dice.pick((0.001, 0.005, 0.03)))
         self.flush_s = dice.pick((0.001, 0.01, 0.05))
-        self.options = Options(
+        self.options = ReplicaOptions(
             tick_s=0.1, heartbeat_ticks=2, election_ticks=8, snapshot_threshold=dice.pick((8, 30, 1000))
         )
         self.replaces_lost_disks = dice.chance(0.5)
@@ -101,7 +101,7 @@ class World:
             position = process.replica.propose(data)
             async with asyncio.timeout(PATIENCE_S):
                 while process.replica.applied_index < position.log_index:
-                    await process.replica.wait_moved()
+                    await process.replica.wait_state_change()
             [entry] = process.place.disk.read(position.log_index - 1, position.log_index)
             if entry == Entry(position.term, position.log_index, data=data):
                 self.judge.acknowledged(process, entry)

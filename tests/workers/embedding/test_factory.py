@@ -10,68 +10,68 @@ from engram.inference import builtin
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.factory import EmbedderSpec, InferenceServer
 from engram.inference.remote.embedder import OpenAIEmbedder
-from engram.projections.primary.rows import Space
+from engram.projections.primary.rows import EmbeddingSpace
 from engram.util.clock import SystemClock
-from engram.workers.embedding.factory import FILE, EmbedderSource, Note, read_note
+from engram.workers.embedding.factory import OVERRIDE_FILE, EmbedderFactory, EmbedderOverride, read_embedder_override
 from tests.fake_openai import FakeOpenAI
 
 NOWHERE = InferenceServer(None, None)
-SETTINGS, MOVED = Space(builtin.MODEL, builtin.DIMENSION), Space("m", 8)
+SETTINGS, MOVED = EmbeddingSpace(builtin.MODEL, builtin.DIMENSION), EmbeddingSpace("m", 8)
 
 
-def source(folder: Path, *, server: InferenceServer = NOWHERE, note: Note | None = None) -> EmbedderSource:
-    return EmbedderSource(folder, server, SETTINGS, note, SystemClock())
+def source(folder: Path, *, server: InferenceServer = NOWHERE, note: EmbedderOverride | None = None) -> EmbedderFactory:
+    return EmbedderFactory(folder, server, SETTINGS, note, SystemClock())
 
 
-async def test_what_is_noted_is_read_again_with_the_servers_address_and_no_secret(tmp_path: Path) -> None:
+async def test_override_is_stored_with_the_base_url_and_no_secret(tmp_path: Path) -> None:
     first = source(tmp_path, server=InferenceServer("http://ours", "sk-secret"))
-    first.remember(EmbedderSpec("openai", *MOVED, base_url="http://theirs"))
+    first.remember_base_url(EmbedderSpec("openai", *MOVED, base_url="http://theirs"))
 
-    await first.note(MOVED)
-    note = await asyncio.to_thread(read_note, tmp_path, SETTINGS)
-    written = await asyncio.to_thread((tmp_path / FILE).read_text)
+    await first.save_override(MOVED)
+    note = await asyncio.to_thread(read_embedder_override, tmp_path, SETTINGS)
+    written = await asyncio.to_thread((tmp_path / OVERRIDE_FILE).read_text)
 
     assert note is not None
     assert (note.model, note.dimension, note.base_url) == ("m", 8, "http://theirs")
     assert "sk-secret" not in written
 
 
-async def test_other_settings_make_a_note_void(tmp_path: Path) -> None:
-    await source(tmp_path).note(MOVED)
+async def test_override_is_ignored_after_the_settings_change(tmp_path: Path) -> None:
+    await source(tmp_path).save_override(MOVED)
 
-    assert await asyncio.to_thread(read_note, tmp_path, Space("other", 8)) is None
-    assert await asyncio.to_thread(read_note, tmp_path / "elsewhere", SETTINGS) is None
+    assert await asyncio.to_thread(read_embedder_override, tmp_path, EmbeddingSpace("other", 8)) is None
+    assert await asyncio.to_thread(read_embedder_override, tmp_path / "elsewhere", SETTINGS) is None
 
 
-async def test_what_the_settings_say_needs_no_note(tmp_path: Path) -> None:
-    await source(tmp_path).note(MOVED)
+async def test_configured_embedder_needs_no_override(tmp_path: Path) -> None:
+    await source(tmp_path).save_override(MOVED)
 
-    await source(tmp_path).note(SETTINGS)
+    await source(tmp_path).save_override(SETTINGS)
 
     assert await asyncio.to_thread(lambda: list(tmp_path.iterdir())) == []
 
 
-def test_a_damaged_note_says_what_to_do(tmp_path: Path) -> None:
-    (tmp_path / FILE).write_text('{"model": ')
+def test_error_for_a_damaged_override_says_what_to_do(tmp_path: Path) -> None:
+    (tmp_path / OVERRIDE_FILE).write_text('{"model": ')
 
     with pytest.raises(ConfigError, match=r"embedder\.json cannot be read .* delete it, and set EMBEDDER"):
-        read_note(tmp_path, SETTINGS)
+        read_embedder_override(tmp_path, SETTINGS)
 
 
-async def test_a_note_that_cannot_be_written_is_the_disks_fault(tmp_path: Path) -> None:
+async def test_unwritable_override_is_a_storage_error(tmp_path: Path) -> None:
     with pytest.raises(StorageError, match="No such file or directory"):
-        await source(tmp_path / "gone").note(MOVED)
+        await source(tmp_path / "gone").save_override(MOVED)
 
 
-async def test_the_embedder_of_stored_vectors_is_found_where_it_was_noted(tmp_path: Path) -> None:
+async def test_embedder_for_stored_vectors_uses_the_saved_base_url(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as theirs:
-        note = Note(
+        note = EmbedderOverride(
             model="m", dimension=8, base_url=theirs.url, settings_model=SETTINGS.model,
             settings_dimension=SETTINGS.dimension,
         )  # fmt: skip
         noted = source(tmp_path, note=note)
 
-        own, far = await noted.make(SETTINGS), await noted.make(MOVED)
+        own, far = await noted.create_for_space(SETTINGS), await noted.create_for_space(MOVED)
 
         assert isinstance(own, BuiltinEmbedder)
         assert isinstance(far, OpenAIEmbedder)
@@ -80,15 +80,15 @@ async def test_the_embedder_of_stored_vectors_is_found_where_it_was_noted(tmp_pa
         await noted.close(far)
 
 
-async def test_without_an_address_there_is_none(tmp_path: Path) -> None:
+async def test_remote_embedder_cannot_be_created_without_an_address(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="the model 'm' needs OPENAI_API_KEY or OPENAI_BASE_URL"):
-        await source(tmp_path).make(MOVED)
+        await source(tmp_path).create_for_space(MOVED)
 
 
-async def test_a_note_outlasts_a_new_name_for_the_model_of_the_settings(tmp_path: Path) -> None:
-    await source(tmp_path).note(MOVED)
+async def test_override_survives_a_new_name_for_the_configured_model(tmp_path: Path) -> None:
+    await source(tmp_path).save_override(MOVED)
 
-    note = await asyncio.to_thread(read_note, tmp_path, Space("renamed", 8), {SETTINGS})
+    note = await asyncio.to_thread(read_embedder_override, tmp_path, EmbeddingSpace("renamed", 8), {SETTINGS})
 
     assert note is not None
     assert note.model == MOVED.model

@@ -15,23 +15,23 @@ from engram.errors import ConfigError, ConflictError, NotReadyError
 from engram.events import TENANT_DEFAULT, Chunk
 from engram.inference.builtin import BuiltinEmbedder
 from engram.inference.embedder import EmbedderError, Matrix, RemoteEmbedder
-from engram.projections.primary.rows import Space
-from engram.recall.ranking.query_vectors import Embedder, space_of
+from engram.projections.primary.rows import EmbeddingSpace
+from engram.recall.ranking.query_vectors import Embedder, embedder_space
 from engram.recorder import Recorder
-from engram.workers.embedding.active_embedders import EmbeddingUse
-from engram.workers.embedding.factory import EmbedderSource
-from engram.workers.embedding.model_switch import STALLED_CENSUSES, Embedders
+from engram.workers.embedding.active_embedders import ActiveEmbedders
+from engram.workers.embedding.factory import EmbedderFactory
+from engram.workers.embedding.model_switch import STALLED_COUNTS_MAX, EmbedderSwitcher
 from tests.api.node import Node, running_node
 from tests.cluster.waiting import wait_until
 from tests.workers.memory import Clock, Notes
 
-OLD, NEW, THIRD = Space("old", 4), Space("new", 6), Space("third", 4)
+OLD, NEW, THIRD = EmbeddingSpace("old", 4), EmbeddingSpace("new", 6), EmbeddingSpace("third", 4)
 
 
 class Near(BuiltinEmbedder):
     """A model in this process."""
 
-    def __init__(self, space: Space) -> None:
+    def __init__(self, space: EmbeddingSpace) -> None:
         self.model, self.dimension = space
 
     def embed(self, texts: Sequence[str]) -> Matrix:
@@ -42,19 +42,19 @@ class Near(BuiltinEmbedder):
         return vector
 
 
-class Far:
+class FakeRemoteEmbedder:
     """A model far away: it refuses texts with `poison` in them, and after `works` requests is away for some."""
 
     chunk_bytes_max = None
 
-    def __init__(self, space: Space, *, poison: str = "\0", away: int = 0, works: int = 0) -> None:
+    def __init__(self, space: EmbeddingSpace, *, poison: str = "\0", away: int = 0, works: int = 0) -> None:
         self.model, self.dimension = space
-        self.asked: list[str] = []
+        self.received_texts: list[str] = []
         self._near = Near(space)
         self._poison, self._away, self._works = poison, away, works
 
     async def embed(self, texts: Sequence[str]) -> Matrix:
-        self.asked += texts
+        self.received_texts += texts
         self._works -= 1
         if self._works < 0 and self._away:
             self._away -= 1
@@ -64,32 +64,32 @@ class Far:
         return self._near.embed(texts)
 
 
-class Around(EmbedderSource, EmbeddingUse):
+class Around(EmbedderFactory, ActiveEmbedders):
     """The rest of a node: notes what it is told, and has an embedder of every space but the third."""
 
     def __init__(self) -> None:
-        self.used: list[tuple[Space, list[Space]]] = []
-        self.noted: list[Space] = []
-        self.closed: list[Space] = []
-        self.long_term: Space | None = None
-        self.lacks = False
+        self.used: list[tuple[EmbeddingSpace, list[EmbeddingSpace]]] = []
+        self.noted: list[EmbeddingSpace] = []
+        self.closed: list[EmbeddingSpace] = []
+        self.long_term: EmbeddingSpace | None = None
+        self.lacks_embedder = False
 
-    async def make(self, space: Space) -> Near:
+    async def create_for_space(self, space: EmbeddingSpace) -> Near:
         if space == THIRD:
             raise ConfigError("the model 'third' needs OPENAI_API_KEY or OPENAI_BASE_URL")
         return Near(space)
 
-    async def note(self, space: Space) -> None:
+    async def save_override(self, space: EmbeddingSpace) -> None:
         self.noted.append(space)
 
     async def close(self, embedder: Embedder) -> None:
-        self.closed.append(space_of(embedder))
+        self.closed.append(embedder_space(embedder))
 
-    def use(self, target: Embedder, others: Sequence[Embedder], *, lacks: bool = False) -> None:
-        self.lacks = lacks
-        self.used.append((space_of(target), [space_of(other) for other in others]))
+    def set_embedders(self, target: Embedder, others: Sequence[Embedder], *, lacks_embedder: bool = False) -> None:
+        self.lacks_embedder = lacks_embedder
+        self.used.append((embedder_space(target), [embedder_space(other) for other in others]))
 
-    def moved(self, space: Space) -> None:
+    def switch_long_term_space(self, space: EmbeddingSpace) -> None:
         self.long_term = space
 
 
@@ -97,18 +97,18 @@ def draft(message_id: str, text: str) -> MessageDraft:
     return MessageDraft(message_id, "user", text, None, None, {}, tokens=1)
 
 
-class Scene:
+class Rig:
     def __init__(self, node: Node, recorder: Recorder) -> None:
         self.node, self.recorder = node, recorder
         self.around = Around()
 
-    def embedders(self, target: Embedder, *, leads: bool = True) -> Embedders:
-        return Embedders(
+    def embedders(self, target: Embedder, *, leads: bool = True) -> EmbedderSwitcher:
+        return EmbedderSwitcher(
             self.node.store, self.recorder, self.around, self.around, target,
-            leads=lambda: leads, metrics=Notes(), clock=Clock(), rng=random.Random(1), sleep=at_once,
+            is_leader=lambda: leads, metrics=Notes(), clock=Clock(), rng=random.Random(1), sleep=at_once,
         )  # fmt: skip
 
-    async def write(self, texts: Sequence[str], space: Space) -> None:
+    async def write(self, texts: Sequence[str], space: EmbeddingSpace) -> None:
         """Add messages with vectors of `space`."""
         drafts = [draft(f"{space.model}-{number}", text) for number, text in enumerate(texts)]
         rows = Near(space).embed(texts).astype("<f2")
@@ -117,8 +117,8 @@ class Scene:
             append_messages(tenant=TENANT_DEFAULT, session_id="s", drafts=drafts, vectors=vectors, at_ms=1)
         )
 
-    async def census(self) -> Mapping[Space, int]:
-        return (await self.node.store.census(after=0, limit=1000)).messages
+    async def census(self) -> Mapping[EmbeddingSpace, int]:
+        return (await self.node.store.count_by_space(after=0, limit=1000)).messages
 
 
 async def at_once(seconds: float) -> None:
@@ -131,8 +131,8 @@ async def never(embedder: RemoteEmbedder) -> None:
 
 
 @asynccontextmanager
-async def working(embedders: Embedders) -> AsyncIterator[None]:
-    task = asyncio.get_running_loop().create_task(embedders.work(never))
+async def working(embedders: EmbedderSwitcher) -> AsyncIterator[None]:
+    task = asyncio.get_running_loop().create_task(embedders.run_as_leader(never))
     try:
         yield
     finally:
@@ -141,7 +141,7 @@ async def working(embedders: Embedders) -> AsyncIterator[None]:
             await task
 
 
-async def until_over(embedders: Embedders) -> None:
+async def until_over(embedders: EmbedderSwitcher) -> None:
     async def is_over() -> bool:
         return embedders.status().state != "running"
 
@@ -149,154 +149,156 @@ async def until_over(embedders: Embedders) -> None:
 
 
 @pytest.fixture
-async def scene(tmp_path: Path) -> AsyncIterator[Scene]:
+async def rig(tmp_path: Path) -> AsyncIterator[Rig]:
     async with running_node(tmp_path) as node:
         recorder = node.services().recorder
         assert isinstance(recorder, Recorder)
-        yield Scene(node, recorder)
+        yield Rig(node, recorder)
 
 
 def texts(count: int) -> list[str]:
     return [f"text {number}" for number in range(count)]
 
 
-async def test_all_is_moved_and_only_then_the_old_embedder_is_let_go_of(scene: Scene) -> None:
-    await scene.write(texts(300), OLD)
-    target = Far(NEW)
-    embedders = scene.embedders(Near(OLD))
+async def test_old_embedder_is_released_only_after_all_is_reembedded(rig: Rig) -> None:
+    await rig.write(texts(300), OLD)
+    target = FakeRemoteEmbedder(NEW)
+    embedders = rig.embedders(Near(OLD))
 
     async with working(embedders):
-        began = await embedders.start(target)
+        began = await embedders.start_switch(target)
         await until_over(embedders)
     done = embedders.status()
 
     assert (began.state, began.done, began.total, began.others) == ("running", 128, 300, ("old",))
     assert (done.state, done.done, done.total, done.others, done.refused) == ("done", 300, 300, (), 0)
-    assert await scene.census() == {NEW: 300}
-    assert scene.around.noted == [NEW]
-    assert scene.around.used == [(NEW, [OLD]), (NEW, [])]
-    assert scene.around.closed == [OLD]
-    assert scene.around.long_term == NEW
-    assert sorted(target.asked) == sorted(["Is anybody there?"] * target.asked.count("Is anybody there?") + texts(300))
+    assert await rig.census() == {NEW: 300}
+    assert rig.around.noted == [NEW]
+    assert rig.around.used == [(NEW, [OLD]), (NEW, [])]
+    assert rig.around.closed == [OLD]
+    assert rig.around.long_term == NEW
+    assert sorted(target.received_texts) == sorted(
+        ["Is anybody there?"] * target.received_texts.count("Is anybody there?") + texts(300)
+    )
 
 
-async def test_a_move_while_one_runs_and_one_to_where_it_is_are_refused(scene: Scene) -> None:
-    await scene.write(texts(300), OLD)
-    embedders = scene.embedders(Near(OLD))
+async def test_switch_is_refused_during_another_or_to_the_current_embedder(rig: Rig) -> None:
+    await rig.write(texts(300), OLD)
+    embedders = rig.embedders(Near(OLD))
 
     with pytest.raises(ConflictError, match="old with 4 dimensions is in use already") as same:
-        await embedders.start(Near(OLD))
-    await embedders.start(Far(NEW))
+        await embedders.start_switch(Near(OLD))
+    await embedders.start_switch(FakeRemoteEmbedder(NEW))
     with pytest.raises(ConflictError, match="128 of 300 messages are") as second:
-        await embedders.start(Far(THIRD))
+        await embedders.start_switch(FakeRemoteEmbedder(THIRD))
 
     assert (same.value.code, second.value.code) == ("embedder_in_use", "reembedding_running")
     assert embedders.space == NEW
-    assert scene.around.closed == [OLD, THIRD]
+    assert rig.around.closed == [OLD, THIRD]
 
 
-async def test_who_does_not_know_yet_what_is_in_use_begins_no_move(scene: Scene) -> None:
-    embedders = scene.embedders(Near(OLD), leads=False)
+async def test_switch_is_refused_until_the_current_embedder_is_known(rig: Rig) -> None:
+    embedders = rig.embedders(Near(OLD), leads=False)
 
     with pytest.raises(NotReadyError, match="not known here yet which embedder is in use"):
-        await embedders.start(Far(NEW))
+        await embedders.start_switch(FakeRemoteEmbedder(NEW))
 
-    assert (embedders.space, scene.around.closed, scene.around.noted) == (OLD, [NEW], [])
+    assert (embedders.space, rig.around.closed, rig.around.noted) == (OLD, [NEW], [])
 
 
-async def test_an_embedder_that_fails_on_the_first_batch_leaves_all_as_it_was(scene: Scene) -> None:
-    await scene.write(texts(3), OLD)
-    embedders = scene.embedders(Near(OLD))
+async def test_failure_on_the_first_batch_keeps_the_old_embedder(rig: Rig) -> None:
+    await rig.write(texts(3), OLD)
+    embedders = rig.embedders(Near(OLD))
 
     with pytest.raises(EmbedderError, match="cannot be reached"):
-        await embedders.start(Far(NEW, away=9))
-    await embedders.look()
+        await embedders.start_switch(FakeRemoteEmbedder(NEW, away=9))
+    await embedders.poll()
 
     assert embedders.space == OLD
-    assert await scene.census() == {OLD: 3}
-    assert scene.around.noted == [NEW, OLD]
-    assert scene.around.used[-1] == (OLD, [])
+    assert await rig.census() == {OLD: 3}
+    assert rig.around.noted == [NEW, OLD]
+    assert rig.around.used[-1] == (OLD, [])
     assert embedders.status().state != "running"
 
 
-async def test_an_outage_in_the_middle_is_told_and_waited_for(scene: Scene) -> None:
-    await scene.write(texts(300), OLD)
-    embedders = scene.embedders(Near(OLD))
-    told: set[str | None] = set()
+async def test_outage_during_a_switch_is_reported_and_waited_out(rig: Rig) -> None:
+    await rig.write(texts(300), OLD)
+    embedders = rig.embedders(Near(OLD))
+    errors: set[str | None] = set()
 
     async with working(embedders):
-        await embedders.start(Far(NEW, away=50, works=1))
+        await embedders.start_switch(FakeRemoteEmbedder(NEW, away=50, works=1))
 
         async def is_over() -> bool:
-            told.add(embedders.status().error)
+            errors.add(embedders.status().error)
             return embedders.status().state != "running"
 
         await wait_until(is_over, "the move is over", within_s=20, every_s=0.001)
 
-    assert "the embedder cannot be reached" in told
+    assert "the embedder cannot be reached" in errors
     assert embedders.status().error is None
-    assert await scene.census() == {NEW: 300}
+    assert await rig.census() == {NEW: 300}
 
 
-async def test_what_the_new_embedder_refuses_keeps_what_it_had_and_who_has_read_it(scene: Scene) -> None:
-    await scene.write([*texts(3), "poison"], OLD)
-    embedders = scene.embedders(Near(OLD))
+async def test_refused_messages_keep_their_old_vectors_and_embedder(rig: Rig) -> None:
+    await rig.write([*texts(3), "poison"], OLD)
+    embedders = rig.embedders(Near(OLD))
 
     async with working(embedders):
-        await embedders.start(Far(NEW, poison="poison"))
+        await embedders.start_switch(FakeRemoteEmbedder(NEW, poison="poison"))
         await until_over(embedders)
-    await embedders.look()
+    await embedders.poll()
     status = embedders.status()
 
     assert (status.state, status.done, status.total, status.refused) == ("done", 3, 4, 1)
-    assert await scene.census() == {NEW: 3, OLD: 1}
-    assert scene.around.used[-1] == (NEW, [OLD])
-    assert scene.around.long_term == NEW
+    assert await rig.census() == {NEW: 3, OLD: 1}
+    assert rig.around.used[-1] == (NEW, [OLD])
+    assert rig.around.long_term == NEW
 
 
-async def test_what_the_old_embedder_gave_up_is_tried_again(scene: Scene) -> None:
-    await scene.write(texts(2), OLD)
-    await scene.recorder.record(
+async def test_messages_abandoned_by_the_old_embedder_are_retried(rig: Rig) -> None:
+    await rig.write(texts(2), OLD)
+    await rig.recorder.record(
         append_messages(tenant=TENANT_DEFAULT, session_id="s", drafts=[draft("odd", "odd")], vectors=[None], at_ms=1)
     )
-    await scene.recorder.record(
+    await rig.recorder.record(
         abandon_work(
             tenant="default", session_id="s", message_id="odd", work="embedding", error="refused", attempts=5, at_ms=1
         )
     )
-    embedders = scene.embedders(Near(OLD))
+    embedders = rig.embedders(Near(OLD))
 
     async def is_there() -> bool:
-        return await scene.census() == {NEW: 3}
+        return await rig.census() == {NEW: 3}
 
     async with working(embedders):
-        await embedders.start(Far(NEW))
+        await embedders.start_switch(FakeRemoteEmbedder(NEW))
         await wait_until(is_there, "all have vectors", within_s=20, every_s=0.001)
 
-    assert (await scene.node.store.counts()).abandoned_embeddings == 0
+    assert (await rig.node.store.counts()).abandoned_embeddings == 0
 
 
-async def test_who_does_not_lead_follows_the_newest_vectors(scene: Scene) -> None:
-    await scene.write(texts(3), OLD)
-    follower = scene.embedders(Near(OLD), leads=False)
-    await follower.look()
+async def test_follower_adopts_the_embedder_of_the_newest_vectors(rig: Rig) -> None:
+    await rig.write(texts(3), OLD)
+    follower = rig.embedders(Near(OLD), leads=False)
+    await follower.poll()
     before = follower.status()
-    await scene.write(texts(2), NEW)
+    await rig.write(texts(2), NEW)
 
-    await follower.look()
+    await follower.poll()
     status = follower.status()
 
     assert (before.state, before.model, before.total) == ("none", "old", 3)
     assert (status.state, status.model, status.done, status.total) == ("running", "new", 2, 5)
-    assert scene.around.noted == [NEW]
-    assert scene.around.used[-1] == (NEW, [OLD])
+    assert rig.around.noted == [NEW]
+    assert rig.around.used[-1] == (NEW, [OLD])
 
 
-async def test_who_leads_is_not_misled_by_late_vectors_of_the_old_embedder(scene: Scene) -> None:
-    await scene.write(texts(300), OLD)
-    embedders = scene.embedders(Near(OLD))
-    await embedders.start(Far(NEW))
-    await scene.recorder.record(
+async def test_leader_ignores_late_vectors_of_the_old_embedder(rig: Rig) -> None:
+    await rig.write(texts(300), OLD)
+    embedders = rig.embedders(Near(OLD))
+    await embedders.start_switch(FakeRemoteEmbedder(NEW))
+    await rig.recorder.record(
         append_messages(
             tenant=TENANT_DEFAULT,
             session_id="s",
@@ -306,75 +308,75 @@ async def test_who_leads_is_not_misled_by_late_vectors_of_the_old_embedder(scene
         )
     )
 
-    await embedders.look()
+    await embedders.poll()
     async with working(embedders):
         await until_over(embedders)
 
     assert embedders.space == NEW
-    assert await scene.census() == {NEW: 301}
+    assert await rig.census() == {NEW: 301}
 
 
-async def test_the_next_leader_goes_on_where_the_last_one_was(scene: Scene) -> None:
-    await scene.write(texts(300), OLD)
-    await scene.embedders(Near(OLD)).start(Far(NEW))
-    following = scene.embedders(Near(OLD))
+async def test_next_leader_continues_the_switch(rig: Rig) -> None:
+    await rig.write(texts(300), OLD)
+    await rig.embedders(Near(OLD)).start_switch(FakeRemoteEmbedder(NEW))
+    following = rig.embedders(Near(OLD))
 
-    await following.adopt()
-    await following.look()
+    await following.adopt_newest_model()
+    await following.poll()
     halfway = following.status()
     async with working(following):
         await until_over(following)
 
     assert (halfway.state, halfway.done, halfway.total) == ("running", 128, 300)
-    assert await scene.census() == {NEW: 300}
+    assert await rig.census() == {NEW: 300}
 
 
 async def test_vectors_of_an_embedder_that_this_node_cannot_have_stop_nothing(
-    scene: Scene, caplog: pytest.LogCaptureFixture
+    rig: Rig, caplog: pytest.LogCaptureFixture
 ) -> None:
-    await scene.write(texts(2), OLD)
-    await scene.write(texts(1), THIRD)
-    follower = scene.embedders(Near(OLD), leads=False)
+    await rig.write(texts(2), OLD)
+    await rig.write(texts(1), THIRD)
+    follower = rig.embedders(Near(OLD), leads=False)
 
     for _ in range(3):
-        await follower.look()
+        await follower.poll()
 
-    assert (follower.space, scene.around.lacks) == (OLD, True)
-    assert not await follower.adopt()
+    assert (follower.space, rig.around.lacks_embedder) == (OLD, True)
+    assert not await follower.adopt_newest_model()
     assert caplog.text.count("messages with vectors of third with 4 dimensions are found by words only") == 1
 
 
-async def test_who_has_just_heard_of_another_embedder_counts_anew_when_asked(scene: Scene) -> None:
-    await scene.write(texts(2), OLD)
-    following = scene.embedders(Near(OLD), leads=False)
-    await following.look()
-    await scene.write(texts(1), THIRD)
+async def test_status_is_recounted_after_adopting_another_embedder(rig: Rig) -> None:
+    await rig.write(texts(2), OLD)
+    following = rig.embedders(Near(OLD), leads=False)
+    await following.poll()
+    await rig.write(texts(1), THIRD)
 
-    await following.adopt()
-    status = await following.current()
+    await following.adopt_newest_model()
+    status = await following.refresh_status()
 
     assert (status.others, status.done, status.total) == (("third",), 2, 3)
 
 
-async def test_a_move_of_which_nothing_is_heard_any_more_does_not_keep_the_long_term_store(scene: Scene) -> None:
-    await scene.write(texts(2), OLD)
-    await scene.write(texts(1), NEW)
-    follower = scene.embedders(Near(NEW), leads=False)
+async def test_stalled_switch_does_not_block_the_long_term_store(rig: Rig) -> None:
+    await rig.write(texts(2), OLD)
+    await rig.write(texts(1), NEW)
+    follower = rig.embedders(Near(NEW), leads=False)
 
-    await follower.look()
-    early = scene.around.long_term
-    for _ in range(STALLED_CENSUSES + 1):
-        await follower.count()
+    await follower.poll()
+    early = rig.around.long_term
+    for _ in range(STALLED_COUNTS_MAX + 1):
+        await follower.recount_messages()
 
     assert early is None
-    assert scene.around.long_term == NEW
+    assert rig.around.long_term == NEW
 
 
-async def test_without_a_message_the_new_embedder_is_used_from_the_next_one_on(scene: Scene) -> None:
-    embedders = scene.embedders(Near(OLD))
+async def test_without_a_message_the_new_embedder_is_used_from_the_next_one_on(rig: Rig) -> None:
+    embedders = rig.embedders(Near(OLD))
 
-    status = await embedders.start(Far(NEW))
+    status = await embedders.start_switch(FakeRemoteEmbedder(NEW))
 
     assert (status.state, status.model, status.total) == ("done", "new", 0)
-    assert scene.around.noted == [NEW]
-    assert scene.around.used[0] == (NEW, [OLD])
+    assert rig.around.noted == [NEW]
+    assert rig.around.used[0] == (NEW, [OLD])

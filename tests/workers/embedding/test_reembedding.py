@@ -9,7 +9,7 @@ from numpy.typing import NDArray
 
 from engram.inference.embedder import EmbedderError, Matrix
 from engram.inference.remote.embedder import OpenAIEmbedder
-from engram.workers.embedding.reembedding import PAGE_MESSAGES, InThread, Reembedded, reembed
+from engram.workers.embedding.reembedding import PAGE_MESSAGES, ReembedResult, ThreadedEmbedder, reembed
 from tests.fake_openai import FakeOpenAI, refuses
 from tests.workers.memory import Clock, Memory, Notes
 
@@ -38,7 +38,7 @@ async def server() -> AsyncIterator[FakeOpenAI]:
 
 @pytest.fixture
 async def embedder(server: FakeOpenAI) -> AsyncIterator[OpenAIEmbedder]:
-    made = OpenAIEmbedder(
+    instance = OpenAIEmbedder(
         model="fake-model",
         dimension=DIMENSION,
         sends_dimension=False,
@@ -48,8 +48,8 @@ async def embedder(server: FakeOpenAI) -> AsyncIterator[OpenAIEmbedder]:
         rng=random.Random(1),
         tries_max=1,
     )
-    yield made
-    await made.close()
+    yield instance
+    await instance.close()
 
 
 def numbered(count: int) -> list[str]:
@@ -63,9 +63,9 @@ async def test_every_message_gets_vectors_of_the_other_model_once(entry_messages
     memory = Memory(numbered(count), entry_messages=entry_messages)
     steps: list[int] = []
 
-    done = await reembed(memory, memory, InThread(Letters()), steps.append, clock=Clock(), metrics=Notes())
+    done = await reembed(memory, memory, ThreadedEmbedder(Letters()), steps.append, clock=Clock(), metrics=Notes())
 
-    assert done == Reembedded(embedded=count, refused=0)
+    assert done == ReembedResult(embedded=count, refused=0)
     assert {event.model for event in memory.vectors.values()} == {"letters"}
     assert len(memory.vectors) == sum(map(len, memory.entries)) == sum(steps) == count
 
@@ -73,19 +73,19 @@ async def test_every_message_gets_vectors_of_the_other_model_once(entry_messages
 async def test_a_long_text_stays_whole_for_a_model_that_takes_it() -> None:
     memory = Memory(["e " * 50_000])
 
-    await reembed(memory, memory, InThread(Letters()), lambda _: None, clock=Clock(), metrics=Notes())
+    await reembed(memory, memory, ThreadedEmbedder(Letters()), lambda _: None, clock=Clock(), metrics=Notes())
 
     assert len(memory.vectors["m0"].chunks) == 1
 
 
-async def test_messages_that_have_such_vectors_are_left_alone(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_messages_with_current_vectors_are_skipped(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     memory = Memory(numbered(3))
     await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes())
     memory.append("one more")
 
     done = await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes())
 
-    assert done == Reembedded(embedded=1, refused=0)
+    assert done == ReembedResult(embedded=1, refused=0)
     assert server.texts == [*numbered(3), "one more"]
 
 
@@ -96,11 +96,11 @@ async def test_a_refused_message_is_counted_and_stops_nobody(server: FakeOpenAI,
 
     done = await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes())
 
-    assert done == Reembedded(embedded=1999, refused=1)
+    assert done == ReembedResult(embedded=1999, refused=1)
     assert memory.abandoned == {}
 
 
-async def test_it_goes_on_where_an_outage_stopped_it(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
+async def test_reembedding_resumes_after_an_outage(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.always = refuses(401)
     memory = Memory(numbered(10))
 
@@ -108,4 +108,6 @@ async def test_it_goes_on_where_an_outage_stopped_it(server: FakeOpenAI, embedde
         await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes())
     server.always = None
 
-    assert await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes()) == Reembedded(10, 0)
+    assert await reembed(memory, memory, embedder, lambda _: None, clock=Clock(), metrics=Notes()) == ReembedResult(
+        10, 0
+    )

@@ -9,9 +9,9 @@ import pytest
 
 from engram.errors import NoLeaderError
 from engram.events import Event, encode
-from engram.inference.embedder import PROBE
+from engram.inference.embedder import PROBE_TEXT
 from engram.inference.remote.embedder import CHUNK_BYTES_MAX, DEADLINE_S, OpenAIEmbedder
-from engram.inference.remote.limits import GROWTH, TEXTS_FIRST
+from engram.inference.remote.limits import GROWTH_FACTOR, INITIAL_BATCH_SIZE
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Receipt
 from engram.workers.embedding.batches import BATCH_CHUNKS_MAX
@@ -71,7 +71,7 @@ class Rig:
             max_concurrency=max_concurrency,
             claim_max=claim_max,
             metrics=self.notes,
-            leads=lambda: self.leads,
+            is_leader=lambda: self.leads,
             sleep=self.naps,
             idle_s=idle_s,
         )
@@ -80,9 +80,9 @@ class Rig:
 @pytest.fixture
 async def rig() -> AsyncIterator[Rig]:
     async with FakeOpenAI(DIMENSION) as server:
-        made = Rig(server)
-        yield made
-        await made.embedder.close()
+        instance = Rig(server)
+        yield instance
+        await instance.embedder.close()
 
 
 def numbered(count: int) -> list[str]:
@@ -98,16 +98,16 @@ async def test_every_message_that_waits_gets_its_vector(rig: Rig) -> None:
     assert (event.model, event.dimension, event.source_index, event.at_ms) == ("fake-model", DIMENSION, 2, AT_MS)
     (chunk,) = event.chunks
     assert (chunk.start, chunk.end) == (0, 3)
-    wanted = vector("two", DIMENSION)
-    np.testing.assert_allclose(np.frombuffer(chunk.vector, "<f2"), wanted / np.linalg.norm(wanted), atol=1e-3)
+    expected = vector("two", DIMENSION)
+    np.testing.assert_allclose(np.frombuffer(chunk.vector, "<f2"), expected / np.linalg.norm(expected), atol=1e-3)
 
 
-async def test_nothing_to_do_is_nothing_done(rig: Rig) -> None:
+async def test_pass_without_pending_messages_does_nothing(rig: Rig) -> None:
     assert not await rig.worker(Memory()).embed_pending()
     assert rig.server.requests == []
 
 
-async def test_a_follower_leaves_it_to_the_leader(rig: Rig) -> None:
+async def test_follower_does_not_embed(rig: Rig) -> None:
     rig.leads = False
 
     assert not await rig.worker(Memory(["one"])).embed_pending()
@@ -117,11 +117,15 @@ async def test_a_follower_leaves_it_to_the_leader(rig: Rig) -> None:
 async def test_messages_are_embedded_together(rig: Rig) -> None:
     await rig.worker(Memory(numbered(2 * BATCH_CHUNKS_MAX + 1)), max_concurrency=1).embed_pending()
 
-    first = [TEXTS_FIRST, GROWTH * TEXTS_FIRST, BATCH_CHUNKS_MAX - (1 + GROWTH) * TEXTS_FIRST]
+    first = [
+        INITIAL_BATCH_SIZE,
+        GROWTH_FACTOR * INITIAL_BATCH_SIZE,
+        BATCH_CHUNKS_MAX - (1 + GROWTH_FACTOR) * INITIAL_BATCH_SIZE,
+    ]
     assert [len(request.texts) for request in rig.server.requests] == [*first, BATCH_CHUNKS_MAX, 1]
 
 
-async def test_a_pass_takes_on_no_more_than_it_may(rig: Rig) -> None:
+async def test_pass_takes_at_most_claim_max_messages(rig: Rig) -> None:
     memory = Memory(numbered(10))
 
     await rig.worker(memory, claim_max=4).embed_pending()
@@ -184,13 +188,13 @@ async def test_a_server_is_tested_once_and_only_for_a_long_text(rig: Rig, limits
     assert probing.embedder.chunk_bytes_max == CHUNK_BYTES_MAX
 
 
-async def test_a_server_that_was_away_is_tested_later(rig: Rig) -> None:
+async def test_truncation_probe_is_repeated_after_an_outage(rig: Rig) -> None:
     rig.server.window = 128
     rig.server.faults.extend([refuses(503)] * 5)
     probing = Rig(rig.server, chunk_bytes_max=None)
 
     for _ in range(6):
-        await probing.embedder.fit_chunks(["Many words. " * 100])
+        await probing.embedder.adapt_chunk_size(["Many words. " * 100])
     await probing.embedder.close()
 
     assert probing.embedder.chunk_bytes_max == 384
@@ -218,18 +222,18 @@ async def test_calls_are_measured_by_model(rig: Rig) -> None:
     assert rig.notes.calls == [("fake-model", 0.0)]
 
 
-@pytest.mark.parametrize("place", [0, 37, 99])
-async def test_a_poisoned_message_does_not_spoil_its_batch(place: int, rig: Rig) -> None:
+@pytest.mark.parametrize("index", [0, 37, 99])
+async def test_a_poisoned_message_does_not_spoil_its_batch(index: int, rig: Rig) -> None:
     texts = numbered(100)
-    texts[place] = "poison"
+    texts[index] = "poison"
     rig.server.poison = "poison"
     memory = Memory(texts)
 
     await rig.worker(memory).embed_pending()
 
-    assert set(memory.abandoned) == {f"m{place}"}
+    assert set(memory.abandoned) == {f"m{index}"}
     assert len(memory.vectors) == 99
-    assert rig.notes.given_up == ["embedding"]
+    assert rig.notes.abandoned_work == ["embedding"]
     assert len(rig.server.requests) < 20
 
 
@@ -247,7 +251,7 @@ async def test_a_long_message_is_embedded_without_the_part_that_is_refused(rig: 
     assert all("poison" not in text[chunk.start : chunk.end] for chunk in chunks)
 
 
-async def test_a_long_message_is_embedded_by_a_server_that_takes_little(rig: Rig) -> None:
+async def test_long_message_is_embedded_by_a_server_with_small_limits(rig: Rig) -> None:
     rig.server.limits = Limits(texts=10, tokens=512)
     memory = Memory(["".join(f"GET /orders/{number} took {number % 90} ms\n" for number in range(3000))])
 
@@ -256,7 +260,7 @@ async def test_a_long_message_is_embedded_by_a_server_that_takes_little(rig: Rig
     assert set(memory.vectors) == {"m0"}
 
 
-async def test_what_is_said_of_a_message_given_up_holds_none_of_its_text(rig: Rig) -> None:
+async def test_error_of_an_abandoned_message_contains_none_of_its_text(rig: Rig) -> None:
     rig.server.poison = "secret"
     memory = Memory(["my secret"])
 
@@ -299,7 +303,7 @@ async def test_a_message_that_succeeds_in_the_end_is_not_given_up(rig: Rig) -> N
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", [refuses(500), refuses(429), refuses(429, "40"), refuses(401), refuses(404), resets])
-async def test_an_outage_is_no_messages_fault(fault: Fault, rig: Rig) -> None:
+async def test_outage_does_not_count_against_messages(fault: Fault, rig: Rig) -> None:
     rig.server.always = fault
     memory = Memory(numbered(300))
     worker = rig.worker(memory, max_concurrency=1)
@@ -334,7 +338,7 @@ async def test_a_message_that_is_never_answered_does_not_hold_up_the_others(rig:
     await hasty.embedder.close()
 
 
-async def test_a_server_that_never_answers_is_no_messages_fault(rig: Rig) -> None:
+async def test_server_that_always_times_out_does_not_count_against_messages(rig: Rig) -> None:
     hasty = Rig(rig.server, deadline_s=0.05)
     rig.server.always = hangs
     memory = Memory(numbered(3))
@@ -345,7 +349,7 @@ async def test_a_server_that_never_answers_is_no_messages_fault(rig: Rig) -> Non
         await worker.embed_pending()
 
     assert memory.abandoned == {}
-    assert PROBE not in rig.server.texts
+    assert PROBE_TEXT not in rig.server.texts
     await hasty.embedder.close()
 
 
@@ -356,12 +360,12 @@ async def test_what_was_embedded_before_an_outage_is_kept(rig: Rig) -> None:
 
     await rig.worker(memory, max_concurrency=1).embed_pending()
 
-    assert len(memory.vectors) == TEXTS_FIRST
-    assert rig.server.texts[-1] == PROBE
+    assert len(memory.vectors) == INITIAL_BATCH_SIZE
+    assert rig.server.texts[-1] == PROBE_TEXT
     assert len(rig.server.requests) < 12
 
 
-async def test_a_log_that_is_away_leaves_everything_waiting(rig: Rig) -> None:
+async def test_unavailable_log_leaves_all_messages_pending(rig: Rig) -> None:
     memory = Memory(numbered(10), sessions=5)
     memory.away = NoLeaderError("an election is under way")
     rig.server.poison = "text 3"
@@ -370,13 +374,13 @@ async def test_a_log_that_is_away_leaves_everything_waiting(rig: Rig) -> None:
     await worker.embed_pending()
 
     assert len(memory.waiting()) == 10
-    assert rig.notes.given_up == []
+    assert rig.notes.abandoned_work == []
     memory.away = None
     await worker.embed_pending()
     assert memory.waiting() == []
 
 
-async def test_a_message_forgotten_meanwhile_is_left_at_that(rig: Rig) -> None:
+async def test_message_forgotten_during_embedding_is_dropped(rig: Rig) -> None:
     memory = Memory(["one", "two"])
     forgotten = memory.written[0]
     rig.server.faults.append(hangs)
@@ -405,7 +409,7 @@ class Deaf(Memory):
         return Receipt(1, [Verdict(Outcome.CONFLICT, 0) for _ in events])
 
 
-async def test_vectors_that_do_not_count_are_not_bought_for_ever(rig: Rig) -> None:
+async def test_rejected_vectors_are_not_requested_forever(rig: Rig) -> None:
     worker = rig.worker(Deaf(["one"]))
 
     assert await worker.embed_pending()
@@ -439,7 +443,7 @@ async def test_a_new_message_wakes_the_worker(rig: Rig) -> None:
 
     async with asyncio.TaskGroup() as tasks:
         waiting = tasks.create_task(run_until(worker, memory))
-        await memory.looked.wait()
+        await memory.polled.wait()
         memory.append("one")
         worker.wake()
         await waiting
@@ -447,12 +451,12 @@ async def test_a_new_message_wakes_the_worker(rig: Rig) -> None:
     assert set(memory.vectors) == {"m0"}
 
 
-async def test_the_worker_looks_again_by_itself(rig: Rig) -> None:
+async def test_worker_polls_without_being_woken(rig: Rig) -> None:
     memory = Memory()
 
     async with asyncio.TaskGroup() as tasks:
         waiting = tasks.create_task(run_until(rig.worker(memory, idle_s=0.001), memory))
-        await memory.looked.wait()
+        await memory.polled.wait()
         memory.append("one")
         await waiting
 
