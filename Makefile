@@ -244,7 +244,7 @@ bench: $(VENV)/bench.stamp
 	$(BIN)/python -m benchmarks.speed.bench_events
 	$(BIN)/python -m benchmarks.speed.bench_client
 	$(BIN)/python -m benchmarks.storage.bench_redis
-	$(BIN)/python -m benchmarks.speed.bench_past
+	$(BIN)/python -m benchmarks.speed.bench_as_of
 	$(BIN)/python -m benchmarks.storage.bench_lance
 
 peers: $(VENV)/peers.stamp

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from engram.commands import Vectors
 from engram.events import Chunk
-from engram.inference import builtin
+from engram.inference import builtin_embedder
 from engram.inference.embedder import LocalEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
@@ -130,7 +130,7 @@ class Ingest:
 
     async def _prepare_aside(self, texts: Sequence[str]) -> Prepared | None:
         embedder = self._embedder
-        if self._aside is None or not (embedder is None or embedder.model == builtin.MODEL):
+        if self._aside is None or not (embedder is None or embedder.model == builtin_embedder.MODEL):
             return None
         prepared = await self._aside.call(PREPARE, Long(texts, is_embedded=embedder is not None))
         return None if prepared is None else self._measured(prepared, embedder)

@@ -33,7 +33,12 @@ BASE: Final = frozenset({"PATH", "HOME", "LANG", "LD_LIBRARY_PATH"})
 
 SETTING_NAMES: Final = frozenset(setting.name for setting in SETTINGS)
 
-IMPORTED: Final = ("engram.__main__", "engram.cli.node_client", "engram.inference.builtin", "engram.node.server")
+IMPORTED: Final = (
+    "engram.__main__",
+    "engram.cli.node_client",
+    "engram.inference.builtin_embedder",
+    "engram.node.server",
+)
 """What a server with the usual settings runs on."""
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import pytest
 from aiohttp import web
 
-from engram.inference.builtin import DIMENSION, MODEL
+from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.inference.remote.limits import INITIAL_BATCH_SIZE
 from engram.projections.lance.store import LanceError, LanceStore
 from tests.cluster.asking import ask, ask_json

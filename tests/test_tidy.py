@@ -31,7 +31,7 @@ LATE_IMPORTS = {
     "engram/cli/registry.py": "a command imports what it needs when it runs: all of it takes a second, which --help need not wait for",
     "engram/cli/dispatch.py": "an HTTP client takes half a second to import, which --help need not wait for",
     "engram/cli/argument_types.py": "cryptography takes a tenth of a second to import, and few arguments are about it",
-    "engram/inference/pretrained/files.py": "the model hub's client takes half a second to import, and most nodes never do",
+    "engram/inference/pretrained/model_files.py": "the model hub's client takes half a second to import, and most nodes never do",
     "engram/inference/remote/lazy_client.py": "openai takes half a second to import, and most nodes never do",
     "engram/recall/documents/lance_fields.py": "the tokenizer takes 5 MB of the process for LanceDB, and many nodes have no documents",
     "engram/projections/lance/lazy_import.py": "lancedb takes more than a second to import: its thread does it",

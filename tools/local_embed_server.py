@@ -21,8 +21,8 @@ import numpy as np
 from aiohttp import web
 
 from engram.errors import ConfigError
-from engram.inference import builtin
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference import builtin_embedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import Matrix
 from engram.inference.pretrained.sentence_model import MINILM, MINILM_DIMENSION, MINILM_NAME, get_sentence_model
 
@@ -40,7 +40,7 @@ class SyncEmbedder(Protocol):
 
 MODELS: Mapping[str, Callable[[], SyncEmbedder]] = {
     "builtin": BuiltinEmbedder,
-    builtin.MODEL: BuiltinEmbedder,
+    builtin_embedder.MODEL: BuiltinEmbedder,
     "minilm": lambda: get_sentence_model(MINILM),
     MINILM_NAME: lambda: get_sentence_model(MINILM),
 }
@@ -162,7 +162,7 @@ def _build_parser() -> argparse.ArgumentParser:
     parser.add_argument("--model", choices=MODELS, default="builtin")
     parser.add_argument(
         "--embedding-dimension",
-        type=_make_integer_parser(max(builtin.DIMENSION, MINILM_DIMENSION)),
+        type=_make_integer_parser(max(builtin_embedder.DIMENSION, MINILM_DIMENSION)),
         help="only the first N numbers; default: all, 256 of builtin, 384 of minilm",
     )
     parser.add_argument(

@@ -27,7 +27,7 @@ from engram.log.consensus.types import Entry, Message, MessageType
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Hello, Introduction, Welcome
 from engram.log.wire.handshake import NodeIdentity, RefusalReason
-from engram.log.wire.peer import BATCH_BYTES_MAX
+from engram.log.wire.peer_connection import BATCH_BYTES_MAX
 from engram.log.wire.transport import Transport
 from tests.server_process import find_free_port
 

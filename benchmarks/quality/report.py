@@ -9,10 +9,10 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measurement.timing import describe_machine
-from benchmarks.quality.aims import check_targets
 from benchmarks.quality.contexts import EvidenceCoverage, coverage_by_budget
 from benchmarks.quality.metrics import RetrievalMetrics, SpeedMetrics, TargetCheck, compute_percentiles
 from benchmarks.quality.results import ENGRAM, MEASURE_NAMES, RetrievalResult
+from benchmarks.quality.targets import check_targets
 
 LEVELS = ("session", "turn")
 TYPE_MEASURES = ("recall_any@5", "recall_any@10", "recall_all@10", "mrr", "ndcg@10")

@@ -33,7 +33,7 @@ from benchmarks.recall.datasets import DatasetMessage
 from benchmarks.recall.datasets import Question as Plain
 from benchmarks.recall.search_quality import PlainBm25, PlainDense, SearchMethod
 from engram.events import Role
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 
 BASELINES: Mapping[str, Callable[[Sequence[DatasetMessage], BuiltinEmbedder], SearchMethod]] = {
     "plain BM25": PlainBm25,

@@ -23,7 +23,6 @@ from rich.progress import track
 
 from benchmarks.measurement.timing import describe_machine
 from benchmarks.quality import servers
-from benchmarks.quality.aims import CONTEXT, SCOPE_SEARCH, SESSION_SEARCH, check_speed_targets
 from benchmarks.quality.beam import DEFAULT_FIELD_NAMES, BeamSelection, load_beam
 from benchmarks.quality.client import OK, HttpClient, MemoryClient, Message, ServerError
 from benchmarks.quality.data import (
@@ -39,6 +38,7 @@ from benchmarks.quality.metrics import SpeedMetrics, compute_percentiles
 from benchmarks.quality.options import CONTEXT_TOKENS, add_server_options, add_timeout_options, make_integer_parser
 from benchmarks.quality.report import print_latencies, print_targets
 from benchmarks.quality.results import to_pretty_json, write_atomically
+from benchmarks.quality.targets import CONTEXT, SCOPE_SEARCH, SESSION_SEARCH, check_speed_targets
 
 PROG = "quality_speed"
 EXIT_BAD_INPUT = 2

@@ -12,10 +12,10 @@ import msgspec
 from rich.console import Console
 
 from benchmarks.quality import plot
-from benchmarks.quality.aims import format_run_name
 from benchmarks.quality.metrics import RetrievalMetrics, SpeedMetrics, read_metrics, read_speed
 from benchmarks.quality.report import print_coverage, print_latencies, print_targets
 from benchmarks.quality.results import to_pretty_json
+from benchmarks.quality.targets import format_run_name
 
 
 def main(arguments: Sequence[str]) -> int:

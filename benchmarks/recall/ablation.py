@@ -14,7 +14,7 @@ from pathlib import Path
 
 from benchmarks.recall.datasets import FILES, Conversation, load_conversations
 from benchmarks.recall.search_quality import DATA, MEASURES, EngramSearch, compute_measures
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.recall.ranking import bm25, rank
 from engram.recall.text import neighbour_turns
 

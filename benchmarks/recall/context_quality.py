@@ -35,7 +35,7 @@ from benchmarks.recall.datasets import (
     to_message_row,
 )
 from engram.events import TENANT_DEFAULT
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.observability.metrics import Metrics
 from engram.projections.primary.conversation import Conversation as Recent

@@ -10,7 +10,7 @@ from typing import Protocol, runtime_checkable
 import numpy as np
 from numpy.typing import NDArray
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.chunking import TextSpan, split_text
 from engram.inference.embedder import LocalEmbedder, Matrix
 from engram.inference.pretrained.sentence_model import MINILM, MULTILINGUAL, get_sentence_model

@@ -19,7 +19,7 @@ import numpy as np
 from benchmarks.recall.datasets import FILES, MORE_FILES, Conversation, Question, load_conversations, to_message_row
 from benchmarks.recall.search_quality import DATA, HITS, MEASURES, EngramSearch, compute_measures
 from engram.errors import ConfigError
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.pretrained.cross_encoder import MINILM, CrossEncoder, get_cross_encoder
 from engram.recall.ranking import rerank
 from engram.recall.ranking.rank import parse_query, score_scope, select_top_hits

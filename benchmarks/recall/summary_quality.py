@@ -21,7 +21,7 @@ from benchmarks.quality.beam import BeamSelection, load_beam
 from benchmarks.quality.data import Haystack, InvalidDatasetError, Turn, load_locomo
 from engram.events import Role
 from engram.inference.extractive import extract_speaker_names, summarize
-from engram.inference.sentences import split_sentences
+from engram.inference.sentence_scoring import split_sentences
 from engram.inference.summarizer import TranscriptLine
 from engram.recall.text.terms import hash_terms, split_words
 from engram.workers.extractive_summarizer import extract_terms

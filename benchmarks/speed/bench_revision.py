@@ -27,7 +27,7 @@ from benchmarks.measurement.cpu_time import cpu_time_s, wait_idle
 from benchmarks.measurement.http_connection import build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.speed.workloads import send_concurrently
-from engram.inference.builtin import TOKENIZER_FILE, VECTORS_FILE
+from engram.inference.builtin_embedder import TOKENIZER_FILE, VECTORS_FILE
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 SEED = 20260601

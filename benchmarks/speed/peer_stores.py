@@ -31,7 +31,7 @@ import engram_client.mem0
 from benchmarks.measurement.http_connection import HttpConnection, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import Timing
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram_client.langgraph import EngramStore
 
 SEED = 20260501

@@ -9,7 +9,7 @@ import numpy as np
 
 from engram.commands import MessageDraft, Vectors, append_messages
 from engram.events import TENANT_DEFAULT, Chunk, encode
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.log.consensus.types import Entry, EntryKind
 from engram.log.disk.restore import create_log_file
 

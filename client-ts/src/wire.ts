@@ -97,7 +97,7 @@ export interface EntityView {
   attributes?: Record<string, string>;
 }
 
-/** The combined knowledge of all `Shared` sessions. */
+/** The combined knowledge of all `SharedKnowledge` sessions. */
 export interface SharedKnowledgeView {
   entities: Array<EntityView>;
   edges: Array<EdgeView>;
@@ -244,7 +244,7 @@ export interface OutlineMark {
 
 /** Who may see what a session contributes to shared knowledge. */
 export interface VisibilityWanted {
-  /** `Shared` or `Private`, in any case. */
+  /** `SharedKnowledge` or `Private`, in any case. */
   visibility: string;
 }
 

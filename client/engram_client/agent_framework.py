@@ -10,7 +10,7 @@ from agent_framework import HistoryProvider, Message
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.chat_history import ChatHistory, HistoryEntry, build_boundary_messages, to_engram_messages
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.errors import DeniedError
 from engram_client.framework_messages import unwrap_framework_message
 from engram_client.identifiers import new_id

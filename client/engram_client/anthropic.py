@@ -21,7 +21,7 @@ from anthropic.types.beta import (
 from pydantic import ValidationError
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.errors import RequestError
 from engram_client.memory_tool_files import FileCommandError, MemoryFileSystem, OperationSteps
 from engram_client.synchronous.client import Engram

@@ -17,7 +17,7 @@ from google.genai.types import Content, Part
 
 from engram_client.asynchronous.client import AsyncEngram
 from engram_client.asynchronous.session import AsyncSession
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.errors import ConflictError, InvalidError, NotFoundError
 from engram_client.identifiers import new_id
 from engram_client.long_texts import MESSAGE_BYTES_MAX, MESSAGE_PIECE_CHARACTERS, split_text

@@ -7,7 +7,7 @@ from langchain_core.chat_history import BaseChatMessageHistory
 from langchain_core.messages import BaseMessage, convert_to_messages, message_to_dict, messages_from_dict
 
 from engram_client.chat_history import ChatHistory, HistoryEntry, Json, to_engram_messages
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.synchronous.session import Session
 from engram_client.wire import Role
 

@@ -31,7 +31,7 @@ from langgraph.store.base import (
 )
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import to_sync_client
+from engram_client.client_types import to_sync_client
 from engram_client.clock import unix_ms
 from engram_client.document_batches import READ_OPS, check_results, field_path, search_page_ranges
 from engram_client.errors import DeniedError

@@ -13,7 +13,7 @@ from agents.memory import OpenAIResponsesCompactionSession, await_session_mutati
 from agents.memory.session_settings import SessionSettings, coerce_session_settings, resolve_session_limit
 
 from engram_client.asynchronous.client import AsyncEngram
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.compacted_history import CompactedHistory
 from engram_client.wire import MessageView
 

@@ -19,7 +19,7 @@ from pydantic_ai.messages import (
 
 from engram_client.asynchronous.session import AsyncSession
 from engram_client.chat_history import ChatHistory, HistoryEntry, Json, is_standalone, to_engram_messages
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.errors import DeniedError
 from engram_client.wire import Role
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 from strands.memory import AddMessagesContext, ExtractionConfig, MemoryEntry, MemoryStore, SearchOptions
 from strands.types.content import Message
 
-from engram_client.client_checks import check_client_type
+from engram_client.client_types import check_client_type
 from engram_client.document_batches import SEARCH_LIMIT_MAX, check_results
 from engram_client.errors import ConflictError, DeniedError
 from engram_client.long_texts import document_texts, fit_query

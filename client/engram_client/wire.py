@@ -133,7 +133,7 @@ class EntityView(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class SharedKnowledgeView(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The combined knowledge of all `Shared` sessions."""
+    """The combined knowledge of all `SharedKnowledge` sessions."""
 
     entities: "list[EntityView]" = []
     edges: "list[EdgeView]" = []
@@ -296,7 +296,7 @@ class VisibilityWanted(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Who may see what a session contributes to shared knowledge."""
 
     visibility: str
-    """`Shared` or `Private`, in any case."""
+    """`SharedKnowledge` or `Private`, in any case."""
 
 
 class NewMessage(Struct, frozen=True, kw_only=True, omit_defaults=True):

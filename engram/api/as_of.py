@@ -2,7 +2,7 @@
 
 from engram.api.http.times import parse_time
 from engram.api.http.validation_errors import quote_text
-from engram.api.memory.memory import TimeToIndex
+from engram.api.memory.tenant_memory import TimeToIndex
 from engram.api.query_params import check_moment, is_log_index
 from engram.api.request_context import RequestContext
 from engram.errors import InvalidError

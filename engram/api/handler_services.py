@@ -14,7 +14,7 @@ from engram.ingest import Ingest
 from engram.log.cluster import Cluster
 from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
-from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.util.clock import Clock
 from engram.workers.consolidation import ConsolidationWorker

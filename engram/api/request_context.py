@@ -18,7 +18,7 @@ from engram.api.handler_services import HandlerServices
 from engram.api.http.bodies import BODY_BYTES_MAX, check_media_type, decode_json, read_body_bytes, read_json_bytes
 from engram.api.http.parameters import Query_co
 from engram.api.memory.keys import KeyManager
-from engram.api.memory.memory import TenantMemory
+from engram.api.memory.tenant_memory import TenantMemory
 from engram.api.memory.tenants import TenantManager
 from engram.api.owner_check import ANY_OWNER
 from engram.api.services import NodeServices

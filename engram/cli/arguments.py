@@ -174,8 +174,8 @@ EVENT_TYPES = tuple(kind.__name__ for kind in get_args(Event))
 
 
 EPILOG = """\
-Settings come from the environment, and from .env in the current folder. All commands but serve and cluster need the
-node stopped; those that take --url then work on the running node that it names.
+Settings come from the environment, and from .env in the current folder. The commands cluster, key and tenant work on a
+running node. The others need the node stopped, unless they are given --url.
 """
 
 PACKAGE_DIR = Path(__file__).parents[1]

@@ -19,7 +19,7 @@ from engram.cli.node_client import (
     open_client,
     unreachable_error,
 )
-from engram.import_export.importers.sessions import SessionOwners
+from engram.import_export.importers.session_resolver import SessionOwners
 
 ResponseT = TypeVar("ResponseT")
 

@@ -59,13 +59,13 @@ def _run_backup(config: Config, arguments: argparse.Namespace) -> CommandCorouti
 
 
 def _run_verify(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
-    from engram.cli import maintenance
+    from engram.cli import remote_jobs
     from engram.cli.commands import verify
 
     return (
         verify.run(config, ProgressReporter())
         if arguments.url is None
-        else maintenance.verify_running_node(arguments.url, ProgressReporter())
+        else remote_jobs.verify_running_node(arguments.url, ProgressReporter())
     )
 
 
@@ -125,9 +125,9 @@ def _run_clean_ids(config: Config, arguments: argparse.Namespace) -> CommandCoro
 
 def _run_rebuild(config: Config, arguments: argparse.Namespace) -> CommandCoroutine:
     if arguments.url is not None:
-        from engram.cli import maintenance
+        from engram.cli import remote_jobs
 
-        return maintenance.rebuild_running_node(arguments.url, arguments.target, ProgressReporter())
+        return remote_jobs.rebuild_running_node(arguments.url, arguments.target, ProgressReporter())
     from engram.cli.commands import rebuild
 
     return rebuild.run(config, arguments.target, ProgressReporter())

@@ -16,7 +16,7 @@ from engram.api.server import HttpServer
 from engram.api.services import NodeServices
 from engram.cli.progress import ProgressReporter
 from engram.errors import ConfigError, NotReadyError
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import AnyEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import Ingest

@@ -1,6 +1,6 @@
 """Extractive summaries: the most informative sentences, unchanged. Needs no model, and is deterministic.
 
-A sentence scores by its rare words that no selected sentence has yet, and by its form (see sentences.py): decisions, numbers, and what
+A sentence scores by its rare words that no selected sentence has yet, and by its form (see sentence_scoring.py): decisions, numbers, and what
 people say about themselves score higher. Of sentences that differ only in numbers, or in one word, the latest is used. Tool steps (see
 tool_steps.py) get a small budget. Quality is measured by `benchmarks/recall/summary_quality.py` and `recall/summary_work.py`.
 """
@@ -14,8 +14,8 @@ from heapq import heapify, heappop, heapreplace
 from itertools import chain
 from typing import Final
 
-from engram.inference import sentences as reading
-from engram.inference.sentences import LINE_BYTES, Sentence, TermExtractor
+from engram.inference import sentence_scoring as reading
+from engram.inference.sentence_scoring import LINE_BYTES, Sentence, TermExtractor
 from engram.inference.summarizer import TranscriptLine
 
 BYTES_MIN, BYTES_MAX = 400, 1600

@@ -8,8 +8,8 @@ from typing import Final, Literal, NamedTuple
 from urllib.parse import urlsplit
 
 from engram.errors import ConfigError, InvalidError
-from engram.inference import builtin
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference import builtin_embedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import FailureKind
 from engram.inference.pretrained import cross_encoder
 from engram.inference.pretrained.cross_encoder import get_cross_encoder
@@ -38,7 +38,7 @@ FIXED_DIMENSION_MODEL: Final = "text-embedding-ada-002"
 """The model that does not accept a dimension parameter."""
 
 IN_PROCESS_MODELS: Final[Mapping[str, tuple[str, int]]] = {
-    "builtin": (builtin.MODEL, builtin.DIMENSION),
+    "builtin": (builtin_embedder.MODEL, builtin_embedder.DIMENSION),
     "minilm": (MINILM_NAME, MINILM_DIMENSION),
     "multilingual": (MULTILINGUAL_NAME, MINILM_DIMENSION),
 }

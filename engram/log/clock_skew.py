@@ -13,7 +13,7 @@ from engram.log.replica import Replica
 from engram.log.status import StateDigest
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.grpc_io import StreamError
-from engram.log.wire.peer import PeerStatus
+from engram.log.wire.peer_connection import PeerStatus
 from engram.util.clock import Clock
 
 SKEW_THRESHOLD_MS = 1_000

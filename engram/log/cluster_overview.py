@@ -10,7 +10,7 @@ from engram.log.replica import Replica
 from engram.log.status import ClusterStatus, MemberView, ReplicaStatus, RoleName
 from engram.log.transport_adapter import ClusterClaim, TransportAdapter
 from engram.log.wire.handshake import RefusalReason
-from engram.log.wire.peer import PeerStatus
+from engram.log.wire.peer_connection import PeerStatus
 
 ABSENCE_LOG_DELAY_S = 2.0
 """Shorter absences are not logged: they are restarts or brief network failures."""

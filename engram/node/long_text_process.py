@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram import ingest
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.processes.on_demand import READY, OnDemandProcess
 from engram.processes.rpc import open_channel

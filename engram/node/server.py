@@ -40,7 +40,7 @@ from engram.inference.factory import create_reranker
 from engram.inference.pretrained.reranker import PretrainedReranker
 from engram.inference.tokens import TokenCounter
 from engram.ingest import Ingest
-from engram.node import event_loop, long_text_process, lost_log
+from engram.node import event_loop, long_text_process, lost_log_recovery
 from engram.node.address_file import publish_address
 from engram.node.auth_setup import AuthSetup
 from engram.node.certificates import NodeCertificates
@@ -66,7 +66,7 @@ from engram.observability.node_state import NodeState
 from engram.projections.eraser import Eraser
 from engram.projections.feeds.client import FeedsClient
 from engram.projections.feeds.rpc_methods import FeedsConfig
-from engram.projections.maintenance.digests import EMPTY_DIGESTS
+from engram.projections.maintenance.periodic_digests import EMPTY_DIGESTS
 from engram.projections.maintenance.runner import MaintenanceRunner
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.projection import RedisErasureWaiter
@@ -402,7 +402,7 @@ class _Node:
             tasks.append(self._redis.feed.run())
         if cluster is not None:
             tasks.append(cluster.run())
-        recovery_tasks = (abandon_proposals(storage), lost_log.delete_orphaned_store(store, storage.projector))
+        recovery_tasks = (abandon_proposals(storage), lost_log_recovery.delete_orphaned_store(store, storage.projector))
         return [*tasks, self._work_while_leading(), *recovery_tasks]
 
     def _create_retention_worker(self, history_days: int, *, only_records: bool = False) -> RetentionWorker:

@@ -38,7 +38,7 @@ from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
 from engram.node.address_file import remove_stale_address
 from engram.node.certificates import load_node_tls
-from engram.node.lost_log import open_store
+from engram.node.lost_log_recovery import open_store
 from engram.observability.metrics import Metrics
 from engram.projections.maintenance.scratch_folders import remove_abandoned_folders
 from engram.projections.primary.quotas import TenantQuotas

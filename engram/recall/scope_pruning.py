@@ -21,7 +21,7 @@ from engram.recall.ranking.filters import Condition, may_match_session
 SCOPE_ROWS_MAX: Final = 200_000
 """Messages of several sessions that are searched together: all of them are in memory at once, about 1 KB each.
 
-Up to here searching all of them costs less than asking LanceDB which to search (`benchmarks/speed/bench_wide.py`).
+Up to here searching all of them costs less than asking LanceDB which to search (`benchmarks/speed/bench_large_scope.py`).
 """
 
 NEAREST_ROWS: Final = 1_000

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from aiohttp import ClientPayloadError, ClientResponse, ClientSession
 
-from engram.api.handlers.stream import StreamPosition, parse_event_id
+from engram.api.handlers.event_stream import StreamPosition, parse_event_id
 from engram.api.http.open_streams import OpenStreams
 from engram.api.schemas.events import EventPosition, format_event_id
 from engram.api.server import HttpServer

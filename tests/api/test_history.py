@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.handlers import history as events
+from engram.api.handlers import event_history as events
 from engram.events import MessageAppended, encode
 from tests.api.node import NOW_MS, Node
 

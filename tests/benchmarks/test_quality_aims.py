@@ -2,7 +2,11 @@
 
 import pytest
 
-from benchmarks.quality.aims import (
+from benchmarks.quality.contexts import EvidenceCoverage
+from benchmarks.quality.metrics import Percentiles, RetrievalMetrics, compute_percentiles
+from benchmarks.quality.report import ServerInfo, aggregate_metrics
+from benchmarks.quality.results import ContextResult, Evidence, RetrievalResult, score_ranking
+from benchmarks.quality.targets import (
     CONTEXT,
     SCOPE_SEARCH,
     SESSION_SEARCH,
@@ -10,10 +14,6 @@ from benchmarks.quality.aims import (
     check_targets,
     format_run_name,
 )
-from benchmarks.quality.contexts import EvidenceCoverage
-from benchmarks.quality.metrics import Percentiles, RetrievalMetrics, compute_percentiles
-from benchmarks.quality.report import ServerInfo, aggregate_metrics
-from benchmarks.quality.results import ContextResult, Evidence, RetrievalResult, score_ranking
 
 
 def make_retrieval_result(*, rank: int = 1, ingest_s: float = 1.0, context_ms: float = 5.0) -> RetrievalResult:

@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestServer
 
 from benchmarks.recall import embedders, search_quality
 from benchmarks.recall.embedders import AnyEmbedder, MiniLmEmbedder, QueryEmbedder, RemoteEmbedder
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM
 from tests.inference.pretrained.hub import require_model
 from tools.local_embed_server import EmbeddingServer

@@ -16,7 +16,7 @@ from engram.events import (
     SessionDeleted,
     encode,
 )
-from engram.inference.builtin import DIMENSION, MODEL
+from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.write_plan import AppendRequest

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import RemoteEmbedder
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder

@@ -25,7 +25,7 @@ import engram.log.disk.rows
 import engram.log.disk.sqlite
 from engram.disk.database import Database, Pragma
 from engram.errors import StorageError
-from tests.disk.medium import Disk, DiskError, File
+from tests.disk.faulty_disk import Disk, DiskError, File
 
 Result = TypeVar("Result")
 

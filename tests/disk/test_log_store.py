@@ -21,7 +21,7 @@ from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, find_wal_end
 from engram.log.disk.write_plan import AppendRequest
 from tests.disk.crash_vfs import PATH, mount, mounted, run_sync
-from tests.disk.medium import Disk, Fault
+from tests.disk.faulty_disk import Disk, Fault
 from tests.disk.trial import WAL, Image, Trial, explained
 from tests.log.logs import committed, entry, run, snapshot_at
 

@@ -14,7 +14,7 @@ from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.wal import FRAME_HEADER_BYTES, HEADER_BYTES, find_wal_end
 from tests.disk.crash_vfs import PATH, mount, run_sync
-from tests.disk.medium import Disk, Fault
+from tests.disk.faulty_disk import Disk, Fault
 from tests.disk.promises import Contents, describe_difference, read_contents
 from tests.disk.scenarios import STARTS, Change, Script, build_initial_contents
 

@@ -17,7 +17,7 @@ from engram.inference.extractive import (
     ExtractiveSummarizer,
     summarize,
 )
-from engram.inference.sentences import SENTENCE_BYTES_MAX
+from engram.inference.sentence_scoring import SENTENCE_BYTES_MAX
 from engram.inference.summarizer import TranscriptLine
 from engram.workers.extractive_summarizer import extract_terms
 

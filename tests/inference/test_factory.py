@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engram.errors import ConfigError, InvalidError
-from engram.inference import builtin, factory
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference import builtin_embedder, factory
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import EmbedderRequest, EmbedderSpec, InferenceServer
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME, get_sentence_model
@@ -99,7 +99,7 @@ async def test_settings_can_select_a_remote_model(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("embedder_request", "expected"),
     [
-        (EmbedderRequest("builtin"), EmbedderSpec("builtin", builtin.MODEL, 256)),
+        (EmbedderRequest("builtin"), EmbedderSpec("builtin", builtin_embedder.MODEL, 256)),
         (EmbedderRequest("minilm"), EmbedderSpec("minilm", MINILM_NAME, 384)),
         (EmbedderRequest("openai", "m", 8), EmbedderSpec("openai", "m", 8)),
         (EmbedderRequest("openai", "text-embedding-3-small"), EmbedderSpec("openai", "text-embedding-3-small", 1536)),
@@ -121,7 +121,7 @@ def test_request_resolves_to_an_embedder_spec(embedder_request: EmbedderRequest,
         (EmbedderRequest("minilm", dimension=384), OURS, "dimension is given"),
         (EmbedderRequest("minilm", base_url="http://x"), OURS, "base_url is given"),
         (EmbedderRequest("openai"), OURS, "model is None"),
-        (EmbedderRequest("openai", builtin.MODEL, 256), OURS, "needs the name of a model of its server"),
+        (EmbedderRequest("openai", builtin_embedder.MODEL, 256), OURS, "needs the name of a model of its server"),
         (EmbedderRequest("openai", "m"), OURS, "dimension must be given: the width of 'm' is not known here"),
         (EmbedderRequest("openai", "m", 8), NOWHERE, "base_url here, or OPENAI_API_KEY or OPENAI_BASE_URL"),
         (EmbedderRequest("openai", "m", 8, "ftp://x"), OURS, "starts with http:// or https://"),
@@ -150,10 +150,10 @@ def test_a_request_for_minilm_means_the_pretrained_model_of_the_settings(tmp_pat
 
 
 def test_stored_vectors_name_their_embedder() -> None:
-    assert factory.spec_from_stored_vectors(builtin.MODEL, 256).kind == "builtin"
+    assert factory.spec_from_stored_vectors(builtin_embedder.MODEL, 256).kind == "builtin"
     assert factory.spec_from_stored_vectors(MINILM_NAME, 384).kind == "minilm"
     assert factory.spec_from_stored_vectors("m", 8, "http://x") == EmbedderSpec("openai", "m", 8, "http://x")
-    assert factory.spec_from_stored_vectors(builtin.MODEL, 255).kind == "openai"
+    assert factory.spec_from_stored_vectors(builtin_embedder.MODEL, 255).kind == "openai"
 
 
 async def test_the_key_goes_to_the_server_of_the_settings_only() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from benchmarks.recall.languages import load_samples, measure
 from engram.errors import ConfigError
 from engram.inference import lexicon
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.lexicon import Lexicon, get_lexicon
 
 EMBEDDER = BuiltinEmbedder()

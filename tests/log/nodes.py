@@ -20,7 +20,7 @@ from engram.log.consensus.types import (
 from engram.log.transport_adapter import TransportAdapter
 from engram.log.wire.codec import Hello, Introduction, Welcome
 from engram.log.wire.handshake import NodeIdentity, RefusalReason
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import NodeTls
 from tests.cluster.waiting import pause

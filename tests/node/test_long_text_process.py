@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import ASIDE_CHARACTERS_MIN, Ingest, Prepared
 from engram.node.long_text_process import ENTRY_POINT

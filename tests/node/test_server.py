@@ -108,7 +108,7 @@ PASSING = {
     "engram_memory_long_term_store_errors_total",
     "engram_memory_long_term_store_retries_total",
 }  # the queue: see below; the lag, the digests, LanceDB's failures, free room: observability/test_metrics.py; backups: test_backup_export.py; snapshots of others: test_cluster_node.py;
-# the history: test_retention_node.py; certificates: test_certificates.py; traces: test_tracing.py; fronts: test_fronts.py; keys: test_access.py; turns: test_fair_turns.py; damage: test_verification.py; what is left of a move: test_reembed_node.py
+# the history: test_retention_node.py; certificates: test_certificates.py; traces: test_tracing.py; fronts: test_frontends.py; keys: test_access.py; turns: test_fair_queue_http.py; damage: test_verification.py; what is left of a move: test_reembed_node.py
 
 
 async def test_every_documented_metric_changes(

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from engram.events import Role
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.inputs import ContextCandidates, split_into_exchanges
+from engram.recall.context.candidates import ContextCandidates, split_into_exchanges
 from engram.recall.context.packing import PackedContext, pack_context
 from engram.recall.context.recent_messages import find_last_user_messages
 from engram.recall.context.render import (

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from engram.events import TENANT_DEFAULT, Role
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
+from engram.recall.context.candidates import ContextCandidates
 from engram.recall.context.facts import build_facts_section
-from engram.recall.context.inputs import ContextCandidates
-from engram.recall.context.items import ContextPiece
 from engram.recall.context.packing import PackedContext
+from engram.recall.context.response_items import ContextPiece
 from engram.recall.context.sections import ListSection, SectionName, build_summaries_section
 from engram.recall.search_types import SearchHit
 

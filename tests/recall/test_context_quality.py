@@ -11,7 +11,7 @@ import pytest
 from benchmarks.recall.context_quality import AIM_TOKENS, AIMS, measure
 from benchmarks.recall.datasets import FILES, load_conversations
 from benchmarks.recall.search_quality import DATA
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from tests.recall.rows import TOKENS
 
 CONVERSATIONS_MAX = {"LoCoMo": 1}

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.projections.primary.rows import RecallDelta, VectorRow
 from engram.recall.index.session import SessionIndex
 from engram.recall.ranking.explanation import explain_hits

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.quality.aims import AIMS
+from benchmarks.quality.targets import AIMS
 from benchmarks.recall.ablation import RANKING_MODULES, VARIANTS, mean_scores, override_constants
 from benchmarks.recall.datasets import FILES, Conversation, load_conversations
 from benchmarks.recall.search_quality import DATA, EngramSearch, compute_measures, measure
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 
 EMBEDDER = BuiltinEmbedder()
 MEASURE_OF = {"recall_any@5": "any@5", "recall_all@10": "all@10", "ndcg@10": "NDCG@10"}

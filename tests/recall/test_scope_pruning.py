@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from engram.commands import Vectors, create_session, delete_session
 from engram.events import TENANT_DEFAULT, Chunk
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.observability.metrics import Metrics
 from engram.projections.as_of.reads import RecallIndexRewind
 from engram.projections.lance.feed import FeedOptions, LanceFeed, NearestChunks

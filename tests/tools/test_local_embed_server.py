@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 from aiohttp.test_utils import TestServer
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.util.clock import SystemClock
 from tools.local_embed_server import EmbeddingServer, main

@@ -1,4 +1,4 @@
-"""The asynchronous client. The synchronous client is generated from it: `python -m tools.client_twin`.
+"""The asynchronous client. The synchronous client is generated from it: `python -m tools.generate_sync_client`.
 
 * `client` is the entry point. It returns lightweight handles, which send no request until a method is called: `session`, `user`,
   `documents`, `knowledge`, `graph` and `administration`.

@@ -1,4 +1,4 @@
-# Made from asynchronous/administration.py by tools/client_twin.py: change it there.
+# Made from asynchronous/administration.py by tools/generate_sync_client.py: change it there.
 """Administration of a node, and of a cluster."""
 
 from collections.abc import Generator, Sequence

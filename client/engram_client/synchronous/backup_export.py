@@ -1,4 +1,4 @@
-# Made from asynchronous/backup_export.py by tools/client_twin.py: change it there.
+# Made from asynchronous/backup_export.py by tools/generate_sync_client.py: change it there.
 """Downloads the log as a backup or an export, and uploads exports."""
 
 from collections.abc import Generator, Iterable, Mapping

@@ -1,4 +1,4 @@
-# Made from asynchronous/client.py by tools/client_twin.py: change it there.
+# Made from asynchronous/client.py by tools/generate_sync_client.py: change it there.
 """The client: sessions, and searches and contexts across them."""
 
 import os

@@ -1,4 +1,4 @@
-# Made from asynchronous/documents.py by tools/client_twin.py: change it there.
+# Made from asynchronous/documents.py by tools/generate_sync_client.py: change it there.
 """Documents: JSON values under keys, which change in place."""
 
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-# Made from asynchronous/events.py by tools/client_twin.py: change it there.
+# Made from asynchronous/events.py by tools/generate_sync_client.py: change it there.
 """The stream of events in the log: after a broken connection it resumes where it ended, on any node."""
 
 import logging

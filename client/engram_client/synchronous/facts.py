@@ -1,4 +1,4 @@
-# Made from asynchronous/facts.py by tools/client_twin.py: change it there.
+# Made from asynchronous/facts.py by tools/generate_sync_client.py: change it there.
 """Unpins a fact of a session or of a user, identified by its id, its text or its view."""
 
 from contextlib import suppress

@@ -1,4 +1,4 @@
-# Made from asynchronous/graph.py by tools/client_twin.py: change it there.
+# Made from asynchronous/graph.py by tools/generate_sync_client.py: change it there.
 """The knowledge graph of one session, and that of all shared sessions."""
 
 from collections.abc import Mapping

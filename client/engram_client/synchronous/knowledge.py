@@ -1,4 +1,4 @@
-# Made from asynchronous/knowledge.py by tools/client_twin.py: change it there.
+# Made from asynchronous/knowledge.py by tools/generate_sync_client.py: change it there.
 """Knowledge: statements that are true now or were true earlier, and their sources."""
 
 import warnings

@@ -1,4 +1,4 @@
-# Made from asynchronous/mem0.py by tools/client_twin.py: change it there.
+# Made from asynchronous/mem0.py by tools/generate_sync_client.py: change it there.
 """The methods of mem0's `Memory`, implemented with documents."""
 
 from collections.abc import Iterator, Mapping, Sequence

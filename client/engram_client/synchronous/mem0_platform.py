@@ -1,4 +1,4 @@
-# Made from asynchronous/mem0_platform.py by tools/client_twin.py: change it there.
+# Made from asynchronous/mem0_platform.py by tools/generate_sync_client.py: change it there.
 """The methods of `MemoryClient`, mem0's client for its hosted platform."""
 
 import warnings

@@ -1,4 +1,4 @@
-# Made from asynchronous/pagination.py by tools/client_twin.py: change it there.
+# Made from asynchronous/pagination.py by tools/generate_sync_client.py: change it there.
 """Paginated lists."""
 
 from collections.abc import Iterator

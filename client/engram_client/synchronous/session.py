@@ -1,4 +1,4 @@
-# Made from asynchronous/session.py by tools/client_twin.py: change it there.
+# Made from asynchronous/session.py by tools/generate_sync_client.py: change it there.
 """One conversation: its messages, pinned facts, searches and contexts."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping

@@ -1,4 +1,4 @@
-# Made from asynchronous/transport.py by tools/client_twin.py: change it there.
+# Made from asynchronous/transport.py by tools/generate_sync_client.py: change it there.
 """The HTTP transport: sends calls to the nodes, with retries and redirects."""
 
 import logging

@@ -1,4 +1,4 @@
-# Made from asynchronous/user.py by tools/client_twin.py: change it there.
+# Made from asynchronous/user.py by tools/generate_sync_client.py: change it there.
 """A user: facts and knowledge for all sessions of that user, and the deletion of everything."""
 
 from collections.abc import Generator

@@ -28,7 +28,7 @@ from engram.api.schemas.cluster import (
 from engram.errors import InvalidError, NotClusteredError, NotReadyError
 from engram.log.cluster import Cluster
 from engram.log.status import EMPTY_STATE_DIGEST, StateDigest
-from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.periodic_digests import Digests
 from engram.util.addresses import PORT_MAX
 
 _log = logging.getLogger(__name__)

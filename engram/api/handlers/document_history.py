@@ -8,7 +8,7 @@ from msgspec import Meta, Struct
 
 from engram.api.as_of import resolve_moment
 from engram.api.handlers.diff import MomentRangeQuery, check_moment_order
-from engram.api.handlers.history import SessionHistoryQuery, history_page_reply, wait_for_erasures
+from engram.api.handlers.event_history import SessionHistoryQuery, history_page_reply, wait_for_erasures
 from engram.api.http.responses import Reply, json_reply
 from engram.api.http.times import format_time
 from engram.api.memory.diff import MemoryComparison

@@ -27,8 +27,8 @@ from engram.api.schemas.resources import (
 from engram.api.schemas.views import view_session, view_session_with_preview
 from engram.errors import NotFoundError
 from engram.events import Reach, Role
-from engram.projections.primary.outline import OutlinePoint as OutlinePointRow
 from engram.projections.primary.rows import SessionRow
+from engram.projections.primary.session_outline import OutlinePoint as OutlinePointRow
 from engram.projections.state_machine.state import Outcome
 
 _session_decoder = msgspec.json.Decoder(NewSession)

@@ -19,7 +19,7 @@ from engram.cli.progress import ProgressReporter
 from engram.disk.files import remove, remove_all, write_durably
 from engram.events import Event, encode
 from engram.import_export.importers.conversation import ForeignConversation
-from engram.import_export.importers.sessions import derive_session_id
+from engram.import_export.importers.session_resolver import derive_session_id
 from engram.projections.entries import decode_entry
 from engram.projections.lance.table_name import is_inside_folder
 from engram.projections.primary.store import PrimaryStore

@@ -24,7 +24,7 @@ from engram.errors import ConfigError, CorruptionError, InvalidError, StorageErr
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
 from engram.import_export.importers.formats import FORMATS, detect_format
 from engram.import_export.importers.json_stream import Record, iter_records, looks_like_json, looks_like_json_array
-from engram.import_export.importers.sessions import TargetNode
+from engram.import_export.importers.session_resolver import TargetNode
 from engram.import_export.line_reader import describe_file_type
 from engram.inference.tokens import TokenCounter
 from engram.limits import check_id

@@ -9,12 +9,12 @@ import msgspec
 from engram import __version__
 from engram.api.handlers.admin import REEMBED_PATH, MoveView
 from engram.cli.commands.rebuild import rebuild_lancedb
-from engram.cli.maintenance import POLL_S, watch_job
 from engram.cli.node_client import CONNECT_TIMEOUT_S, error_from_response, open_client, request_json, unreachable_error
 from engram.cli.offline import open_log
 from engram.cli.progress import ProgressReporter
+from engram.cli.remote_jobs import POLL_S, watch_job
 from engram.errors import ConfigError
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import IN_PROCESS_MODELS, spec_from_stored_vectors
 from engram.node.storage import NodeStorage, make_embedder, open_node_storage
 from engram.observability.metrics import Metrics

@@ -12,6 +12,11 @@ from itertools import pairwise
 from typing import Any, Final
 
 from engram.events import Role
+from engram.import_export.importers.assistant_documents import (
+    FAILED_EDITS_REASON,
+    DocumentTracker,
+    search_simple_pattern,
+)
 from engram.import_export.importers.branches import MessageBranch, trace_branch
 from engram.import_export.importers.chatgpt_markup import strip_markup
 from engram.import_export.importers.conversation import (
@@ -26,7 +31,6 @@ from engram.import_export.importers.conversation import (
     sanitize_text,
     split_into_facts,
 )
-from engram.import_export.importers.documents import FAILED_EDITS_REASON, DocumentTracker, search_simple_pattern
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.times import parse_time_ms
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from engram.events import Role
+from engram.import_export.importers.assistant_documents import FAILED_EDITS_REASON
 from engram.import_export.importers.branches import trace_branch
 from engram.import_export.importers.claude_artifacts import ArtifactCollector, extract_artifact_tags
 from engram.import_export.importers.conversation import (
@@ -22,7 +23,6 @@ from engram.import_export.importers.conversation import (
     sanitize_text,
     split_into_facts,
 )
-from engram.import_export.importers.documents import FAILED_EDITS_REASON
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.times import parse_time_ms
 

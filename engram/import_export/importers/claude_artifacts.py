@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Final, NamedTuple
 
+from engram.import_export.importers.assistant_documents import DocumentTracker
 from engram.import_export.importers.conversation import ForeignMessage, as_dict, as_list, sanitize_text
-from engram.import_export.importers.documents import DocumentTracker
 
 _OUTPUTS_FOLDER: Final = "/mnt/user-data/outputs/"
 """The folder of files that the user sees."""

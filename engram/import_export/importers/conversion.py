@@ -15,7 +15,7 @@ from engram.import_export.importers.conversation import ForeignConversation, For
 from engram.import_export.importers.formats import FORMATS
 from engram.import_export.importers.json_stream import EnvelopeFields, Record
 from engram.import_export.importers.owners import snake_case_keys
-from engram.import_export.importers.sessions import SessionResolver, TargetNode, TargetSession
+from engram.import_export.importers.session_resolver import SessionResolver, TargetNode, TargetSession
 from engram.import_export.importers.times import UNREADABLE_TIME
 
 TITLE_CHARACTERS_MAX: Final = 500

@@ -6,7 +6,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from engram.inference.pretrained.files import read_json, unsupported_model_error
+from engram.inference.pretrained.model_files import read_json, unsupported_model_error
 
 ModelType = Literal["bert", "roberta", "xlm-roberta", "distilbert"]
 

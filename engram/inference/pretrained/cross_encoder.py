@@ -11,8 +11,8 @@ import numpy as np
 from engram.errors import ConfigError
 from engram.inference.pretrained.architectures import ARCHITECTURES, TENSOR_NAMES
 from engram.inference.pretrained.bert import Linear
-from engram.inference.pretrained.files import UnsupportedModelError
 from engram.inference.pretrained.loader import PretrainedModel
+from engram.inference.pretrained.model_files import UnsupportedModelError
 from engram.inference.pretrained.tensors import Tensor
 
 MINILM: Final = "cross-encoder/ms-marco-MiniLM-L6-v2"

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, Self
 from engram.errors import ConfigError
 from engram.inference.pretrained.architectures import ModelConfig, read_model_config
 from engram.inference.pretrained.bert import BertEncoder
-from engram.inference.pretrained.files import resolve_model_folder
+from engram.inference.pretrained.model_files import resolve_model_folder
 from engram.inference.pretrained.onnx import OnnxTensors
 from engram.inference.pretrained.tensors import SafetensorsFile, TensorFile
 from engram.inference.subword_tokenizer import create_encoder

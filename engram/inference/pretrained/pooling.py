@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.files import TOKENIZER_CONFIG, read_json, unsupported_model_error
+from engram.inference.pretrained.model_files import TOKENIZER_CONFIG, read_json, unsupported_model_error
 
 E5_MODEL_NAME: Final = re.compile(r"(?:^|.*[-_])e5[-_].*", re.IGNORECASE | re.DOTALL)
 """Names of the models that were trained with `query: ` and `passage: ` before each text. The files of most do not say it."""

@@ -11,8 +11,8 @@ from numpy.typing import NDArray
 from engram.errors import ConfigError
 from engram.inference.embedder import Matrix, l2_normalize
 from engram.inference.pretrained.architectures import ARCHITECTURES
-from engram.inference.pretrained.files import UnsupportedModelError, model_name
 from engram.inference.pretrained.loader import SPECIAL_TOKEN_COUNT, PretrainedModel
+from engram.inference.pretrained.model_files import UnsupportedModelError, model_name
 from engram.inference.pretrained.pooling import (
     PoolingConfig,
     Prefixes,

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from engram.log.consensus import confchange
 from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.raftlog import RaftLog
-from engram.log.consensus.readonly import ReadIndexQueue
+from engram.log.consensus.read_index import ReadIndexQueue
 from engram.log.consensus.storage import CompactedError, SnapshotTemporarilyUnavailableError
 from engram.log.consensus.tracker import Progress, ProgressState, ProgressTracker
 from engram.log.consensus.types import (

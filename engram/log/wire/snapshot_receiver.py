@@ -14,7 +14,7 @@ from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotFrame, S
 from engram.log.wire.grpc_io import IncomingStream, StreamError
 from engram.log.wire.handler import TransportHandler
 from engram.log.wire.handshake import RefusalReason, StreamRefusedError, is_stale_hello
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 
 T = TypeVar("T")
 

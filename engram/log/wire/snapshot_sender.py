@@ -20,7 +20,7 @@ from engram.log.wire import codec
 from engram.log.wire.codec import Hello, MalformedMessageError, SnapshotFrame, SnapshotPart, SnapshotResponse, Welcome
 from engram.log.wire.grpc_io import OutgoingStream, StreamError
 from engram.log.wire.handshake import StreamRefusedError
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 
 PART_BYTES_MAX = 512 * 1024
 """Rows are sent in parts of this size; one row may be larger."""

@@ -30,7 +30,7 @@ from engram.log.wire.handshake import (
     check_batch,
     check_certificate,
 )
-from engram.log.wire.peer import PeerConnection, PeerOptions, PeerStatus
+from engram.log.wire.peer_connection import PeerConnection, PeerOptions, PeerStatus
 from engram.log.wire.snapshot_receiver import SnapshotReceiver
 from engram.log.wire.snapshot_sender import SnapshotProgress, SnapshotSender
 from engram.tls.nodes import NodeTls

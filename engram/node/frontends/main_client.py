@@ -11,7 +11,7 @@ from engram.disk.database import Connection
 from engram.disk.inline_queries import InlineReader
 from engram.errors import FatalError, UnavailableError
 from engram.events import Event, encode
-from engram.inference import builtin
+from engram.inference import builtin_embedder
 from engram.node.frontends.rpc_methods import CATCH_UP, EMBED_QUERY, RECORD, RERANK, WAIT_APPLIED
 from engram.node.frontends.shared_state import SharedState
 from engram.observability import tracing
@@ -108,7 +108,7 @@ class NeighboursStub:
 
     def __init__(self, channel: RpcChannel) -> None:
         self._channel = channel
-        self.space = EmbeddingSpace(builtin.MODEL, builtin.DIMENSION)
+        self.space = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION)
         """The vector space of the store; the frontend sets it when the main process reports a change."""
 
     async def search_nearest(self, vector: npt.NDArray[np.float32], scope: SearchScope, k: int) -> NearestChunks | None:

@@ -15,7 +15,7 @@ from typing import Final, Never, Protocol
 from engram.api.auth.authenticator import Authenticator
 from engram.api.server import HttpConnectionRunner
 from engram.errors import EngramError
-from engram.inference.builtin import get_token_matrix
+from engram.inference.builtin_embedder import get_token_matrix
 from engram.node.frontends import rpc_methods
 from engram.node.frontends.autoscale import wait_until_busy
 from engram.node.frontends.fd_passing import receive_connections, send_fd

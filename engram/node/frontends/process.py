@@ -14,7 +14,7 @@ from engram.api.server import HttpConnectionRunner
 from engram.api.services import NodeServices
 from engram.errors import ConfigError
 from engram.ids import Ids
-from engram.inference.builtin import BuiltinEmbedder, SharedTokenMatrix
+from engram.inference.builtin_embedder import BuiltinEmbedder, SharedTokenMatrix
 from engram.inference.tokens import TokenCounter
 from engram.ingest import Ingest
 from engram.node import long_text_process

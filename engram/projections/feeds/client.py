@@ -21,8 +21,8 @@ from engram.projections.feeds import rpc_methods
 from engram.projections.feeds.rpc_methods import FeedEntry, FeedsConfig, FeedsStatus
 from engram.projections.lance.feed import SEARCH_TIMEOUT_S, FeedObserver, LanceStatus, NearestChunks
 from engram.projections.lance.rows import LanceErasure, SearchScope
-from engram.projections.maintenance.digests import Digests
 from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import Clock

@@ -19,8 +19,8 @@ from engram.projections.lance.document_rows import SearchDataBuilder
 from engram.projections.lance.feed import LanceFeed
 from engram.projections.lance.rows import LanceErasure
 from engram.projections.lance.table_name import create_lance_store
-from engram.projections.maintenance.digests import Digests, PeriodicDigester
 from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.periodic_digests import Digests, PeriodicDigester
 from engram.projections.maintenance.verify import verify_running_node
 from engram.projections.primary.read_only_store import ReadOnlyStore
 from engram.util.allocator import configure_malloc

@@ -10,8 +10,8 @@ import numpy.typing as npt
 from engram.processes.rpc_method import RpcMethod, optional_type
 from engram.projections.lance.feed import LanceStatus, NearestChunks
 from engram.projections.lance.rows import LanceErasure, SearchScope
-from engram.projections.maintenance.digests import Digests
 from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.primary.rows import EmbeddingSpace
 
 

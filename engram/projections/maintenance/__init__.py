@@ -7,5 +7,5 @@
   (`comparison.py`). Then it compares LanceDB (`lance_comparison.py`, `document_comparison.py`) and Redis (`redis_comparison.py`) with it.
 * The node keeps writing meanwhile, so stores are compared in slices, and a difference is reported only if it persists over several
   reads. Findings never quote the text of a message, fact or document.
-* `digests.py` periodically hashes each read model, so that nodes can be compared at the same log index.
+* `periodic_digests.py` periodically hashes each read model, so that nodes can be compared at the same log index.
 """

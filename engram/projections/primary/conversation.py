@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from engram.disk.database import Connection
 from engram.projections.primary.queries import facts, messages_between, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
-from engram.projections.primary.speaker import HAS_USER_TEXT_SQL, has_user_text
+from engram.projections.primary.speaker_role import HAS_USER_TEXT_SQL, has_user_text
 
 _LAST_USER_ORDINAL: Final = f"""
 SELECT ordinal FROM messages WHERE session_key = ? AND ordinal < ? AND ordinal >= ? AND {HAS_USER_TEXT_SQL}

@@ -27,7 +27,7 @@ from engram.projections.redis.client import (
     RedisUnreachableError,
 )
 from engram.projections.redis.layout import RedisState
-from engram.projections.redis.pending import ChangedSessions, RedisFileScrubber
+from engram.projections.redis.pending_work import ChangedSessions, RedisFileScrubber
 from engram.projections.redis.queries import RedisContents
 from engram.projections.redis.status import OutageLogger, RedisOptions, RedisStatus
 from engram.util.clock import Clock

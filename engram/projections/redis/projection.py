@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from engram.projections.eraser import Eraser
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import FactRow, RecordRow, SessionName, SessionRow, SummaryRow
-from engram.projections.primary.speaker import has_user_text
+from engram.projections.primary.speaker_role import has_user_text
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.projections.redis.feed import RedisFeed

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.budget import BudgetAllocation, TokenAllowance
-from engram.recall.context.inputs import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.allocation import BudgetAllocation, TokenAllowance
+from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
 from engram.recall.context.render import GAP_MARKER
 from engram.recall.context.sections import SectionName
 from engram.recall.context.token_costs import TokenCosts

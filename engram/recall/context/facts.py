@@ -8,8 +8,8 @@ from typing import Final, NamedTuple, Protocol
 
 from engram.projections.primary.rows import FactRow, SessionRow
 from engram.recall.context.budget_fill import FACTS_SHARE
-from engram.recall.context.items import Item
 from engram.recall.context.render import CORE_HEADING, format_timestamp
+from engram.recall.context.response_items import Item
 from engram.recall.context.sections import ListSection
 from engram.recall.text.terms import extract_query_terms
 from engram.session_ids import home_id, is_of_client

@@ -5,9 +5,9 @@ from functools import partial
 from operator import attrgetter
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import has_user_text
-from engram.recall.context.items import build_message_item
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.render import INSTRUCTIONS_HEADING, format_memory_prefix
+from engram.recall.context.response_items import build_message_item
 from engram.recall.context.sections import ListSection
 from engram.recall.search_types import InstructionHit, SearchHit, SearchResult
 from engram.recall.text.instructions import NumberedMessage, is_request, resolve_standing_instructions

@@ -22,8 +22,8 @@ from engram.knowledge.statements import (
     topic_key,
 )
 from engram.projections.primary.rows import RecordRow, SessionRow
-from engram.recall.context.items import Item
 from engram.recall.context.render import KNOWLEDGE_HEADING, format_date, format_timestamp
+from engram.recall.context.response_items import Item
 from engram.recall.context.sections import ListSection
 from engram.recall.text.terms import extract_query_terms, hash_terms, split_words
 from engram.session_ids import is_home

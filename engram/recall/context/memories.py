@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from engram.recall.context.inputs import message_key
+from engram.recall.context.candidates import message_key
 from engram.recall.context.passage_extraction import PassageFinder
 from engram.recall.ranking.timeline import MessageKey
 from engram.recall.search_types import SearchHit

@@ -25,11 +25,10 @@ from msgspec.structs import replace
 
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.budget import BudgetAllocation
+from engram.recall.context.allocation import BudgetAllocation
 from engram.recall.context.budget_fill import allocate_budget
+from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
 from engram.recall.context.find_question import find_question_span
-from engram.recall.context.inputs import ContextCandidates, message_key, passes_similarity_threshold
-from engram.recall.context.items import ContextPiece
 from engram.recall.context.render import (
     GAP_MARKER,
     NO_DATE_LABELS,
@@ -41,6 +40,7 @@ from engram.recall.context.render import (
     join_sections,
     label_day_changes,
 )
+from engram.recall.context.response_items import ContextPiece
 from engram.recall.context.sections import ListSection, SectionName
 from engram.recall.context.token_costs import TokenCosts
 from engram.recall.context.truncation import shorten_text

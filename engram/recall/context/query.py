@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import has_user_text
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.find_question import find_question_span
 from engram.recall.ranking.rank import DAY_MS
 from engram.recall.text import date_parsing, query_cues

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from engram.projections.primary.conversation import Conversation
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import has_user_text
-from engram.recall.context.inputs import find_exchange_end
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.candidates import find_exchange_end
 
 TASK_MESSAGES_MAX = 4
 """A user's request may span several messages; of a longer monologue only the last ones count."""

@@ -9,11 +9,11 @@ from msgspec import Meta, Struct
 
 from engram.events import Role
 from engram.inference.tokens import TokenCounter
+from engram.recall.context.candidates import ContextCandidates, passes_similarity_threshold
 from engram.recall.context.chat_messages import Turn, build_anthropic_messages, build_openai_messages
-from engram.recall.context.inputs import ContextCandidates, passes_similarity_threshold
-from engram.recall.context.items import ContextPiece, Item, build_message_item
 from engram.recall.context.packing import OmissionReason, PackedContext
 from engram.recall.context.render import build_memories_section, format_memory_prefix, format_timestamp
+from engram.recall.context.response_items import ContextPiece, Item, build_message_item
 from engram.recall.context.sections import SectionName
 from engram.recall.context.token_costs import TokenCosts
 from engram.recall.ranking.candidates import RecallReason

@@ -12,7 +12,6 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 
 from engram.projections.primary.rows import SummaryRow
-from engram.recall.context.items import ContextPiece, Item
 from engram.recall.context.render import (
     SUMMARY_HEADING,
     TODAY_HEADING,
@@ -21,6 +20,7 @@ from engram.recall.context.render import (
     format_timestamp,
     format_weekday_and_date,
 )
+from engram.recall.context.response_items import ContextPiece, Item
 
 SectionName = Literal["today", "core", "knowledge", "wishes", "summaries", "memories", "conversation"]
 

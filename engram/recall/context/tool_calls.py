@@ -15,8 +15,8 @@ from engram.chat_formats.attachments import extract_attachments
 from engram.chat_formats.parse import TEXT_PLACEHOLDER, is_part_with_text, replace_text_with_placeholder
 from engram.chat_formats.render import REASONING_FIELDS, Dialect, Message, render_for_dialect, restore_sanitized
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import has_user_text
-from engram.recall.context.inputs import ContextCandidates
+from engram.projections.primary.speaker_role import has_user_text
+from engram.recall.context.candidates import ContextCandidates
 from engram.recall.context.truncation import SHORT_OMISSION_MARK
 
 PICTURE_TOKENS: Final = 1_000

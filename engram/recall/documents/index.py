@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from engram.inference import builtin
+from engram.inference import builtin_embedder
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.primary.rows import MessageRow, RecallDelta, RecordRow, VectorRow
 from engram.recall.documents.texts import extract_document_texts
@@ -86,7 +86,7 @@ def _embed_texts(texts: Mapping[int, Sequence[str]], embedder: LocalEmbedder) ->
     parts = [(ordinal, text) for ordinal, row_texts in texts.items() for text in row_texts]
     embeddings = embedder.embed([text for _, text in parts]).astype("<f2") if parts else np.empty((0, 0), "<f2")
     return [
-        VectorRow(ordinal, position, position + 1, vector.tobytes(), builtin.MODEL)
+        VectorRow(ordinal, position, position + 1, vector.tobytes(), builtin_embedder.MODEL)
         for position, ((ordinal, _), vector) in enumerate(zip(parts, embeddings, strict=True))
     ]
 

@@ -9,7 +9,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import LocalEmbedder
 from engram.projections.as_of.reads import PastReads
 from engram.projections.primary.queries import NO_LIMIT

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Collection, Sequence
 from typing import Literal, NamedTuple
 
-from engram.recall.ranking.baseline import Baseline
 from engram.recall.ranking.scope_rows import Booleans
+from engram.recall.ranking.similarity_baseline import Baseline
 from engram.recall.ranking.timeline import Timeline
 
 RecallReason = Literal["match", "request", "answer", "follow_up", "ending", "later", "time", "previous_conversation"]

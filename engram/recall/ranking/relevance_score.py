@@ -11,12 +11,12 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from engram.inference import builtin
+from engram.inference import builtin_embedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram.recall.index.protocol import RecallIndex
-from engram.recall.ranking.baseline import Baseline, build_baseline, select_baseline_rows
 from engram.recall.ranking.bm25 import idf, sum_by_position
 from engram.recall.ranking.rank import Booleans, Floats, Numbers, ParsedQuery, ScoredScope
+from engram.recall.ranking.similarity_baseline import Baseline, build_baseline, select_baseline_rows
 from engram.recall.ranking.timeline import DATE_TERMS, Timeline
 from engram.recall.text import query_cues
 from engram.recall.text.term_weights import FULL_WEIGHT
@@ -51,7 +51,7 @@ PRIOR_ROWS: Final = 3
 USUAL_SPREAD_MAX: Final = 0.1
 """The usual cosine is at most so much above that of the most distant messages, ..."""
 
-CALIBRATED_MODELS: Final = frozenset({builtin.MODEL, MINILM_NAME})
+CALIBRATED_MODELS: Final = frozenset({builtin_embedder.MODEL, MINILM_NAME})
 CALIBRATED_USUAL_MAX: Final = 0.15
 """... and with these models no higher than this: unrelated English texts have less. Of other models the level is not known."""
 

@@ -20,7 +20,7 @@ from engram.errors import (
 from engram.events import SessionCreated, encode
 from engram.log.election_history import Election
 from engram.log.status import StateDigest
-from engram.projections.maintenance.digests import Digests
+from engram.projections.maintenance.periodic_digests import Digests
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node
 

@@ -13,7 +13,7 @@ import pytest
 from engram.api.app import build_application
 from engram.api.http.connection_limits import ConnectionLimits, StallTimer, default_connection_limits
 from engram.api.server import HttpServer
-from tests.api.hanging_up import HANG_UPS, HangUp, connected_to_nobody, hang_up, run_uncollected, write_large_session
+from tests.api.disconnects import HANG_UPS, HangUp, connected_to_nobody, hang_up, run_uncollected, write_large_session
 from tests.api.node import Node, running_node
 from tests.api.wire import exchange, read_response, request
 from tests.cluster.waiting import wait_until

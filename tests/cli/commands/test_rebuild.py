@@ -4,7 +4,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from engram.inference.builtin import DIMENSION, MODEL
+from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.projections.lance.rows import SearchScope
 from engram.projections.lance.store import LanceStore
 from tests.cli.conftest import Run

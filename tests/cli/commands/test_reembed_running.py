@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.inference.builtin import MODEL
+from engram.inference.builtin_embedder import MODEL
 from tests.cli.conftest import Run
 from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerProcess

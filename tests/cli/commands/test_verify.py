@@ -3,7 +3,7 @@ import shutil
 
 import pytest
 
-from engram.inference.builtin import DIMENSION, MODEL
+from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.log.disk.sqlite import SqliteLog
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.lance.rows import LanceErasure

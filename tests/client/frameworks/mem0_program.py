@@ -78,7 +78,7 @@ def main(folder: str) -> None:
     """Run the program with mem0's own class."""
     # Only here is it installed, and only this process has its settings.
     from benchmarks.speed.peer_stores import Mem0LocalStore  # noqa: PLC0415
-    from engram.inference.builtin import BuiltinEmbedder  # noqa: PLC0415
+    from engram.inference.builtin_embedder import BuiltinEmbedder  # noqa: PLC0415
 
     sys.stdout.write(json.dumps(program(Mem0LocalStore(Path(folder), BuiltinEmbedder()).memory)))
 

@@ -8,7 +8,7 @@ import pytest
 from engram.events import Event, FactPinned, MessageAppended, SessionCreated
 from engram.import_export.export_format import ExportEntry, ExportReader
 from engram.import_export.importers.conversion import ConversionOptions, ExportConverter
-from engram.import_export.importers.sessions import SessionOwners
+from engram.import_export.importers.session_resolver import SessionOwners
 
 NOW_MS = 1_800_000_000_000
 THEN_MS = 1_777_626_000_000

@@ -3,7 +3,7 @@
 import pytest
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.files import resolve_model_folder
+from engram.inference.pretrained.model_files import resolve_model_folder
 from engram.inference.pretrained.sentence_model import MINILM, SentenceModel, get_sentence_model
 
 

@@ -23,7 +23,7 @@ from engram.log.wire.codec import (
     encode_snapshot_response,
 )
 from engram.log.wire.handshake import RefusalReason
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 from engram.log.wire.snapshot_sender import PART_BYTES_MAX, PART_ROWS_MAX
 from tests.log.nodes import CLUSTER_ID, HOST, Mailbox, get_address, make_hello, make_transport, running, until, vote
 

@@ -15,7 +15,7 @@ from engram.log.wire import transport
 from engram.log.wire.codec import SnapshotFrame, encode_batch, encode_snapshot_frame
 from engram.log.wire.grpc_io import GrpcServer, StreamError, StreamHandler, UnaryHandler
 from engram.log.wire.handshake import RefusalReason
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import CERTIFICATE_FILE, KEY_FILE, NodeTls, node_host_name
 from engram.tls.x509 import CertificateAuthority, PemKeyPair

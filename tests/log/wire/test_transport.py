@@ -20,7 +20,7 @@ from engram.log.consensus.types import Message, MessageType
 from engram.log.wire.codec import Introduction, MalformedMessageError, encode_batch
 from engram.log.wire.grpc_io import StreamError
 from engram.log.wire.handshake import RefusalReason
-from engram.log.wire.peer import PeerOptions
+from engram.log.wire.peer_connection import PeerOptions
 from engram.log.wire.transport import Transport
 from tests.log.nodes import (
     CLUSTER_ID,

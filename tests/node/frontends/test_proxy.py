@@ -15,7 +15,7 @@ from engram.api.routes import ROUTES
 from engram.api.server import HttpConnectionRunner, HttpServer
 from engram.node.frontends.fd_passing import receive_connections
 from engram.node.frontends.proxy import ReverseProxy
-from tests.api.hanging_up import HANG_UPS, HangUp, hang_up, run_uncollected, write_large_session
+from tests.api.disconnects import HANG_UPS, HangUp, hang_up, run_uncollected, write_large_session
 from tests.api.node import Node, running_node
 from tests.api.wire import request
 

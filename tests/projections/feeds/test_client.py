@@ -18,8 +18,8 @@ from engram.observability.metrics import Metrics
 from engram.projections.feeds.client import FeedsClient
 from engram.projections.feeds.rpc_methods import FeedsConfig
 from engram.projections.lance.rows import SearchScope
-from engram.projections.maintenance.digests import Digests
 from engram.projections.maintenance.job import MaintenanceJob
+from engram.projections.maintenance.periodic_digests import Digests
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.util.clock import SystemClock

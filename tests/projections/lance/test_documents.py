@@ -22,7 +22,7 @@ from engram.events import (
     record_name,
     user_digest,
 )
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.observability.metrics import Metrics
 from engram.projections.eraser import Eraser
 from engram.projections.lance.document_feed import BATCH_ROWS, DocumentFeed, rebuild

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from engram.chat_formats.parse import parse_message
 from engram.chat_formats.render import Dialect
 from engram.projections.primary.rows import MessageRow
+from engram.recall.context.candidates import ContextCandidates
 from engram.recall.context.chat_messages import build_anthropic_messages, build_openai_messages
-from engram.recall.context.inputs import ContextCandidates
 from engram.recall.context.packing import PackedContext, pack_context
 from engram.recall.context.recent_messages import find_last_user_messages
 from engram.recall.context.tool_calls import (

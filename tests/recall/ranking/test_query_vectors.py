@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Sequence
 import numpy as np
 import pytest
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import PROBE_TEXT, Matrix
 from engram.inference.pretrained.embedder import PretrainedEmbedder
 from engram.inference.remote.embedder import OpenAIEmbedder

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.events import Role
-from engram.inference import builtin
+from engram.inference import builtin_embedder
 from engram.inference.pretrained.sentence_model import MINILM_NAME
 from engram.projections.primary.rows import MessageRow, RecallDelta
 from engram.recall.index.session import EPISODE_GAP_MS, SessionIndex
@@ -448,12 +448,12 @@ def test_times_at_the_ends_of_64_bits_give_scores() -> None:
         ("Where do I live now?", ["other"], (LEXICAL_WEIGHT, DENSE_WEIGHT)),
         ("Wo wohne ich jetzt und seit wann?", ["other"], NON_ENGLISH_WEIGHTS),
         ("私はどこに住んでいますか", ["other"], NON_ENGLISH_WEIGHTS),
-        ("Wo wohne ich jetzt und seit wann?", [builtin.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
-        ("Gdzie teraz mieszkam?", [builtin.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
+        ("Wo wohne ich jetzt und seit wann?", [builtin_embedder.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
+        ("Gdzie teraz mieszkam?", [builtin_embedder.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
         ("Wo wohne ich jetzt und seit wann?", [MINILM_NAME], (LEXICAL_WEIGHT, DENSE_WEIGHT)),
         ("私はどこに住んでいますか", [MINILM_NAME], NON_LATIN_WEIGHTS),
-        ("私はどこに住んでいますか", [builtin.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
-        ("私はどこに住んでいますか", [builtin.MODEL, "other"], NON_ENGLISH_WEIGHTS),
+        ("私はどこに住んでいますか", [builtin_embedder.MODEL], NON_ENGLISH_LEXICON_WEIGHTS),
+        ("私はどこに住んでいますか", [builtin_embedder.MODEL, "other"], NON_ENGLISH_WEIGHTS),
     ],
 )
 def test_vectors_count_by_what_their_model_knows_of_the_querys_language(

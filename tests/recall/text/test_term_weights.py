@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.code_fences import strip_fenced_code
 from engram.recall.ranking.rank import parse_query, rank_messages
 from engram.recall.text.term_weights import OPENING_CHARS, split_camel_case_names, split_words_by_weight

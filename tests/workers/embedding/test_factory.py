@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engram.errors import ConfigError, StorageError
-from engram.inference import builtin
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference import builtin_embedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import EmbedderSpec, InferenceServer
 from engram.inference.remote.embedder import OpenAIEmbedder
 from engram.projections.primary.rows import EmbeddingSpace
@@ -16,7 +16,7 @@ from engram.workers.embedding.factory import OVERRIDE_FILE, EmbedderFactory, Emb
 from tests.fake_openai import FakeOpenAI
 
 NOWHERE = InferenceServer(None, None)
-SETTINGS, MOVED = EmbeddingSpace(builtin.MODEL, builtin.DIMENSION), EmbeddingSpace("m", 8)
+SETTINGS, MOVED = EmbeddingSpace(builtin_embedder.MODEL, builtin_embedder.DIMENSION), EmbeddingSpace("m", 8)
 
 
 def source(folder: Path, *, server: InferenceServer = NOWHERE, note: EmbedderOverride | None = None) -> EmbedderFactory:

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from engram.commands import MessageDraft, Vectors, abandon_work, append_messages
 from engram.errors import ConfigError, ConflictError, NotReadyError
 from engram.events import TENANT_DEFAULT, Chunk
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.embedder import EmbedderError, Matrix, RemoteEmbedder
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.ranking.query_vectors import Embedder, embedder_space

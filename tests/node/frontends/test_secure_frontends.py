@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.certificates import HOST, Pair, issue, new_authority, trusting
-from tests.node.frontends.test_fronts import FRONTENDS, WAIT_S, Client, frontend_pids, wait_until
+from tests.node.frontends.test_frontends import FRONTENDS, WAIT_S, Client, frontend_pids, wait_until
 from tests.server_process import ServerProcess, find_free_port, measured
 
 pytestmark = pytest.mark.thorough

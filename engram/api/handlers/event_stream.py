@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import NamedTuple
 
 from engram.api.handler_services import HandlerServices
-from engram.api.handlers.history import EventsQuery, build_event_filter, events_page_reply, latest_events_reply
+from engram.api.handlers.event_history import EventsQuery, build_event_filter, events_page_reply, latest_events_reply
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY
 from engram.api.http.responses import HandlerResult, StreamReply
 from engram.api.http.validation_errors import quote_text

@@ -13,8 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram.errors import ConfigError
-from engram.inference import builtin
-from engram.inference.builtin import (
+from engram.inference import builtin_embedder
+from engram.inference.builtin_embedder import (
     CACHED_WORDS_MAX,
     TOKENIZER_FILE,
     TOKENS_PER_SUM,
@@ -170,7 +170,7 @@ assert not builtin.own_weights.cache_info().currsize
 
 
 def test_loading_leaves_the_root_logger_alone() -> None:
-    program = "import logging; from engram.inference.builtin import BuiltinEmbedder; BuiltinEmbedder(); "
+    program = "import logging; from engram.inference.builtin_embedder import BuiltinEmbedder; BuiltinEmbedder(); "
     program += "print(logging.getLogger().handlers, logging.getLogger('engram').level)"
 
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
@@ -201,12 +201,12 @@ def safetensors(path: Path, header: bytes) -> Path:
 )
 def test_wrong_vectors_file_is_a_configuration_error(tmp_path: Path, header: bytes) -> None:
     with pytest.raises(ConfigError, match="vectors"):
-        builtin.read_token_matrix(safetensors(tmp_path / "x.safetensors", header), 1)
+        builtin_embedder.read_token_matrix(safetensors(tmp_path / "x.safetensors", header), 1)
 
 
 def test_a_missing_file_is_a_configuration_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="cannot read"):
-        builtin.read_token_matrix(tmp_path / "absent")
+        builtin_embedder.read_token_matrix(tmp_path / "absent")
 
 
 def test_the_matrix_is_read_row_by_row(tmp_path: Path) -> None:
@@ -215,4 +215,4 @@ def test_the_matrix_is_read_row_by_row(tmp_path: Path) -> None:
     rows = np.arange(512, dtype=np.float16).reshape(2, 256)
     path.write_bytes(len(header).to_bytes(8, "little") + header + rows.tobytes())
 
-    np.testing.assert_array_equal(builtin.read_token_matrix(path, 2), rows.astype(np.float32))
+    np.testing.assert_array_equal(builtin_embedder.read_token_matrix(path, 2), rows.astype(np.float32))

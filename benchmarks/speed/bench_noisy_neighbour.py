@@ -1,7 +1,7 @@
 """What does a tenant notice of another one that takes all it can get?
 
-    python -m benchmarks.speed.bench_neighbours            ten minutes; writes nothing
-    python -m benchmarks.speed.bench_neighbours --quick    once, short
+    python -m benchmarks.speed.bench_noisy_neighbour            ten minutes; writes nothing
+    python -m benchmarks.speed.bench_noisy_neighbour --quick    once, short
 
 The measured tenant sends requests at a steady pace: short writes, searches, contexts and pages of messages. The greedy one sends batches
 of 2 MB, or searches with 250 KB, on 64 connections without a pause. Periods with and without the greedy tenant alternate, so that changes
@@ -164,7 +164,7 @@ def _measure(server: ServerProcess, sizes: RunSizes) -> Mapping[str, Mapping[str
 
 def _start_greedy_tenant(kind: str, port: int) -> "subprocess.Popen[str]":
     """Start the process of the greedy tenant; return when it has prepared its requests."""
-    command = [sys.executable, "-m", "benchmarks.speed.bench_neighbours", "--greedy", kind, str(port)]
+    command = [sys.executable, "-m", "benchmarks.speed.bench_noisy_neighbour", "--greedy", kind, str(port)]
     greedy = subprocess.Popen(command, cwd=PROJECT, stdout=subprocess.PIPE, text=True)
     assert greedy.stdout is not None, "a pipe"
     greedy.stdout.readline()

@@ -10,7 +10,7 @@ import pytest
 from huggingface_hub import constants
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.files import resolve_model_folder
+from engram.inference.pretrained.model_files import resolve_model_folder
 from engram.inference.pretrained.sentence_model import MINILM
 
 REVISION = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"

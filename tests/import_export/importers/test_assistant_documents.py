@@ -1,7 +1,7 @@
 import pytest
 
+from engram.import_export.importers.assistant_documents import DocumentTracker, search_simple_pattern
 from engram.import_export.importers.conversation import ForeignMessage
-from engram.import_export.importers.documents import DocumentTracker, search_simple_pattern
 
 TEXT = "# Plan\nRow (early).\n# Food\nBread.\nApples."
 

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from engram.projections.primary.rows import MessageRow
-from engram.projections.primary.speaker import has_user_text
+from engram.projections.primary.speaker_role import has_user_text
 from engram.recall.context.sections import ListSection
 from engram.recall.search_types import SearchHit
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engram.disk.database import Connection, Database, get_wal_path
-from engram.projections.maintenance.digests import (
+from engram.projections.maintenance.periodic_digests import (
     ABORTED_PASSES_MAX,
     ERASURE_DELAY_MAX_S,
     INTERVAL_S,

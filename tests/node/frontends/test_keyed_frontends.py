@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.node.frontends.test_fronts import FRONTENDS, Client, Response, frontend_pids, wait_until
+from tests.node.frontends.test_frontends import FRONTENDS, Client, Response, frontend_pids, wait_until
 from tests.server_process import ServerProcess, find_free_port, measured
 
 pytestmark = pytest.mark.thorough

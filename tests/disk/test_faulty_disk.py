@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from tests.disk.medium import Disk, DiskError, Fate, Fault, File
+from tests.disk.faulty_disk import Disk, DiskError, Fate, Fault, File
 
 SECTOR = 512
 

@@ -1,6 +1,6 @@
 """Write the client for programs without an event loop from the one for programs with one.
 
-    python -m tools.client_twin
+    python -m tools.generate_sync_client
 
 Each module of `engram_client/asynchronous` gets a synchronous version in `engram_client/synchronous`, which is identical except for
 `async`, `await` and the names that go with them. A test generates them again and compares.
@@ -17,7 +17,7 @@ PACKAGE = PROJECT / "client" / "engram_client"
 SOURCE = PACKAGE / "asynchronous"
 TARGET = PACKAGE / "synchronous"
 
-GENERATED_HEADER = "# Made from {name} by tools/client_twin.py: change it there.\n"
+GENERATED_HEADER = "# Made from {name} by tools/generate_sync_client.py: change it there.\n"
 
 _REPLACEMENTS = (
     (r"\basync (?=def|with|for)", ""),

@@ -1,7 +1,7 @@
 """What does a search cost over very many messages? All sessions of a scope at once, and those that are chosen.
 
-    python -m benchmarks.speed.bench_wide             200 000 and 600 000 messages, ten minutes; writes results/wide.json
-    python -m benchmarks.speed.bench_wide --quick     4 000 messages in 40 sessions; writes nothing
+    python -m benchmarks.speed.bench_large_scope             200 000 and 600 000 messages, ten minutes; writes results/wide.json
+    python -m benchmarks.speed.bench_large_scope --quick     4 000 messages in 40 sessions; writes nothing
 
 Real read models, sealed recall indexes and a real LanceDB on this disk, without HTTP. One user has all of the sessions. Each has
 one needle, a message about something that no other one mentions, and the queries paraphrase it. The numbers of messages are the
@@ -27,7 +27,7 @@ from rich.table import Table
 from benchmarks.measurement.timing import describe_machine
 from engram.commands import MessageDraft, Vectors, append_messages, create_session
 from engram.events import TENANT_DEFAULT, Chunk, Event, encode
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.log.consensus.types import Entry
 from engram.observability.metrics import Metrics
 from engram.projections.lance.feed import FeedOptions, LanceFeed, rebuild
@@ -186,7 +186,7 @@ def _message_events(name: str, texts: Sequence[str], numbers: np.ndarray, embedd
 
 async def _measure_in_subprocess(folder: str, way: str, size: ScopeSize, *, quick: bool) -> StrategyResult:
     child = ["--child", folder, way, *map(str, size), *(["--quick"] if quick else [])]
-    command = [sys.executable, "-m", "benchmarks.speed.bench_wide", *child]
+    command = [sys.executable, "-m", "benchmarks.speed.bench_large_scope", *child]
     process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
     out, _ = await process.communicate()
     return msgspec.json.decode(out, type=StrategyResult)

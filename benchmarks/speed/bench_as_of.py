@@ -1,7 +1,7 @@
 """How long does it take to look back? Contexts and lists as of an earlier log index, beside the context of now.
 
-    python -m benchmarks.speed.bench_past              a minute; writes results/past.json
-    python -m benchmarks.speed.bench_past --quick      once, small; writes nothing
+    python -m benchmarks.speed.bench_as_of              a minute; writes results/past.json
+    python -m benchmarks.speed.bench_as_of --quick      once, small; writes nothing
 
 A real log and real read models on this disk, with the built-in embedder and without HTTP. One session has 1 000 or 10 000
 messages, each in an entry of its own; they alternate with messages of another session. The requests are for the states after
@@ -29,7 +29,7 @@ from rich.table import Table
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from benchmarks.measurement.timing import BenchmarkResult, Timing, describe_machine, summarize_timing
 from engram.events import TENANT_DEFAULT, Chunk, Event, MessageAppended, MessageEmbedded, Role, encode
-from engram.inference.builtin import BuiltinEmbedder
+from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.sqlite import SqliteLog

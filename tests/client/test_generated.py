@@ -7,9 +7,9 @@ from msgspec.structs import fields
 
 from engram_client import wire
 from tests.server_process import PROJECT
-from tools import client_twin, client_types, client_wire
+from tools import client_types, client_wire, generate_sync_client
 
-SOURCES = "".join(path.read_text() for path in client_twin.PACKAGE.rglob("*.py"))
+SOURCES = "".join(path.read_text() for path in generate_sync_client.PACKAGE.rglob("*.py"))
 
 UNUSED = {
     *("CONSOLE", "CONSOLE_ASSET", "FIND_FACTS", "GET_OUTLINE", "LIST_RECALLS", "SWAGGER_PAGE", "SWAGGER_ASSET"),
@@ -53,11 +53,11 @@ def needed_fields(name: str) -> set[str]:
 
 
 def test_generated_synchronous_client_is_up_to_date() -> None:
-    twins = client_twin.generate_sync_modules()
+    twins = generate_sync_client.generate_sync_modules()
 
-    assert sorted(client_twin.TARGET.glob("*.py")) == sorted(twins)
+    assert sorted(generate_sync_client.TARGET.glob("*.py")) == sorted(twins)
     for path, text in twins.items():
-        assert path.read_text() == text, f"{path.name} is not its source's twin: python -m tools.client_twin"
+        assert path.read_text() == text, f"{path.name} is not its source's twin: python -m tools.generate_sync_client"
 
 
 def test_the_client_has_a_method_for_each_route() -> None:

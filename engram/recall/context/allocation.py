@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from engram.projections.primary.rows import MessageRow
-from engram.recall.context.inputs import ContextCandidates, message_key, passes_similarity_threshold
+from engram.recall.context.candidates import ContextCandidates, message_key, passes_similarity_threshold
 from engram.recall.context.render import (
     CONVERSATION_HEADING,
     MEMORIES_HEADING,

@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 from aiohttp import ClientSession
 
-from engram.api.handlers import history as events
+from engram.api.handlers import event_history as events
 from engram.api.memory import events as log_events
 from tests.api.test_history import add_message
 

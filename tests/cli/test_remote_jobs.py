@@ -10,7 +10,7 @@ from rich.console import Console
 
 from engram.api.app import build_application
 from engram.api.server import HttpServer
-from engram.cli import maintenance
+from engram.cli import remote_jobs
 from engram.cli.node_client import RemoteError
 from engram.cli.progress import ProgressReporter
 from engram.disk.database import Database
@@ -43,7 +43,7 @@ def progress(output: io.StringIO) -> ProgressReporter:
 
 
 async def test_intact_node_is_reported_as_intact(url: str, progress: ProgressReporter, output: io.StringIO) -> None:
-    code = await maintenance.verify_running_node(url, progress)
+    code = await remote_jobs.verify_running_node(url, progress)
 
     assert code == 0
     assert output.getvalue().endswith("everything is as the log says, up to entry 1\n")
@@ -56,7 +56,7 @@ async def test_each_difference_is_printed_on_a_line(
     await database.run(lambda connection: connection.execute("UPDATE contents SET text = 'Ann moved to Rome'"))
     await database.close()
 
-    code = await maintenance.verify_running_node(url, progress)
+    code = await remote_jobs.verify_running_node(url, progress)
 
     assert code == 1
     assert output.getvalue().endswith("messages: session s1, message m1, entry 1: text differs\n1 problem\n")
@@ -64,7 +64,7 @@ async def test_each_difference_is_printed_on_a_line(
 
 async def test_rejection_is_printed_with_its_code(url: str, progress: ProgressReporter) -> None:
     with pytest.raises(RemoteError, match=r"REDIS_URL is not set .* \(invalid_value\)"):
-        await maintenance.rebuild_running_node(url, "redis", progress)
+        await remote_jobs.rebuild_running_node(url, "redis", progress)
 
 
 async def test_the_read_models_are_rebuilt_while_the_node_runs(
@@ -74,11 +74,11 @@ async def test_the_read_models_are_rebuilt_while_the_node_runs(
     await database.run(lambda connection: connection.execute("UPDATE contents SET text = 'Ann moved to Rome'"))
     await database.close()
 
-    assert await maintenance.rebuild_running_node(url, "projections", progress) == 0
+    assert await remote_jobs.rebuild_running_node(url, "projections", progress) == 0
 
     assert "writes waited" in output.getvalue()
     assert output.getvalue().endswith("the read models are written again\n")
-    assert await maintenance.verify_running_node(url, progress) == 0
+    assert await remote_jobs.verify_running_node(url, progress) == 0
 
 
 def test_unreachable_node_is_reported(run: Run, closed_port: int) -> None:

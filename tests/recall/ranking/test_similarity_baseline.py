@@ -7,8 +7,8 @@ import pytest
 
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.index.session import SessionIndex
-from engram.recall.ranking.baseline import LATEST_ROWS, Baseline, build_baseline, select_baseline_rows
 from engram.recall.ranking.scope_rows import build_scope_frame
+from engram.recall.ranking.similarity_baseline import LATEST_ROWS, Baseline, build_baseline, select_baseline_rows
 from engram.recall.ranking.timeline import Timeline
 from tests.recall.conversation import build_index, make_message, make_vector
 from tests.recall.rows import session

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from engram.projections.primary.rows import SessionName
 from engram.projections.redis.client import RedisFailedError, RedisStore
 from engram.projections.redis.layout import KeySpace
-from engram.projections.redis.pending import RETRY_MAX_S, ChangedSessions, RedisFileScrubber
+from engram.projections.redis.pending_work import RETRY_MAX_S, ChangedSessions, RedisFileScrubber
 from tests.cluster.waiting import wait_until
 from tests.projections.redis_scene import WITHIN_S, needs_redis
 from tests.redis_server import RedisServer
