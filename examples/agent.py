@@ -26,12 +26,12 @@ def ask_model(turns: Any) -> Any:
     return {"role": "assistant", "tool_calls": [{"id": "call_1", "type": "function", "function": call}]}
 
 
-def answer(memory: Engram, day: datetime, said: str) -> str:
+def answer(memory: Engram, day: datetime, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     session = memory.session(f"{day:%A}", user_id="ann")
-    session.add(said, at=day)
+    session.add(question, at=day)
     while True:
-        reply = ask_model(session.context(said, format="openai", scope="user", now=day).messages)
+        reply = ask_model(session.context(question, format="openai", scope="user", now=day).messages)
         session.add_all([reply])
         if "tool_calls" not in reply:
             return str(reply["content"])

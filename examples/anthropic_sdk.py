@@ -19,8 +19,8 @@ def answer(memory: Engram, model: Anthropic, day: str, question: str) -> str:
     session = memory.session(f"ann-{day}", user_id="ann")
     session.add(question)
     context = session.context(scope="user", max_tokens=2000, format="anthropic")
-    known = f"Answer briefly. What you know of the user:\n\n{context.system}"
-    reply = model.messages.create(model=MODEL, max_tokens=500, system=known, messages=context.messages)
+    system = f"Answer briefly. What you know of the user:\n\n{context.system}"
+    reply = model.messages.create(model=MODEL, max_tokens=500, system=system, messages=context.messages)
     session.add_all([reply])
     return "".join(block.text for block in reply.content if block.type == "text")
 

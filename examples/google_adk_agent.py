@@ -22,8 +22,8 @@ agent = Agent(name="friend", model="gemini-3.5-flash", tools=[preload_memory])
 async def answer(runner: Runner, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
     whose = {"user_id": "ann", "session_id": day}
-    said = Content(role="user", parts=[Part(text=question)])
-    events = [event async for event in runner.run_async(**whose, new_message=said)]
+    message = Content(role="user", parts=[Part(text=question)])
+    events = [event async for event in runner.run_async(**whose, new_message=message)]
     session = await runner.session_service.get_session(app_name=runner.app_name, **whose)
     await runner.memory_service.add_session_to_memory(session)
     return str(events[-1].content.parts[0].text)

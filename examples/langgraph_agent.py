@@ -22,11 +22,11 @@ model = ChatOpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 def respond(state: MessagesState, *, store: BaseStore) -> dict[str, Any]:
     """Answer, knowing what the user said in any other conversation."""
-    said = state["messages"][-1].text
-    known = [item.value["text"] for item in store.search(("memories", "ann"), query=said, limit=5)]
-    store.put(("memories", "ann"), str(uuid4()), {"text": said})
-    told = SystemMessage("What the user told you before:\n\n" + "\n".join(known))
-    return {"messages": [model.invoke([told, *state["messages"]])]}
+    question = state["messages"][-1].text
+    memories = [item.value["text"] for item in store.search(("memories", "ann"), query=question, limit=5)]
+    store.put(("memories", "ann"), str(uuid4()), {"text": question})
+    system = SystemMessage("What the user told you before:\n\n" + "\n".join(memories))
+    return {"messages": [model.invoke([system, *state["messages"]])]}
 
 
 with Engram() as client:

@@ -18,11 +18,11 @@ model = OpenAI(model=os.environ.get("MODEL", "gpt-5.4-mini"))
 
 def answer(memory: Engram, day: str, question: str) -> str:
     """Answer in the conversation of a day, knowing what the user said on any other."""
-    known = memory.context(question, user_id="ann", max_tokens=2000).context
+    recalled = memory.context(question, user_id="ann", max_tokens=2000).context
     chat = SimpleChatEngine.from_defaults(
         llm=model,
         memory=EngramMemory(session=memory.session(f"ann-{day}", user_id="ann")),
-        system_prompt=f"What you know of the user:\n\n{known}",
+        system_prompt=f"What you know of the user:\n\n{recalled}",
     )
     return str(chat.chat(question))
 
