@@ -22,10 +22,10 @@ def main() -> None:
     """
     try:
         signal.signal(signal.SIGINT, _leave)
-        if sys.argv[1:2] == ["serve"]:  # it handles SIGTERM once its loop runs; it just ends other commands
+        if sys.argv[1:2] == ["serve"]:  # serve handles SIGTERM once its loop runs; other commands keep the default
             signal.signal(signal.SIGTERM, _leave)
             stack_dump.enable()
-        from engram.cli import main as run  # noqa: PLC0415 - it may be told to stop meanwhile
+        from engram.cli import main as run  # noqa: PLC0415 - a signal may arrive during this slow import
 
         code = run(sys.argv[1:], _begin)
     except BaseException:  # noqa: BLE001 - the last boundary: a bug is shown, and must not leave a process hanging
@@ -37,13 +37,13 @@ def main() -> None:
 
 
 def _begin() -> None:
-    """Leave signals to the command, now that it is imported, which takes a second."""
+    """Restore the default SIGINT handler and tune the garbage collector, once the command is imported (about a second)."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     tune_garbage_collector()
 
 
 def _leave(number: int, _frame: FrameType | None) -> None:
-    """End the process at once: it has not begun anything, and no file is open yet."""
+    """Exit at once: no work has started, and no file is open yet."""
     os._exit(STOPPED if number == signal.SIGTERM else INTERRUPTED)
 
 

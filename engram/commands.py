@@ -65,7 +65,7 @@ class Vectors(NamedTuple):
 
 
 class RecordDraft(NamedTuple):
-    """A record as it is to be."""
+    """The new state of a record, as a client requested it."""
 
     key: str
     value: str
@@ -91,7 +91,7 @@ def create_session(
     metadata: Mapping[str, Label],
     at_ms: int,
 ) -> list[Event]:
-    """Return the event that makes a session by name."""
+    """Return the event that creates a session with the given id."""
     check_session_id(session_id)
     scalars, lists = _sorted(metadata)
     event = SessionCreated(
@@ -177,7 +177,7 @@ def summarize_messages(
 def abandon_work(
     *, tenant: str, session_id: str, message_id: str, work: Work, error: str, attempts: int, at_ms: int
 ) -> list[Event]:
-    """Return the event that says a worker gave up on a message."""
+    """Return the event recording that a worker gave up on a message."""
     return [
         WorkAbandoned(
             tenant=tenant,
@@ -228,7 +228,7 @@ def unpin_fact(*, tenant: str, session_id: str, fact_id: str, at_ms: int) -> lis
 
 
 def put_records(*, tenant: str, session_id: str, drafts: Sequence[RecordDraft], at_ms: int) -> list[Event]:
-    """Return the events that give records their values; an entry takes one for each record."""
+    """Return the events that write records; an entry may hold only one event per record."""
     check_session_id(session_id)
     events: list[Event] = []
     for draft in drafts:
@@ -252,7 +252,7 @@ def put_records(*, tenant: str, session_id: str, drafts: Sequence[RecordDraft], 
 
 
 def delete_records(*, tenant: str, session_id: str, names: Mapping[str, int | None], at_ms: int) -> list[Event]:
-    """Return the events that forget records by name, if they have the versions given; None: any."""
+    """Return the events that delete records. `names` maps each name to its expected version; None: any."""
     check_session_id(session_id)
     return [
         RecordDeleted(tenant=tenant, session_id=session_id, at_ms=at_ms, name=name, expected_index=expected_index)
@@ -261,7 +261,7 @@ def delete_records(*, tenant: str, session_id: str, names: Mapping[str, int | No
 
 
 def delete_session(*, tenant: str, session_id: str, at_ms: int, user_digest: bytes | None = None) -> list[Event]:
-    """Return the event that deletes a session, of the user with this digest if it has one."""
+    """Return the event that deletes a session. `user_digest` identifies its user, if it has one."""
     check_session_id(session_id)
     return [SessionDeleted(tenant=tenant, session_id=session_id, at_ms=at_ms, user_digest=user_digest)]
 
@@ -302,7 +302,7 @@ def _appended(tenant: str, session_id: str, draft: MessageDraft, at_ms: int) -> 
 
 
 def _sorted(metadata: Mapping[str, Label]) -> tuple[Mapping[str, Scalar], Mapping[str, Items]]:
-    """Return metadata as events store it: single values, and lists."""
+    """Split metadata into scalars and lists, which events store separately."""
     if not metadata or tuple not in map(type, metadata.values()):
         return metadata, {}  # type: ignore[return-value] # there is no list among them
     lists = {key: value for key, value in metadata.items() if isinstance(value, tuple)}

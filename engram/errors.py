@@ -15,7 +15,7 @@ EngramError
             HandingOverError      this node is transferring its leadership
         NotLeaderError            another node leads
         OverloadedError           a bounded queue is full
-        DiskFullError             the disk has too little room for anything new
+        DiskFullError             the disk has too little free space for writes
         NotReadyError             the node has not caught up yet, or a dependency is unavailable
         TransferError             the node that was to lead did not take over
         NotClusteredError         the node runs standalone
@@ -85,7 +85,7 @@ class TooLargeError(RequestError):
 
 
 class AnswerTooLargeError(RequestError):
-    """The answer would be over its limit: ask for less at a time."""
+    """The response would exceed its size limit: request less at a time."""
 
     code = "answer_too_large"
 
@@ -103,7 +103,7 @@ class ForbiddenError(RequestError):
 
 
 class RateLimitedError(RequestError):
-    """The tenant has sent more requests a second than it may. Retry after a second."""
+    """The tenant has sent more requests per second than its limit. Retry after a second."""
 
     code = "rate_limited"
 
@@ -147,7 +147,7 @@ class OverloadedError(UnavailableError):
 
 
 class DiskFullError(UnavailableError):
-    """The disk has too little room for anything new; reading and deleting go on. The message names folder and room."""
+    """The disk has too little free space for writes; reads and deletions still work. The message names folder and free space."""
 
     code = "disk_full"
 
@@ -177,7 +177,7 @@ class TimedOutError(EngramError):
 
 
 class CatchUpError(TimedOutError):
-    """A node is a learner now, but does not have the whole log yet. The message says how far it is."""
+    """A node is a learner now, but does not have the whole log yet. The message gives its progress."""
 
     code = "catch_up_pending"
 
@@ -205,7 +205,7 @@ class FatalError(EngramError):
 
 
 class CorruptionError(FatalError):
-    """Stored data is damaged. The message names the place."""
+    """Stored data is damaged. The message names the location."""
 
     code = "corruption"
 
@@ -217,7 +217,7 @@ class StorageError(FatalError):
 
 
 class NoRoomError(StorageError):
-    """The disk is full. The write had no effect; it can be retried once there is room."""
+    """The disk is full. The write had no effect; it can be retried once space is freed."""
 
 
 class ConfigError(FatalError):
@@ -227,11 +227,11 @@ class ConfigError(FatalError):
 
 
 class AddressError(ConfigError):
-    """Nothing can listen at an address of the settings: another program does, or this machine does not have it yet."""
+    """A configured address cannot be bound: it is in use, or not yet assigned to this machine."""
 
 
 def first_of(errors: BaseException) -> BaseException:
-    """Return the first error that is no group itself, in nested groups of any depth."""
+    """Return the first leaf exception of arbitrarily nested exception groups."""
     while isinstance(errors, BaseExceptionGroup):
         errors = errors.exceptions[0]
     return errors

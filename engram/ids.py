@@ -1,4 +1,4 @@
-"""Generates ids where a client gave none: unique, and each greater than those that the same node made before."""
+"""Generates ids when a client supplies none: unique, and increasing on each node."""
 
 import os
 from collections.abc import Callable
@@ -15,8 +15,8 @@ COUNT_MAX = 0xFFF
 class Ids:
     """Makes UUIDs of version 7 (RFC 9562, 6.2, method 1): the time, a counter within the millisecond, 62 random bits.
 
-    A read model keeps messages by their ids. Ids that grow are written at the end of that index; random ones each go to
-    another page, on every node.
+    A read model indexes messages by id. Increasing ids are appended to that index; random ones would each dirty
+    a different page, on every node.
     """
 
     def __init__(self, clock: Clock, read_random: Callable[[int], bytes] = os.urandom) -> None:
@@ -33,7 +33,7 @@ class Ids:
             self._last_ms, self._count = now_ms, 0
         elif self._count < COUNT_MAX:
             self._count += 1
-        else:  # the clock stands still, or went back: go on in the next millisecond
+        else:  # the clock is stalled or went back: continue in the next millisecond
             self._last_ms, self._count = self._last_ms + 1, 0
         if not self._random:
             self._random = self._read_random(IDS_PER_READ * TAIL_BYTES)

@@ -1,4 +1,4 @@
-"""Work on a text before it is recorded: counting its tokens and, with a local model, making its vector."""
+"""Prepares texts before they are recorded: counts their tokens and, with a local model, embeds them."""
 
 import asyncio
 from collections.abc import Sequence
@@ -15,14 +15,14 @@ from engram.processes.rpc_method import RpcMethod
 from engram.util.clock import Clock
 
 INLINE_CHARACTERS_MAX = 16 * 1024
-"""Up to this the work is shorter than handing it to a thread; beyond, it would delay every other request."""
+"""Up to this length, the work takes less time than a handoff to a thread; longer texts would block the event loop."""
 
 ASIDE_CHARACTERS_MIN = 64 * 1024
-"""From this length on a separate process does it: a thread would hold the GIL often, and so delay every other request."""
+"""Texts of at least this length go to a subprocess: a thread would hold the GIL often, and so delay every other request."""
 
 HEAVY_CHARACTERS_MIN = 256 * 1024
 HEAVY_MAX = 2
-"""Requests with at least HEAVY_CHARACTERS_MIN that are processed at a time: each takes up to some seconds of CPU time."""
+"""Limit on concurrent requests of at least `HEAVY_CHARACTERS_MIN` characters: each can take seconds of CPU time."""
 
 
 class Prepared(NamedTuple):
@@ -31,11 +31,11 @@ class Prepared(NamedTuple):
     tokens: Sequence[int]
     vectors: Sequence[Vectors | None]
     embedded_s: float = 0.0
-    """How long the vectors took."""
+    """Time spent on embedding."""
 
 
 class Long(NamedTuple):
-    """Texts for the separate process."""
+    """A request to the long-text subprocess."""
 
     texts: Sequence[str]
     is_embedded: bool
@@ -50,7 +50,7 @@ class _Waiting(NamedTuple):
 
 
 class Ingest:
-    """Prepares texts; those of requests that arrive together are prepared together.
+    """Counts tokens and embeds texts, batching the requests that arrive together.
 
     Acknowledgements are sent in groups, so the next requests arrive in groups, too. One call of the model for all of them
     costs hardly more than a call for one: 35 us a message instead of 104, with 64 clients.
@@ -65,7 +65,7 @@ class Ingest:
         metrics: Metrics,
         aside: OnDemandProcess | None = None,
     ) -> None:
-        """`embedder` None: vectors come later, from a worker. `aside`: the process for long texts."""
+        """`embedder` None: vectors come later, from a worker. `long_text_process` handles long texts."""
         self._embedder = embedder
         self._tokens = tokens
         self._clock = clock
@@ -76,13 +76,13 @@ class Ingest:
         self._heavy = asyncio.Semaphore(HEAVY_MAX)
 
     def use(self, embedder: LocalEmbedder | None) -> None:
-        """Make vectors by `embedder` from now on; None: they come later, from a worker."""
+        """Use `embedder` from now on; None: a worker adds the vectors later."""
         self._embedder = embedder
 
     async def prepare(self, texts: Sequence[str], *, is_alone: bool = False) -> Prepared:
         """Return tokens and vectors of `texts`; long ones are processed in a thread, or in the separate process.
 
-        `is_alone`: no other request is at work, so waiting for a group would only cost two turns of the event loop.
+        `is_only_request`: no other request is in flight, so batching would only cost two iterations of the event loop.
         """
         characters = sum(map(len, texts))
         if characters >= ASIDE_CHARACTERS_MIN and (prepared := await self._prepare_aside(texts)) is not None:
@@ -112,7 +112,7 @@ class Ingest:
 
     def _prepare_waiting(self) -> None:
         group, self._waiting, self._waiting_characters = self._waiting, [], 0
-        if not group:  # the group was full before its turn
+        if not group:  # the batch filled up and was processed early
             return
         try:
             prepared = self._prepare([text for waiting in group for text in waiting.texts])
@@ -125,7 +125,7 @@ class Ingest:
         for waiting in group:
             part = slice(start, start + len(waiting.texts))
             start = part.stop
-            if not waiting.done.done():  # its client may have gone
+            if not waiting.done.done():  # its client may have disconnected
                 waiting.done.set_result(Prepared(prepared.tokens[part], prepared.vectors[part]))
 
     async def _prepare_aside(self, texts: Sequence[str]) -> Prepared | None:
@@ -146,7 +146,7 @@ class Ingest:
 
 
 def prepare_here(long: Long, tokens: TokenCounter, embedder: LocalEmbedder, clock: Clock) -> Prepared:
-    """Answer PREPARE, in the process for long texts."""
+    """Handle the `PREPARE` call, in the long-text subprocess."""
     return _prepare(long.texts, tokens, embedder if long.is_embedded else None, clock)
 
 

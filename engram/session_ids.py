@@ -14,19 +14,19 @@ _HOME: Final = f"{MARK}u"
 
 
 def namespace_id(labels: Sequence[str]) -> str:
-    """Return the session id of a namespace. That of every namespace below it begins with the same text."""
+    """Return the session id of a namespace. It is a prefix of the ids of all nested namespaces."""
     return _NAMESPACE + "".join(label + MARK for label in labels)
 
 
 def labels_of(session_id: str) -> tuple[str, ...] | None:
-    """Return the labels of a namespace; None if the session is none."""
+    """Return the labels of a namespace; None if the session is not a namespace."""
     if not session_id.startswith(_NAMESPACE):
         return None
     return tuple(session_id.removeprefix(_NAMESPACE).split(MARK)[:-1])
 
 
 def home_id(user_id: str) -> str:
-    """Return the session id of a user's home. It has a hash, because the id of a session stays in the log after its deletion."""
+    """Return the session id of a user's home. It is hashed, because the id of a session stays in the log after its deletion."""
     return _HOME + blake2b(user_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
 
 
@@ -36,7 +36,7 @@ def is_home(session_id: str) -> bool:
 
 
 def title_of(session_id: str) -> str:
-    """Return a session as people know it: by the id from a client, by the labels of a namespace, or as the home of a user."""
+    """Return a display name for a session: the client's id, the namespace's labels, or "home of a user"."""
     labels = labels_of(session_id)
     if labels is not None:
         return f"namespace {'.'.join(labels)}"
@@ -44,5 +44,5 @@ def title_of(session_id: str) -> str:
 
 
 def is_of_client(session_id: str) -> bool:
-    """Return whether a client chose the id, or has it from the answer to its request."""
+    """Return whether this is an ordinary session, whose id a client chose or received, and not a namespace or a home."""
     return not session_id.startswith(MARK)

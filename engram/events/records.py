@@ -33,7 +33,7 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     """Log index of that message; 0: the same entry."""
     expires_at_ms: int | None = None
     expected_index: int | None = None
-    """Log index of the version that it replaces; 0: there must be none. If another one is there, the entry has no effect."""
+    """Log index of the version that it replaces; 0: there must be none. If the current version differs, the entry has no effect."""
     clock_back: bool = False
     by: str | None = None
     reach: Reach | None = None
@@ -54,7 +54,7 @@ class RecordDeleted(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_de
     tenant: str = TENANT_DEFAULT
     name: str
     expected_index: int | None = None
-    """Log index of the version that must be there: one that expired is not deleted if a client has changed it since."""
+    """Log index of the expected version: an expired record is not deleted if a client has changed it since."""
     clock_back: bool = False
     by: str | None = None
     reach: Reach | None = None
