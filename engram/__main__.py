@@ -10,8 +10,8 @@ from types import FrameType
 from engram.util import stack_dump
 from engram.util.allocator import tune_garbage_collector
 
-STOPPED = 0
-INTERRUPTED = 130
+EXIT_CODE_STOPPED = 0
+EXIT_CODE_INTERRUPTED = 130
 
 
 def main() -> None:
@@ -21,30 +21,30 @@ def main() -> None:
     would only delay the exit.
     """
     try:
-        signal.signal(signal.SIGINT, _leave)
+        signal.signal(signal.SIGINT, _exit_on_signal)
         if sys.argv[1:2] == ["serve"]:  # serve handles SIGTERM once its loop runs; other commands keep the default
-            signal.signal(signal.SIGTERM, _leave)
+            signal.signal(signal.SIGTERM, _exit_on_signal)
             stack_dump.enable()
         from engram.cli import main as run  # noqa: PLC0415 - a signal may arrive during this slow import
 
-        code = run(sys.argv[1:], _begin)
+        exit_code = run(sys.argv[1:], _finish_startup)
     except BaseException:  # noqa: BLE001 - the last boundary: a bug is shown, and must not leave a process hanging
         traceback.print_exc()
-        code = 1
+        exit_code = 1
     logging.shutdown()
     sys.stderr.flush()  # the command flushes standard output, as it handles a closed pipe
-    os._exit(code)
+    os._exit(exit_code)
 
 
-def _begin() -> None:
+def _finish_startup() -> None:
     """Restore the default SIGINT handler and tune the garbage collector, once the command is imported (about a second)."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
     tune_garbage_collector()
 
 
-def _leave(number: int, _frame: FrameType | None) -> None:
+def _exit_on_signal(signal_number: int, _frame: FrameType | None) -> None:
     """Exit at once: no work has started, and no file is open yet."""
-    os._exit(STOPPED if number == signal.SIGTERM else INTERRUPTED)
+    os._exit(EXIT_CODE_STOPPED if signal_number == signal.SIGTERM else EXIT_CODE_INTERRUPTED)
 
 
 if __name__ == "__main__":

@@ -13,12 +13,12 @@ from engram.events import (
     Event,
     FactPinned,
     FactUnpinned,
-    Items,
-    Label,
     MessageAppended,
     MessageDeleted,
     MessageEmbedded,
     MessagesSummarized,
+    MetadataList,
+    MetadataValue,
     RecordDeleted,
     RecordPut,
     Role,
@@ -49,14 +49,14 @@ class MessageDraft(NamedTuple):
     text: str
     name: str | None
     occurred_at_ms: int | None
-    metadata: Mapping[str, Label]
+    metadata: Mapping[str, MetadataValue]
     tokens: int
     data: str | None = None
     original: str | None = None
     utc_offset_min: int | None = None
 
 
-class Vectors(NamedTuple):
+class MessageVectors(NamedTuple):
     """The vectors of one message, made by `model`."""
 
     model: str
@@ -88,12 +88,12 @@ def create_session(
     session_id: str,
     agent_id: str | None,
     user_id: str | None,
-    metadata: Mapping[str, Label],
+    metadata: Mapping[str, MetadataValue],
     at_ms: int,
 ) -> list[Event]:
     """Return the event that creates a session with the given id."""
     check_session_id(session_id)
-    scalars, lists = _sorted(metadata)
+    scalars, lists = _split_metadata(metadata)
     event = SessionCreated(
         tenant=tenant,
         session_id=session_id,
@@ -112,30 +112,30 @@ def append_messages(
     tenant: str,
     session_id: str,
     drafts: Sequence[MessageDraft],
-    vectors: Sequence[Vectors | None],
+    vectors: Sequence[MessageVectors | None],
     at_ms: int,
 ) -> list[Event]:
     """Return the events of one atomic batch: each message, followed by its vectors where they are known already."""
     check_id("session_id", session_id)
     if not 1 <= len(drafts) <= BATCH_MESSAGES_MAX:
         raise InvalidError(f"messages has {len(drafts)} items; it takes 1 to {BATCH_MESSAGES_MAX}")
-    seen: set[str] = set()
+    seen_ids: set[str] = set()
     events: list[Event] = []
-    for draft, known in zip(drafts, vectors, strict=True):
-        if draft.message_id in seen:
+    for draft, message_vectors in zip(drafts, vectors, strict=True):
+        if draft.message_id in seen_ids:
             raise InvalidError(f"id {draft.message_id!r} is given twice in one batch", code="invalid_id")
-        seen.add(draft.message_id)
-        events.append(_appended(tenant, session_id, draft, at_ms))
-        if known is not None:
-            events.append(_embedded(tenant, session_id, draft.message_id, 0, known, at_ms))
+        seen_ids.add(draft.message_id)
+        events.append(_build_message_appended(tenant, session_id, draft, at_ms))
+        if message_vectors is not None:
+            events.append(_build_message_embedded(tenant, session_id, draft.message_id, 0, message_vectors, at_ms))
     return events
 
 
 def embed_message(
-    *, tenant: str, session_id: str, message_id: str, source_index: int, vectors: Vectors, at_ms: int
+    *, tenant: str, session_id: str, message_id: str, source_index: int, vectors: MessageVectors, at_ms: int
 ) -> list[Event]:
     """Return the event that adds vectors to a message that was written before."""
-    return [_embedded(tenant, session_id, message_id, source_index, vectors, at_ms)]
+    return [_build_message_embedded(tenant, session_id, message_id, source_index, vectors, at_ms)]
 
 
 def summarize_messages(
@@ -269,24 +269,27 @@ def delete_session(*, tenant: str, session_id: str, at_ms: int, user_digest: byt
 def change_visibility(*, tenant: str, session_id: str, visibility: str, at_ms: int) -> list[Event]:
     """Return the event that makes a session shared or private; `visibility` is case-insensitive."""
     check_id("session_id", session_id)
-    wanted = visibility.lower()
-    if wanted not in get_args(Visibility):
+    normalized = visibility.lower()
+    if normalized not in get_args(Visibility):
         raise InvalidError(f"visibility is {visibility!r}; it takes 'Private' or 'Shared'")
     return [
         VisibilityChanged(
-            tenant=tenant, session_id=session_id, visibility="shared" if wanted == "shared" else "private", at_ms=at_ms
+            tenant=tenant,
+            session_id=session_id,
+            visibility="shared" if normalized == "shared" else "private",
+            at_ms=at_ms,
         )
     ]
 
 
-def _appended(tenant: str, session_id: str, draft: MessageDraft, at_ms: int) -> MessageAppended:
-    scalars, lists = _sorted(draft.metadata)
+def _build_message_appended(tenant: str, session_id: str, draft: MessageDraft, at_ms: int) -> MessageAppended:
+    scalars, lists = _split_metadata(draft.metadata)
     event = MessageAppended(
         tenant=tenant,
         session_id=session_id,
         at_ms=at_ms,
         message_id=draft.message_id,
-        role=_role(draft.role),
+        role=_parse_role(draft.role),
         text=draft.text,
         name=draft.name,
         occurred_at_ms=draft.occurred_at_ms,
@@ -301,7 +304,7 @@ def _appended(tenant: str, session_id: str, draft: MessageDraft, at_ms: int) -> 
     return event
 
 
-def _sorted(metadata: Mapping[str, Label]) -> tuple[Mapping[str, Scalar], Mapping[str, Items]]:
+def _split_metadata(metadata: Mapping[str, MetadataValue]) -> tuple[Mapping[str, Scalar], Mapping[str, MetadataList]]:
     """Split metadata into scalars and lists, which events store separately."""
     if not metadata or tuple not in map(type, metadata.values()):
         return metadata, {}  # type: ignore[return-value] # there is no list among them
@@ -312,15 +315,15 @@ def _sorted(metadata: Mapping[str, Label]) -> tuple[Mapping[str, Scalar], Mappin
 _ROLES: Mapping[str, Role] = {role: role for role in get_args(Role)}
 
 
-def _role(value: str) -> Role:
+def _parse_role(value: str) -> Role:
     role = _ROLES.get(value)
     if role is None:
         raise InvalidError(f"role is {value!r}; it takes {', '.join(map(repr, _ROLES))}")
     return role
 
 
-def _embedded(
-    tenant: str, session_id: str, message_id: str, source_index: int, vectors: Vectors, at_ms: int
+def _build_message_embedded(
+    tenant: str, session_id: str, message_id: str, source_index: int, vectors: MessageVectors, at_ms: int
 ) -> MessageEmbedded:
     return MessageEmbedded(
         session_id=session_id,

@@ -58,8 +58,8 @@ class NotFoundError(RequestError):
     """The session, message or fact is unknown: code `session_not_found` and so on."""
 
     def __init__(self, kind: str, identifier: str, *, as_of: int | None = None) -> None:
-        then = "" if as_of is None else f" as of log entry {as_of}: it did not exist yet, or was deleted since"
-        super().__init__(f"{kind} {identifier!r} is unknown{then}")
+        as_of_suffix = "" if as_of is None else f" as of log entry {as_of}: it did not exist yet, or was deleted since"
+        super().__init__(f"{kind} {identifier!r} is unknown{as_of_suffix}")
         self.code = f"{kind}_not_found"
         self.kind = kind
         self.identifier = identifier
@@ -78,8 +78,8 @@ class TooLargeError(RequestError):
 
     code = "too_large"
 
-    def __init__(self, what: str, *, size_bytes: int, limit_bytes: int) -> None:
-        super().__init__(f"{what} has {size_bytes} bytes; the limit is {limit_bytes} bytes")
+    def __init__(self, subject: str, *, size_bytes: int, limit_bytes: int) -> None:
+        super().__init__(f"{subject} has {size_bytes} bytes; the limit is {limit_bytes} bytes")
         self.size_bytes = size_bytes
         self.limit_bytes = limit_bytes
 
@@ -230,7 +230,7 @@ class AddressError(ConfigError):
     """A configured address cannot be bound: it is in use, or not yet assigned to this machine."""
 
 
-def first_of(errors: BaseException) -> BaseException:
+def unwrap_exception_group(errors: BaseException) -> BaseException:
     """Return the first leaf exception of arbitrarily nested exception groups."""
     while isinstance(errors, BaseExceptionGroup):
         errors = errors.exceptions[0]

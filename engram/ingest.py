@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.commands import Vectors
+from engram.commands import MessageVectors
 from engram.events import Chunk
 from engram.inference import builtin_embedder
 from engram.inference.embedder import LocalEmbedder
@@ -17,39 +17,39 @@ from engram.util.clock import Clock
 INLINE_CHARACTERS_MAX = 16 * 1024
 """Up to this length, the work takes less time than a handoff to a thread; longer texts would block the event loop."""
 
-ASIDE_CHARACTERS_MIN = 64 * 1024
+SUBPROCESS_CHARACTERS_MIN = 64 * 1024
 """Texts of at least this length go to a subprocess: a thread would hold the GIL often, and so delay every other request."""
 
-HEAVY_CHARACTERS_MIN = 256 * 1024
-HEAVY_MAX = 2
-"""Limit on concurrent requests of at least `HEAVY_CHARACTERS_MIN` characters: each can take seconds of CPU time."""
+LARGE_REQUEST_CHARACTERS_MIN = 256 * 1024
+CONCURRENT_LARGE_REQUESTS_MAX = 2
+"""Limit on concurrent requests of at least `LARGE_REQUEST_CHARACTERS_MIN` characters: each can take seconds of CPU time."""
 
 
-class Prepared(NamedTuple):
+class PreparedTexts(NamedTuple):
     """Results in the order of the texts."""
 
     tokens: Sequence[int]
-    vectors: Sequence[Vectors | None]
-    embedded_s: float = 0.0
+    vectors: Sequence[MessageVectors | None]
+    embedding_duration_s: float = 0.0
     """Time spent on embedding."""
 
 
-class Long(NamedTuple):
+class LongTextRequest(NamedTuple):
     """A request to the long-text subprocess."""
 
     texts: Sequence[str]
-    is_embedded: bool
+    needs_vectors: bool
 
 
-PREPARE: Final = RpcMethod("prepare", Long, Prepared)
+PREPARE_TEXTS: Final = RpcMethod("prepare", LongTextRequest, PreparedTexts)
 
 
-class _Waiting(NamedTuple):
+class _PendingRequest(NamedTuple):
     texts: Sequence[str]
-    done: asyncio.Future[Prepared]
+    future: asyncio.Future[PreparedTexts]
 
 
-class Ingest:
+class TextPreparer:
     """Counts tokens and embeds texts, batching the requests that arrive together.
 
     Acknowledgements are sent in groups, so the next requests arrive in groups, too. One call of the model for all of them
@@ -63,104 +63,115 @@ class Ingest:
         tokens: TokenCounter,
         clock: Clock,
         metrics: Metrics,
-        aside: OnDemandProcess | None = None,
+        long_text_process: OnDemandProcess | None = None,
     ) -> None:
         """`embedder` None: vectors come later, from a worker. `long_text_process` handles long texts."""
         self._embedder = embedder
-        self._tokens = tokens
+        self._token_counter = tokens
         self._clock = clock
         self._metrics = metrics
-        self._aside = aside
-        self._waiting: list[_Waiting] = []
-        self._waiting_characters = 0
-        self._heavy = asyncio.Semaphore(HEAVY_MAX)
+        self._long_text_process = long_text_process
+        self._pending: list[_PendingRequest] = []
+        self._pending_characters = 0
+        self._large_request_slots = asyncio.Semaphore(CONCURRENT_LARGE_REQUESTS_MAX)
 
-    def use(self, embedder: LocalEmbedder | None) -> None:
+    def set_embedder(self, embedder: LocalEmbedder | None) -> None:
         """Use `embedder` from now on; None: a worker adds the vectors later."""
         self._embedder = embedder
 
-    async def prepare(self, texts: Sequence[str], *, is_alone: bool = False) -> Prepared:
+    async def prepare(self, texts: Sequence[str], *, is_only_request: bool = False) -> PreparedTexts:
         """Return tokens and vectors of `texts`; long ones are processed in a thread, or in the separate process.
 
         `is_only_request`: no other request is in flight, so batching would only cost two iterations of the event loop.
         """
         characters = sum(map(len, texts))
-        if characters >= ASIDE_CHARACTERS_MIN and (prepared := await self._prepare_aside(texts)) is not None:
+        if (
+            characters >= SUBPROCESS_CHARACTERS_MIN
+            and (prepared := await self._prepare_in_subprocess(texts)) is not None
+        ):
             return prepared
-        if characters >= HEAVY_CHARACTERS_MIN:
-            async with self._heavy:
-                return await asyncio.to_thread(self._prepare, texts)
+        if characters >= LARGE_REQUEST_CHARACTERS_MIN:
+            async with self._large_request_slots:
+                return await asyncio.to_thread(self._prepare_in_process, texts)
         if characters > INLINE_CHARACTERS_MAX:
-            return await asyncio.to_thread(self._prepare, texts)
-        if is_alone:
-            return self._prepare(texts)
-        if self._waiting_characters + characters > INLINE_CHARACTERS_MAX:
-            self._prepare_waiting()
+            return await asyncio.to_thread(self._prepare_in_process, texts)
+        if is_only_request:
+            return self._prepare_in_process(texts)
+        if self._pending_characters + characters > INLINE_CHARACTERS_MAX:
+            self._prepare_pending()
         loop = asyncio.get_running_loop()
-        if not self._waiting:
-            loop.call_soon(self._prepare_waiting)  # after the requests that the loop has read already
-        waiting = _Waiting(texts, loop.create_future())
-        self._waiting.append(waiting)
-        self._waiting_characters += characters
-        return await waiting.done
+        if not self._pending:
+            loop.call_soon(self._prepare_pending)  # after the requests that the loop has read already
+        request = _PendingRequest(texts, loop.create_future())
+        self._pending.append(request)
+        self._pending_characters += characters
+        return await request.future
 
     async def count_tokens(self, text: str) -> int:
         """Return the tokens of `text`."""
         if len(text) <= INLINE_CHARACTERS_MAX:
-            return self._tokens.count(text)
-        return await asyncio.to_thread(self._tokens.count, text)
+            return self._token_counter.count(text)
+        return await asyncio.to_thread(self._token_counter.count, text)
 
-    def _prepare_waiting(self) -> None:
-        group, self._waiting, self._waiting_characters = self._waiting, [], 0
-        if not group:  # the batch filled up and was processed early
+    def _prepare_pending(self) -> None:
+        batch, self._pending, self._pending_characters = self._pending, [], 0
+        if not batch:  # the batch filled up and was processed early
             return
         try:
-            prepared = self._prepare([text for waiting in group for text in waiting.texts])
+            prepared = self._prepare_in_process([text for request in batch for text in request.texts])
         except Exception as error:  # noqa: BLE001 - every waiting request must fail, whatever the error
-            for waiting in group:
-                if not waiting.done.done():
-                    waiting.done.set_exception(error)
+            for request in batch:
+                if not request.future.done():
+                    request.future.set_exception(error)
             return
         start = 0
-        for waiting in group:
-            part = slice(start, start + len(waiting.texts))
+        for request in batch:
+            part = slice(start, start + len(request.texts))
             start = part.stop
-            if not waiting.done.done():  # its client may have disconnected
-                waiting.done.set_result(Prepared(prepared.tokens[part], prepared.vectors[part]))
+            if not request.future.done():  # its client may have disconnected
+                request.future.set_result(PreparedTexts(prepared.tokens[part], prepared.vectors[part]))
 
-    async def _prepare_aside(self, texts: Sequence[str]) -> Prepared | None:
+    async def _prepare_in_subprocess(self, texts: Sequence[str]) -> PreparedTexts | None:
         embedder = self._embedder
-        if self._aside is None or not (embedder is None or embedder.model == builtin_embedder.MODEL):
+        if self._long_text_process is None or not (embedder is None or embedder.model == builtin_embedder.MODEL):
             return None
-        prepared = await self._aside.call(PREPARE, Long(texts, is_embedded=embedder is not None))
-        return None if prepared is None else self._measured(prepared, embedder)
+        prepared = await self._long_text_process.call(
+            PREPARE_TEXTS, LongTextRequest(texts, needs_vectors=embedder is not None)
+        )
+        return None if prepared is None else self._observe_embedding_time(prepared, embedder)
 
-    def _prepare(self, texts: Sequence[str]) -> Prepared:
+    def _prepare_in_process(self, texts: Sequence[str]) -> PreparedTexts:
         embedder = self._embedder
-        return self._measured(_prepare(texts, self._tokens, embedder, self._clock), embedder)
+        return self._observe_embedding_time(
+            _count_and_embed(texts, self._token_counter, embedder, self._clock), embedder
+        )
 
-    def _measured(self, prepared: Prepared, embedder: LocalEmbedder | None) -> Prepared:
+    def _observe_embedding_time(self, prepared: PreparedTexts, embedder: LocalEmbedder | None) -> PreparedTexts:
         if embedder is not None:
-            self._metrics.observe_embedding(embedder.model, prepared.embedded_s)
+            self._metrics.observe_embedding(embedder.model, prepared.embedding_duration_s)
         return prepared
 
 
-def prepare_here(long: Long, tokens: TokenCounter, embedder: LocalEmbedder, clock: Clock) -> Prepared:
-    """Handle the `PREPARE` call, in the long-text subprocess."""
-    return _prepare(long.texts, tokens, embedder if long.is_embedded else None, clock)
+def prepare_long_texts(
+    request: LongTextRequest, tokens: TokenCounter, embedder: LocalEmbedder, clock: Clock
+) -> PreparedTexts:
+    """Handle the `PREPARE_TEXTS` call, in the long-text subprocess."""
+    return _count_and_embed(request.texts, tokens, embedder if request.needs_vectors else None, clock)
 
 
-def _prepare(texts: Sequence[str], tokens: TokenCounter, embedder: LocalEmbedder | None, clock: Clock) -> Prepared:
-    counted = tokens.count_all(texts)
+def _count_and_embed(
+    texts: Sequence[str], tokens: TokenCounter, embedder: LocalEmbedder | None, clock: Clock
+) -> PreparedTexts:
+    token_counts = tokens.count_all(texts)
     if embedder is None:
-        return Prepared(counted, [None] * len(texts))
+        return PreparedTexts(token_counts, [None] * len(texts))
     started_s = clock.monotonic_s()
     rows = embedder.embed(texts).astype("<f2")
-    embedded_s = clock.monotonic_s() - started_s
+    duration_s = clock.monotonic_s() - started_s
     vectors = [
-        Vectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])
+        MessageVectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])
         if text
         else None
         for text, row in zip(texts, rows, strict=True)
     ]
-    return Prepared(counted, vectors, embedded_s)
+    return PreparedTexts(token_counts, vectors, duration_s)

@@ -8,41 +8,41 @@ from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Final
 
-MARK: Final = "\x1f"
-_NAMESPACE: Final = f"{MARK}d"
-_HOME: Final = f"{MARK}u"
+INTERNAL_ID_MARK: Final = "\x1f"
+_NAMESPACE_PREFIX: Final = f"{INTERNAL_ID_MARK}d"
+_HOME_PREFIX: Final = f"{INTERNAL_ID_MARK}u"
 
 
-def namespace_id(labels: Sequence[str]) -> str:
+def namespace_session_id(labels: Sequence[str]) -> str:
     """Return the session id of a namespace. It is a prefix of the ids of all nested namespaces."""
-    return _NAMESPACE + "".join(label + MARK for label in labels)
+    return _NAMESPACE_PREFIX + "".join(label + INTERNAL_ID_MARK for label in labels)
 
 
-def labels_of(session_id: str) -> tuple[str, ...] | None:
+def parse_namespace_labels(session_id: str) -> tuple[str, ...] | None:
     """Return the labels of a namespace; None if the session is not a namespace."""
-    if not session_id.startswith(_NAMESPACE):
+    if not session_id.startswith(_NAMESPACE_PREFIX):
         return None
-    return tuple(session_id.removeprefix(_NAMESPACE).split(MARK)[:-1])
+    return tuple(session_id.removeprefix(_NAMESPACE_PREFIX).split(INTERNAL_ID_MARK)[:-1])
 
 
-def home_id(user_id: str) -> str:
+def home_session_id(user_id: str) -> str:
     """Return the session id of a user's home. It is hashed, because the id of a session stays in the log after its deletion."""
-    return _HOME + blake2b(user_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+    return _HOME_PREFIX + blake2b(user_id.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
 
 
-def is_home(session_id: str) -> bool:
+def is_home_session(session_id: str) -> bool:
     """Return whether a session is the home of a user."""
-    return session_id.startswith(_HOME)
+    return session_id.startswith(_HOME_PREFIX)
 
 
-def title_of(session_id: str) -> str:
+def describe_session(session_id: str) -> str:
     """Return a display name for a session: the client's id, the namespace's labels, or "home of a user"."""
-    labels = labels_of(session_id)
+    labels = parse_namespace_labels(session_id)
     if labels is not None:
         return f"namespace {'.'.join(labels)}"
-    return "home of a user" if is_home(session_id) else session_id
+    return "home of a user" if is_home_session(session_id) else session_id
 
 
-def is_of_client(session_id: str) -> bool:
+def is_client_session(session_id: str) -> bool:
     """Return whether this is an ordinary session, whose id a client chose or received, and not a namespace or a home."""
-    return not session_id.startswith(MARK)
+    return not session_id.startswith(INTERNAL_ID_MARK)

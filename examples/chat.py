@@ -32,15 +32,15 @@ class Memory:
 
     def add(self, *turns: tuple[str, str]) -> None:
         """Keep turns, (role, text) each, all of them or none; when it returns they are durable and can be found."""
-        self._ask("POST", "/messages", {"messages": [{"role": role, "content": text} for role, text in turns]})
+        self._request("POST", "/messages", {"messages": [{"role": role, "content": text} for role, text in turns]})
 
     def pin(self, fact: str) -> None:
         """Keep a fact that every context shows."""
-        self._ask("PUT", "/core-memory", {"fact": fact})
+        self._request("PUT", "/core-memory", {"fact": fact})
 
     def search(self, query: str) -> list[dict[str, Any]]:
         """Return what was said that fits `query`, best first."""
-        results: list[dict[str, Any]] = self._ask("POST", "/search", {"query": query, "top_k": 5})["results"]
+        results: list[dict[str, Any]] = self._request("POST", "/search", {"query": query, "top_k": 5})["results"]
         return results
 
     def read_context(self, query: str) -> str:
@@ -48,39 +48,39 @@ class Memory:
 
         Without a query, the memories fit what was said last.
         """
-        wanted = {"max_tokens": str(MAX_TOKENS)} | ({"query": query} if query else {})
+        parameters = {"max_tokens": str(MAX_TOKENS)} | ({"query": query} if query else {})
         try:
-            answer = self._ask("GET", "/context?" + urlencode(wanted))
+            response = self._request("GET", "/context?" + urlencode(parameters))
         except urllib.error.HTTPError as error:
             if error.code == 404:  # noqa: PLR2004 - nothing was said yet
                 return ""
             raise
-        return str(answer["context"])
+        return str(response["context"])
 
     def forget(self) -> None:
         """Delete the session, its texts, and every trace of them on disk."""
-        self._ask("DELETE", "")
+        self._request("DELETE", "")
 
-    def _ask(self, method: str, path: str, body: object = None) -> Any:
+    def _request(self, method: str, path: str, body: object = None) -> Any:
         request = urllib.request.Request(  # noqa: S310 - the address is the user's own
             self._session + path,
             method=method,
             data=None if body is None else json.dumps(body).encode(),
             headers={"Content-Type": "application/json"},
         )
-        with urllib.request.urlopen(request, timeout=TIMEOUT_S) as answer:  # noqa: S310
-            return json.loads(answer.read() or b"null")
+        with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:  # noqa: S310
+            return json.loads(response.read() or b"null")
 
 
 def reply(memory: Memory, line: str) -> str:
     """Answer by rule: what was said before that fits best. A model's answer belongs here."""
-    said = [hit for hit in memory.search(line) if hit["role"] == "user" and hit["text"] != line]
-    if not said:
+    hits = [hit for hit in memory.search(line) if hit["role"] == "user" and hit["text"] != line]
+    if not hits:
         return "I will remember that."
-    return f"I remember what you said on {said[0]['timestamp'][:10]}: {said[0]['text']}"
+    return f"I remember what you said on {hits[0]['timestamp'][:10]}: {hits[0]['text']}"
 
 
-def answer(memory: Memory, line: str) -> str:
+def handle_line(memory: Memory, line: str) -> str:
     """Obey a command, or answer a line and keep both."""
     command, _, rest = line.partition(" ")
     match command:
@@ -121,7 +121,7 @@ def main() -> int:
     memory = Memory(options.url, options.session)
     try:
         for line in read_lines():
-            print(f"bot> {answer(memory, line)}", flush=True)
+            print(f"bot> {handle_line(memory, line)}", flush=True)
     except urllib.error.HTTPError as error:
         print(f"engram refused that: {error.read().decode(errors='replace')}", file=sys.stderr)
         return 1

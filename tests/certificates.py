@@ -12,7 +12,7 @@ HOST = "localhost"
 DAY_MS = 86_400_000
 
 
-class Pair(NamedTuple):
+class CertificateFiles(NamedTuple):
     """The files of a certificate and its key."""
 
     certificate: Path
@@ -28,18 +28,18 @@ def new_authority() -> CertificateAuthority:
     return CertificateAuthority.generate("tests", now_ms=SystemClock().now_ms(), days=30)
 
 
-def issue(authority: CertificateAuthority, name: str = HOST, *, has_expired: bool = False) -> PemKeyPair:
+def issue_certificate(authority: CertificateAuthority, name: str = HOST, *, has_expired: bool = False) -> PemKeyPair:
     """Return a certificate for 30 days, or one that ended yesterday."""
     since_ms = SystemClock().now_ms() - (31 * DAY_MS if has_expired else 0)
     return authority.issue(name, now_ms=since_ms, days=30)
 
 
-def trusting(authority: CertificateAuthority) -> ssl.SSLContext:
+def client_ssl_context(authority: CertificateAuthority) -> ssl.SSLContext:
     """Return what a client needs that trusts this authority alone."""
     return ssl.create_default_context(cadata=authority.pem.certificate.decode())
 
 
-def write_node(folder: Path, issued: PemKeyPair, roots: bytes) -> None:
+def write_node_certificates(folder: Path, issued: PemKeyPair, roots: bytes) -> None:
     """Give a node its files, as `engram cluster certs` names them."""
     folder.mkdir(parents=True, exist_ok=True)
     for name, data in ((CA_FILE, roots), (KEY_FILE, issued.key), (CERTIFICATE_FILE, issued.certificate)):

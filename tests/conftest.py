@@ -135,8 +135,8 @@ def free_port() -> int:
 def closed_port() -> Iterator[int]:
     """Return a TCP port of this machine that refuses connections: the test holds it, and nothing listens there."""
     is_dual = socket.has_dualstack_ipv6()
-    with socket.socket(socket.AF_INET6 if is_dual else socket.AF_INET) as held:
+    with socket.socket(socket.AF_INET6 if is_dual else socket.AF_INET) as bound_socket:
         if is_dual:
-            held.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        held.bind(("::" if is_dual else "127.0.0.1", 0))
-        yield held.getsockname()[1]
+            bound_socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        bound_socket.bind(("::" if is_dual else "127.0.0.1", 0))
+        yield bound_socket.getsockname()[1]

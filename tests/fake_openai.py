@@ -35,7 +35,7 @@ def vector(text: str, dimension: int) -> NDArray[np.float32]:
 @cache
 def _tokenizer() -> Tokenizer:
     pieces = VOCABULARY.read_text("utf-8").split("\n")[:-1]
-    tokenizer = Tokenizer(WordPiece({piece: place for place, piece in enumerate(pieces)}, unk_token="[UNK]"))
+    tokenizer = Tokenizer(WordPiece({piece: index for index, piece in enumerate(pieces)}, unk_token="[UNK]"))
     tokenizer.normalizer = BertNormalizer(lowercase=True)
     tokenizer.pre_tokenizer = BertPreTokenizer()
     return tokenizer
@@ -64,15 +64,17 @@ class Limits(NamedTuple):
         texts = body["input"]
         longest = max(map(token_count, texts)) if self.tokens is not None else 0
         if not self.takes_dimensions and "dimensions" in body:  # vLLM
-            said = f'Model "{body["model"]}" does not support matryoshka representation, changing output dimensions will lead to poor results.'
-            return refusal(self.status or 400, said)
+            message = f'Model "{body["model"]}" does not support matryoshka representation, changing output dimensions will lead to poor results.'
+            return error_response(self.status or 400, message)
         if self.texts is not None and len(texts) > self.texts:  # Text Embeddings Inference
-            return refusal(self.status or 422, f"batch size {len(texts)} > maximum allowed batch size {self.texts}")
+            return error_response(
+                self.status or 422, f"batch size {len(texts)} > maximum allowed batch size {self.texts}"
+            )
         if self.tokens is not None and longest > self.tokens:  # the same
-            said = f"Input validation error: `inputs` must have less than {self.tokens} tokens. Given: {longest}"
-            return refusal(self.status or 413, said)
+            message = f"Input validation error: `inputs` must have less than {self.tokens} tokens. Given: {longest}"
+            return error_response(self.status or 413, message)
         if self.request_bytes is not None and sum(len(text.encode()) for text in texts) > self.request_bytes:
-            return refusal(self.status or 413, "Payload Too Large")
+            return error_response(self.status or 413, "Payload Too Large")
         return None
 
 
@@ -103,7 +105,7 @@ class FakeOpenAI:
         self.reached = asyncio.Event()
         self.released = asyncio.Event()
         self.prompts: list[str] = []
-        self.says: object = "An answer."
+        self.chat_reply: object = "An answer."
         self.finish_reason: str | None = "stop"
         self.thinks_tokens = 0
         """An answer is cut off if the request allows no more tokens than these."""
@@ -130,7 +132,7 @@ class FakeOpenAI:
 
     async def __aenter__(self) -> Self:
         app = web.Application(client_max_size=64 * 1024 * 1024)
-        app.router.add_post("/v1/embeddings", self._answer)
+        app.router.add_post("/v1/embeddings", self._handle_embeddings)
         app.router.add_post("/v1/chat/completions", self._chat)
         self._runner = web.AppRunner(app, shutdown_timeout=0.1)
         await self._runner.setup()
@@ -144,7 +146,7 @@ class FakeOpenAI:
         if self._runner is not None:
             await self._runner.cleanup()
 
-    async def _answer(self, request: web.Request) -> web.StreamResponse:
+    async def _handle_embeddings(self, request: web.Request) -> web.StreamResponse:
         body = await request.json()
         texts = list(body["input"])
         self.requests.append(Request(texts, body, dict(request.headers)))
@@ -156,8 +158,8 @@ class FakeOpenAI:
             if fault is not None:
                 return await fault(self, request, texts)
             if self.poison is not None and any(self.poison in text for text in texts):
-                return refusal(self.poison_status, f"this text is refused: {texts}")
-            return self.limits.refusal(body) or self.answer(texts)
+                return error_response(self.poison_status, f"this text is refused: {texts}")
+            return self.limits.refusal(body) or self.respond(texts)
         finally:
             self.in_flight -= 1
 
@@ -165,7 +167,7 @@ class FakeOpenAI:
         """Say the same to everything, once the refusals are used up."""
         if self.refused_chats:
             self.refused_chats -= 1
-            return refusal(429, "too many requests")
+            return error_response(429, "too many requests")
         body = await request.json()
         self.prompts.append(body["messages"][-1]["content"])
         self.reached.set()
@@ -173,14 +175,14 @@ class FakeOpenAI:
         if self.chat_faults:
             return await self.chat_faults.popleft()(self, request, [self.prompts[-1]])
         if self.poison is not None and self.poison in self.prompts[-1]:
-            return refusal(self.poison_status, f"this text is refused: {self.prompts[-1]}")
+            return error_response(self.poison_status, f"this text is refused: {self.prompts[-1]}")
         if refused := self.refused_fields & body.keys():
-            return refusal(400, f"Unsupported parameter: {refused}")
+            return error_response(400, f"Unsupported parameter: {refused}")
         if self.chat_always is not None:
             await self.chat_always(self.prompts[-1])
         prompt_tokens = sum(token_count(message["content"]) for message in body["messages"])
         read = prompt_tokens if self.context_tokens is None else min(prompt_tokens, self.context_tokens)
-        message = {"role": "assistant", "content": self.says}
+        message = {"role": "assistant", "content": self.chat_reply}
         choice = {"index": 0, "message": message, "finish_reason": self.finish_reason}
         limit = body.get("max_tokens") or body.get("max_completion_tokens")
         if limit is not None and limit <= self.thinks_tokens:
@@ -197,13 +199,13 @@ class FakeOpenAI:
     def rows(self, texts: Sequence[str]) -> list[dict[str, object]]:
         """Return the rows of a right answer."""
         return [
-            {"object": "embedding", "index": place, "embedding": self.form(vector(self.read(text), self.dimension))}
-            for place, text in enumerate(texts)
+            {"object": "embedding", "index": index, "embedding": self.form(vector(self.read(text), self.dimension))}
+            for index, text in enumerate(texts)
         ]
 
-    def answer(self, texts: Sequence[str]) -> web.Response:
+    def respond(self, texts: Sequence[str]) -> web.Response:
         """Return a right answer."""
-        return answer(self.rows(texts))
+        return embeddings_response(self.rows(texts))
 
 
 Fault = Callable[[FakeOpenAI, web.Request, Sequence[str]], Awaitable[web.StreamResponse]]
@@ -217,31 +219,31 @@ def as_numbers(values: NDArray[np.float32]) -> list[float]:
     return [float(value) for value in values]
 
 
-def answer(rows: Sequence[Mapping[str, object]]) -> web.Response:
+def embeddings_response(rows: Sequence[Mapping[str, object]]) -> web.Response:
     return web.json_response({"object": "list", "data": rows, "model": "fake", "usage": {}})
 
 
-def refusal(status: int, message: str, retry_after: str | None = None) -> web.Response:
+def error_response(status: int, message: str, retry_after: str | None = None) -> web.Response:
     headers = {} if retry_after is None else {"Retry-After": retry_after}
     return web.json_response({"error": {"message": message}}, status=status, headers=headers)
 
 
 def refuses(status: int, retry_after: str | None = None) -> Fault:
     async def fault(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-        return refusal(status, f"no, because of {texts}", retry_after)
+        return error_response(status, f"no, because of {texts}", retry_after)
 
     fault.__name__ = f"refuses_{status}" if retry_after is None else f"refuses_{status}_for_{retry_after}"
     return fault
 
 
 async def works(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return server.answer(texts)
+    return server.respond(texts)
 
 
 async def hangs(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
     """Answer only when the test is over, or says so."""
     await server.released.wait()
-    return server.answer(texts)
+    return server.respond(texts)
 
 
 async def hangs_on_poison(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
@@ -250,17 +252,19 @@ async def hangs_on_poison(server: FakeOpenAI, request: web.Request, texts: Seque
     return await (hangs if any(server.poison in text for text in texts) else works)(server, request, texts)
 
 
-async def waits_for_company(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
+async def waits_for_second_request(
+    server: FakeOpenAI, request: web.Request, texts: Sequence[str]
+) -> web.StreamResponse:
     """Answer when two requests are in flight, and late enough for a third one to be seen."""
     if server.in_flight > 1:
         server.released.set()
     await server.released.wait()
     for _ in range(20):
         await asyncio.sleep(0)
-    return server.answer(texts)
+    return server.respond(texts)
 
 
-def needs(seconds: float) -> Fault:
+def delay_per_text(seconds: float) -> Fault:
     """Return a server that needs so long for each text, does one request at a time, and works on for a client that has left."""
     busy = asyncio.Lock()
 
@@ -268,12 +272,12 @@ def needs(seconds: float) -> Fault:
         async with busy:
             with suppress(TimeoutError):
                 await asyncio.wait_for(server.released.wait(), seconds * len(texts))
-        return server.answer(texts)
+        return server.respond(texts)
 
     return fault
 
 
-def needs_for_characters(seconds: float) -> Callable[[str], Awaitable[None]]:
+def delay_per_character(seconds: float) -> Callable[[str], Awaitable[None]]:
     """Return what lets a server need so long for each character of a prompt, one prompt after another."""
     busy = asyncio.Lock()
 
@@ -309,41 +313,45 @@ async def is_malformed(server: FakeOpenAI, request: web.Request, texts: Sequence
     return web.Response(text=whole[: len(whole) // 2], content_type="application/json")
 
 
-async def is_a_page(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
+async def sends_html_page(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
     """Send what a proxy in between sends."""
     return web.Response(text="<html>Welcome</html>", content_type="text/html")
 
 
 async def is_too_wide(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return answer([{"index": place, "embedding": [1.0] * (server.dimension + 1)} for place in range(len(texts))])
+    return embeddings_response(
+        [{"index": index, "embedding": [1.0] * (server.dimension + 1)} for index in range(len(texts))]
+    )
 
 
 async def is_not_finite(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
     values = np.full(server.dimension, np.nan, np.float32)
-    return answer([{"index": place, "embedding": as_base64(values)} for place in range(len(texts))])
+    return embeddings_response([{"index": index, "embedding": as_base64(values)} for index in range(len(texts))])
 
 
 async def is_shuffled(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return answer(server.rows(texts)[::-1])
+    return embeddings_response(server.rows(texts)[::-1])
 
 
 async def has_no_index(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return answer([{"embedding": row["embedding"]} for row in server.rows(texts)])
+    return embeddings_response([{"embedding": row["embedding"]} for row in server.rows(texts)])
 
 
 async def leaves_out_index_0(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
     """Answer as Gemini does, whose encoder leaves out a field that is zero."""
-    return answer([{name: value for name, value in row.items() if value != 0} for row in server.rows(texts)])
+    return embeddings_response(
+        [{name: value for name, value in row.items() if value != 0} for row in server.rows(texts)]
+    )
 
 
-async def is_short(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return answer(server.rows(texts)[:-1])
+async def omits_a_row(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
+    return embeddings_response(server.rows(texts)[:-1])
 
 
-async def is_long(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
+async def adds_a_row(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
     rows = server.rows(texts)
-    return answer([*rows, rows[-1]])
+    return embeddings_response([*rows, rows[-1]])
 
 
 async def repeats_an_index(server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
-    return answer([{**row, "index": 0} for row in server.rows(texts)])
+    return embeddings_response([{**row, "index": 0} for row in server.rows(texts)])

@@ -4,7 +4,7 @@ The imports take most of what a start costs the processor, and the tests start h
 in the fork, from reading its settings on. What one run forks has one seed for its hashes; tests of what must not depend on them
 start their own interpreters.
 
-    python -m tests.forked FD       the process that forks; `Template` starts it
+    python -m tests.forked FD       the process that forks; `ForkServer` starts it
 """
 
 import os
@@ -42,7 +42,7 @@ IMPORTED: Final = (
 """What a server with the usual settings runs on."""
 
 
-class Start(msgspec.Struct, tag=True):
+class StartRequest(msgspec.Struct, tag=True):
     """Asks for a server; the answer is its process id."""
 
     folder: str
@@ -50,19 +50,19 @@ class Start(msgspec.Struct, tag=True):
     log: str
 
 
-class Reap(msgspec.Struct, tag=True):
+class ReapRequest(msgspec.Struct, tag=True):
     """Asks for the exit code of one that has ended."""
 
     pid: int
 
 
-_question = msgspec.json.Decoder(Start | Reap)
+_question = msgspec.json.Decoder(StartRequest | ReapRequest)
 
 
-class Forked:
+class ForkedProcess:
     """A server's process, with what `subprocess.Popen` has of it."""
 
-    def __init__(self, pid: int, template: "Template") -> None:
+    def __init__(self, pid: int, template: "ForkServer") -> None:
         self.pid = pid
         self.returncode: int | None = None
         self._template = template
@@ -85,7 +85,7 @@ class Forked:
             poller.register(self._ended, select.POLLIN)
             if not poller.poll(None if timeout is None else 1000 * timeout):
                 raise subprocess.TimeoutExpired("engram serve", timeout or 0)
-            self.returncode = self._template.ask(Reap(self.pid))
+            self.returncode = self._template.request(ReapRequest(self.pid))
             os.close(self._ended)
         return self.returncode
 
@@ -99,7 +99,7 @@ class Forked:
         self.send_signal(signal.SIGKILL)
 
 
-class Template:
+class ForkServer:
     """The process that forks servers; it ends with this one."""
 
     def __init__(self) -> None:
@@ -115,24 +115,24 @@ class Template:
                 process_group=0,
             )
 
-    def start(self, folder: Path, environ: Mapping[str, str], log: Path) -> Forked:
+    def start(self, folder: Path, environ: Mapping[str, str], log: Path) -> ForkedProcess:
         """Start `engram serve` in `folder`."""
-        return Forked(self.ask(Start(str(folder), dict(environ), str(log))), self)
+        return ForkedProcess(self.request(StartRequest(str(folder), dict(environ), str(log))), self)
 
-    def ask(self, question: Start | Reap) -> int:
+    def request(self, request: StartRequest | ReapRequest) -> int:
         """Ask the process, and return its answer."""
         with self._lock:
-            self._socket.send(msgspec.json.encode(question))
+            self._socket.send(msgspec.json.encode(request))
             return int(self._socket.recv(MESSAGE_BYTES_MAX))
 
 
 @cache
-def template() -> Template:
+def get_fork_server() -> ForkServer:
     """Return the one of this process."""
-    return Template()
+    return ForkServer()
 
 
-def can_start(environ: Mapping[str, str]) -> bool:
+def can_fork(environ: Mapping[str, str]) -> bool:
     """Return whether a server with this environment would be the same if it were a fork."""
     return (
         hasattr(os, "pidfd_open")
@@ -141,7 +141,7 @@ def can_start(environ: Mapping[str, str]) -> bool:
     )
 
 
-def _serve(start: Start) -> None:
+def _serve(start: StartRequest) -> None:
     """Become a server."""
     os.setpgid(0, 0)
     os.chdir(start.folder)
@@ -156,15 +156,15 @@ def _serve(start: Start) -> None:
 def _main(descriptor: int) -> None:
     for name in IMPORTED:
         import_module(name)
-    with socket.socket(fileno=descriptor) as asked:
-        while question := asked.recv(MESSAGE_BYTES_MAX):
-            wanted = _question.decode(question)
-            if isinstance(wanted, Reap):
-                answer = os.waitstatus_to_exitcode(os.waitpid(wanted.pid, 0)[1])
-            elif (answer := os.fork()) == 0:
-                asked.close()
-                _serve(wanted)
-            asked.send(str(answer).encode())
+    with socket.socket(fileno=descriptor) as channel:
+        while payload := channel.recv(MESSAGE_BYTES_MAX):
+            request = _question.decode(payload)
+            if isinstance(request, ReapRequest):
+                reply = os.waitstatus_to_exitcode(os.waitpid(request.pid, 0)[1])
+            elif (reply := os.fork()) == 0:
+                channel.close()
+                _serve(request)
+            channel.send(str(reply).encode())
 
 
 if __name__ == "__main__":

@@ -46,11 +46,11 @@ def main() -> None:
         [wheel] = (folder / "client").glob("*.whl")
         pip(python, "install", "--no-compile", str(wheel))  # beside the node, as the README has it
         with ServerProcess(folder / "node", find_free_port(), python=python) as node:
-            say("it starts")
-            say(f"all {walk(node.port)} steps of the README print what it says")
+            print_step("it starts")
+            print_step(f"all {walk(node.port)} steps of the README print what it says")
             for page in CLIENT_PAGES:
                 run_program(page, node.url, folder, python if page == FIRST_PAGE else client)
-            say("the client's pages do what they say")
+            print_step("the client's pages do what they say")
             assert node.stop() == 0, node.log
 
 
@@ -58,7 +58,7 @@ def build(folder: Path, source: Path) -> Path:
     """Return the wheel of what is in `source`."""
     pip(Path(sys.executable), "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(source))
     [wheel] = folder.glob("*.whl")
-    say(f"built {wheel.name}, {wheel.stat().st_size / 1e6:.2f} MB")
+    print_step(f"built {wheel.name}, {wheel.stat().st_size / 1e6:.2f} MB")
     return wheel
 
 
@@ -72,7 +72,7 @@ def check_licences(wheel: Path) -> None:
     assert set(metadata["License-Expression"].split(" AND ")) == set(LICENCES), metadata["License-Expression"]
     assert [name for name, words in LICENCES.items() if words not in texts] == []
     assert [name for name in BUNDLED if name not in texts] == []
-    say("its licences are declared, and their texts are in it")
+    print_step("its licences are declared, and their texts are in it")
 
 
 def install(folder: Path, source: Path) -> Path:
@@ -83,10 +83,10 @@ def install(folder: Path, source: Path) -> Path:
     python = folder / "venv" / "bin" / "python"
     pip(python, "install", "--no-compile", str(wheel))
     pip(python, "check")
-    say(f"installed in {time.perf_counter() - started_s:.0f} s")
-    pinned, found = versions(PINS.read_text().split()), versions(pip(python, "freeze").split())
-    newer = [f"{name} {version}" for name, version in found.items() if version != pinned.get(name, version)]
-    say(f"not as pinned: {', '.join(newer) or 'nothing'}")
+    print_step(f"installed in {time.perf_counter() - started_s:.0f} s")
+    pinned, installed = versions(PINS.read_text().split()), versions(pip(python, "freeze").split())
+    newer = [f"{name} {version}" for name, version in installed.items() if version != pinned.get(name, version)]
+    print_step(f"not as pinned: {', '.join(newer) or 'nothing'}")
     return python
 
 
@@ -112,7 +112,7 @@ def pip(python: Path, *arguments: str) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def say(text: str) -> None:
+def print_step(text: str) -> None:
     """Print a step at once."""
     print(f"package: {text}", flush=True)  # noqa: T201 - what the command is for
 

@@ -194,10 +194,10 @@ class RedisServer:
 
     def _start_from_snapshot(self) -> None:
         """Start it: with an append-only file it would read that alone, so it gets one of the snapshot first."""
-        wanted, self._appendonly = self._appendonly, False
+        was_appendonly, self._appendonly = self._appendonly, False
         self.start()
-        self._appendonly = wanted
-        if wanted:
+        self._appendonly = was_appendonly
+        if was_appendonly:
             with self.client() as client:
                 client.config_set("appendonly", "yes")
             self._wait_rewritten()

@@ -16,7 +16,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from tests.forked import Forked, can_start, template
+from tests.forked import ForkedProcess, can_fork, get_fork_server
 
 PROJECT = Path(__file__).parents[1]
 
@@ -31,7 +31,7 @@ KILLED_S_MAX = 5.0
 POLL_S = 0.01
 
 
-def here() -> dict[str, str]:
+def local_node_environ() -> dict[str, str]:
     """Return the settings of a node of this folder: one process, since a busy machine would give it fronts at any moment.
 
     `TEST_FRONTS=2` gives every node fronts: `make drill TEST_FRONTS=2`, say.
@@ -39,7 +39,7 @@ def here() -> dict[str, str]:
     return {"PYTHONPATH": str(PROJECT), "ENGRAM_FRONTS": os.environ.get("TEST_FRONTS", "0")}
 
 
-def measured() -> dict[str, str]:
+def coverage_environ() -> dict[str, str]:
     """Return what lets a server and its processes be measured, in a run that measures coverage.
 
     Not for every test: measuring costs a server half its speed, and what is killed leaves nothing.
@@ -53,7 +53,7 @@ class ServerDiedError(Exception):
     """The server ended by itself; the message has the end of what it wrote."""
 
 
-def end_of(log: str) -> str:
+def log_tail(log: str) -> str:
     """Return the end of a server's log: of a crash all that was said, since what crashed comes first."""
     end = max(0, len(log) - 4000)
     crash = log.find("Fatal Python error")
@@ -78,8 +78,8 @@ class ServerProcess:
         self._folder = folder
         self._log_path = folder / "server.log"
         self._python = str(python or sys.executable)
-        self._environ = {**({} if python else here()), **(environ or {})}
-        self._process: subprocess.Popen[bytes] | Forked | None = None
+        self._environ = {**({} if python else local_node_environ()), **(environ or {})}
+        self._process: subprocess.Popen[bytes] | ForkedProcess | None = None
 
     def __enter__(self) -> Self:
         self.start()
@@ -109,12 +109,12 @@ class ServerProcess:
         self._process = self._spawn()
         while not self._is_ready():
             if self._ended(POLL_S):
-                raise ServerDiedError(f"exit code {self._process.returncode}:\n{end_of(self.log)}")
+                raise ServerDiedError(f"exit code {self._process.returncode}:\n{log_tail(self.log)}")
             if time.perf_counter() - started_s > START_S_MAX:
                 self._process.send_signal(signal.SIGUSR1)  # its threads say where they stand
                 self._ended(POLL_S)
                 self.kill()
-                raise ServerDiedError(f"not ready within {START_S_MAX:g} s:\n{end_of(self.log)}")
+                raise ServerDiedError(f"not ready within {START_S_MAX:g} s:\n{log_tail(self.log)}")
         return time.perf_counter() - started_s
 
     def start_and_kill(self, after_s: float) -> None:
@@ -158,11 +158,11 @@ class ServerProcess:
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE")
 
-    def _spawn(self) -> subprocess.Popen[bytes] | Forked:
+    def _spawn(self) -> subprocess.Popen[bytes] | ForkedProcess:
         self._folder.mkdir(parents=True, exist_ok=True)
         environ = self._environment()
-        if self.is_forked and self._python == sys.executable and can_start(environ):
-            return template().start(self._folder, environ, self._log_path)
+        if self.is_forked and self._python == sys.executable and can_fork(environ):
+            return get_fork_server().start(self._folder, environ, self._log_path)
         with self._log_path.open("ab") as log:
             return subprocess.Popen(
                 [self._python, "-m", "engram", "serve"],
@@ -184,8 +184,8 @@ class ServerProcess:
 
     def _is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"{self.url}/ready", timeout=5) as answer:
-                return bool(answer.status == 200)
+            with urllib.request.urlopen(f"{self.url}/ready", timeout=5) as response:
+                return bool(response.status == 200)
         except (urllib.error.URLError, OSError):
             return False
 

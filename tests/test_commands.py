@@ -7,11 +7,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engram import commands
-from engram.commands import MessageDraft, Vectors
+from engram.commands import MessageDraft, MessageVectors
 from engram.errors import InvalidError, RequestError, TooLargeError
 from engram.events import Chunk, MessageAppended, MessageEmbedded, decode, encode
 
-VECTORS = Vectors("m", 2, [Chunk(start=0, end=2, vector=b"\0\0\0\0")])
+VECTORS = MessageVectors("m", 2, [Chunk(start=0, end=2, vector=b"\0\0\0\0")])
 
 
 def draft(**changes: object) -> MessageDraft:
@@ -27,7 +27,7 @@ def append(*drafts: MessageDraft) -> list[object]:
     )
 
 
-def test_a_message_travels_with_the_vectors_that_are_known_already() -> None:
+def test_message_is_followed_by_its_precomputed_vectors() -> None:
     events = commands.append_messages(tenant="default", session_id="s1", drafts=[draft()], vectors=[VECTORS], at_ms=5)
 
     assert [type(event) for event in events] == [MessageAppended, MessageEmbedded]
@@ -82,7 +82,7 @@ def test_a_batch_is_bounded_and_has_no_id_twice() -> None:
         append(draft(), draft())
 
 
-def test_visibility_is_taken_in_any_case() -> None:
+def test_visibility_is_case_insensitive() -> None:
     for word in ("Shared", "shared", "SHARED"):
         (event,) = commands.change_visibility(tenant="default", session_id="s1", visibility=word, at_ms=1)
         assert event.visibility == "shared"  # type: ignore[union-attr]
@@ -107,7 +107,7 @@ def test_an_accepted_id_survives_the_log(name: str) -> None:
 
 
 @given(st.text(alphabet=string.printable + "\0é漢😀", max_size=50))
-def test_a_text_is_either_refused_or_kept_to_the_letter(text: str) -> None:
+def test_text_is_either_rejected_or_stored_verbatim(text: str) -> None:
     try:
         (event,) = commands.pin_fact(tenant="default", session_id="s", fact_id="f", text=text, tokens=1, at_ms=1)
     except InvalidError:

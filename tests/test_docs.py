@@ -38,34 +38,34 @@ def rows(name: str, section: str = "") -> Iterator[list[str]]:
             yield [cell.strip() for cell in line.strip("|").split("|")]
 
 
-def named(name: str) -> list[str]:
+def documented_names(name: str) -> list[str]:
     """Return what stands in backticks in the first column of a page's tables, in order."""
     return [cells[0].strip("`") for cells in rows(name)]
 
 
 class TestSettings:
-    def test_every_setting_is_told_once(self) -> None:
-        assert sorted(named("settings.md")) == sorted([*(setting.name for setting in SETTINGS), *OLD_NAMES])
+    def test_every_setting_is_documented_once(self) -> None:
+        assert sorted(documented_names("settings.md")) == sorted([*(setting.name for setting in SETTINGS), *OLD_NAMES])
 
-    def test_the_defaults_are_the_codes(self) -> None:
-        told = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
+    def test_documented_defaults_match_the_code(self) -> None:
+        documented = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
 
         for setting in SETTINGS:
             if setting.default is None:
-                assert told[setting.name] != "empty", setting.name
+                assert documented[setting.name] != "empty", setting.name
             elif setting.default in ({}, frozenset()):
-                assert told[setting.name] == "empty", setting.name
+                assert documented[setting.name] == "empty", setting.name
             else:
-                assert setting.parse(told[setting.name]) == setting.default, setting.name
+                assert setting.parse(documented[setting.name]) == setting.default, setting.name
 
-    def test_an_old_name_says_its_new_one(self) -> None:
-        told = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
+    def test_old_setting_names_are_documented_with_their_replacements(self) -> None:
+        documented = {cells[0].strip("`"): cells[1] for cells in rows("settings.md")}
 
-        assert {old: told[old] for old in OLD_NAMES} == OLD_NAMES
+        assert {old: documented[old] for old in OLD_NAMES} == OLD_NAMES
 
 
 class TestMetrics:
-    def test_every_metric_is_told_with_its_labels_and_kind(self) -> None:
+    def test_every_metric_is_documented_with_its_labels_and_kind(self) -> None:
         assert {cells[0].strip("`"): cells[1] for cells in rows("metrics.md")} == dict(self.declared())
 
     def declared(self) -> Iterator[tuple[str, str]]:
@@ -77,15 +77,15 @@ class TestMetrics:
             suffix, kind = {"counter": ("_total", "counter"), "info": ("_info", "gauge")}.get(
                 family.type, ("", family.type)
             )
-            told = sorted(metric._value) if isinstance(metric, Info) else list(labels)  # noqa: SLF001
-            yield family.name + suffix + (f"{{{','.join(told)}}}" if told else ""), kind
+            label_names = sorted(metric._value) if isinstance(metric, Info) else list(labels)  # noqa: SLF001
+            yield family.name + suffix + (f"{{{','.join(label_names)}}}" if label_names else ""), kind
 
 
 class TestEvents:
-    def test_every_event_is_told_with_its_fields(self) -> None:
-        told = {cells[0].strip("`"): list(filter(None, cells[1].split(", "))) for cells in rows("events.md")}
+    def test_every_event_is_documented_with_its_fields(self) -> None:
+        documented = {cells[0].strip("`"): list(filter(None, cells[1].split(", "))) for cells in rows("events.md")}
 
-        assert told == {
+        assert documented == {
             kind.__name__: [name for name in kind.__struct_fields__ if name not in COMMON_FIELDS]
             for kind in get_args(Event)
             if issubclass(kind, msgspec.Struct)
@@ -93,19 +93,21 @@ class TestEvents:
 
 
 class TestErrors:
-    def test_every_code_is_told_with_its_status(self) -> None:
-        told = {cells[0].strip("`"): int(cells[1]) for cells in rows("api.md", "Errors")}
+    def test_every_error_code_is_documented_with_its_status(self) -> None:
+        documented = {cells[0].strip("`"): int(cells[1]) for cells in rows("api.md", "Errors")}
         fatal = self.codes(errors.FatalError)
 
-        assert {code: status for code, status in told.items() if code not in fatal} == {
+        assert {code: status for code, status in documented.items() if code not in fatal} == {
             code: kind.status for code, kind in PROBLEMS.items()
         }
-        assert fatal <= told.keys()
+        assert fatal <= documented.keys()
 
     def test_every_code_that_an_error_can_have_has_a_status(self) -> None:
-        answered = self.codes(errors.RequestError) | self.codes(errors.UnavailableError) | {errors.TimedOutError.code}
+        error_codes = (
+            self.codes(errors.RequestError) | self.codes(errors.UnavailableError) | {errors.TimedOutError.code}
+        )
 
-        assert answered - {errors.RequestError.code} <= PROBLEMS.keys()
+        assert error_codes - {errors.RequestError.code} <= PROBLEMS.keys()
 
     def codes(self, base: type[errors.EngramError]) -> set[str]:
         """Return the codes of the errors below `base` that cross packages."""
@@ -114,16 +116,18 @@ class TestErrors:
 
 
 class TestRoutes:
-    def test_every_route_is_told_and_nothing_else(self) -> None:
-        told = {
+    def test_documented_routes_match_the_api(self) -> None:
+        documented = {
             f"{method} {path}"
             for method, path in re.findall(r"\b(GET|POST|PUT|DELETE) (/[^\s`?|]*)", (DOCS / "api.md").read_text())
         }
 
-        assert {shape(route) for route in told} == {shape(f"{route.method} {route.path}") for route in ROUTES}
+        assert {route_shape(route) for route in documented} == {
+            route_shape(f"{route.method} {route.path}") for route in ROUTES
+        }
 
 
-def shape(route: str) -> str:
+def route_shape(route: str) -> str:
     """Return a route with its placeholders nameless: the page may call an id what it likes."""
     return re.sub(r"\{[^}]*\}", "{}", route)
 
@@ -135,19 +139,19 @@ def anchors(page: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-def leads(place: Path, anchor: str) -> bool:
+def link_resolves(target: Path, anchor: str) -> bool:
     """Return whether there is such a file, with such a heading if one is named."""
-    return place.exists() and (not anchor or anchor in anchors(place))
+    return target.exists() and (not anchor or anchor in anchors(target))
 
 
 class TestPages:
     @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(PROJECT).as_posix())
-    def test_links_lead_somewhere(self, page: Path) -> None:
+    def test_links_resolve(self, page: Path) -> None:
         links = re.findall(r"\]\((?!https?://)([^)#\s]*)#?([^)\s]*)\)", page.read_text())
 
-        assert [link for link in links if not leads(page.parent / link[0] if link[0] else page, link[1])] == []
+        assert [link for link in links if not link_resolves(page.parent / link[0] if link[0] else page, link[1])] == []
 
-    def test_pages_that_other_files_name_are_there(self) -> None:
+    def test_pages_referenced_by_other_files_exist(self) -> None:
         files = [path for folder in NAMING for path in (PROJECT / folder).rglob("*") if path.suffix != ".js"]
         files = [path for path in files if path.is_file() and "golden" not in path.parts]
         files += [PROJECT / ".env.example", PROJECT / "Makefile", PROJECT / "CHANGELOG.md", *PROJECT.glob("*.yml")]
@@ -156,7 +160,7 @@ class TestPages:
         }
 
         assert len(named) > 10
-        assert [(page, at) for page, at in named if not leads(DOCS / page.decode(), at.decode())] == []
+        assert [(page, at) for page, at in named if not link_resolves(DOCS / page.decode(), at.decode())] == []
 
     @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(PROJECT).as_posix())
     def test_every_make_target_that_is_named_exists(self, page: Path) -> None:
@@ -165,6 +169,8 @@ class TestPages:
         assert set(re.findall(r"`make ([a-z-]+)", page.read_text())) <= targets
 
     def test_the_commands_are_those_of_the_command_line(self) -> None:
-        told = build_parser("0").format_help()
+        help_text = build_parser("0").format_help()
 
-        assert {name.split()[1] for name in named("cli.md")} == set(re.findall(r"^ {4}([a-z-]+) ", told, re.MULTILINE))
+        assert {name.split()[1] for name in documented_names("cli.md")} == set(
+            re.findall(r"^ {4}([a-z-]+) ", help_text, re.MULTILINE)
+        )

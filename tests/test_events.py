@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from engram.errors import CorruptionError
 from engram.events import (
-    LONG_BYTES,
+    PREFIX_SEARCH_BYTES_MAX,
     Chunk,
     Event,
     FactPinned,
@@ -23,12 +23,12 @@ from engram.events import (
     MessageDeleted,
     MessageEmbedded,
     MessagesSummarized,
-    Reach,
     RecordDeleted,
     RecordPut,
     SessionCreated,
     SessionDeleted,
     SessionExpired,
+    SessionRestriction,
     TenantDeleted,
     TenantLimits,
     TenantSet,
@@ -37,7 +37,7 @@ from engram.events import (
     WorkAbandoned,
     decode,
     encode,
-    packed,
+    to_legacy_format,
 )
 
 FOLDER = Path(__file__).parent / "golden" / "events"
@@ -182,7 +182,7 @@ GOLDEN: dict[str, tuple[Event, str]] = {
             text="hi",
             tokens=1,
             by="4fVb0sK1aZ9q",
-            reach=Reach(user_id="ann"),
+            reach=SessionRestriction(user_id="ann"),
         ),
         "e24311c865205096e5cb495b27ad5d278a90b003513621c9321f07e2928c8c57",
     ),
@@ -264,7 +264,7 @@ GOLDEN: dict[str, tuple[Event, str]] = {
 """File name -> the event in it, and the SHA-256 of the file. A line is added with a new event, never changed."""
 
 
-def test_every_event_has_been_written_down_once() -> None:
+def test_every_event_has_a_golden_payload() -> None:
     written = {type(event) for event, _ in GOLDEN.values()}
 
     assert written == set(get_args(Event))
@@ -272,14 +272,14 @@ def test_every_event_has_been_written_down_once() -> None:
 
 
 @pytest.mark.parametrize("name", GOLDEN)
-def test_a_payload_of_long_ago_decodes_to_what_it_meant(name: str) -> None:
+def test_golden_payloads_decode_to_the_expected_events(name: str) -> None:
     event, _ = GOLDEN[name]
 
     assert decode((FOLDER / f"{name}.msgpack").read_bytes()) == [event]
 
 
 @pytest.mark.parametrize("name", GOLDEN)
-def test_a_payload_of_long_ago_is_never_edited(name: str) -> None:
+def test_golden_payloads_are_unchanged(name: str) -> None:
     _, digest = GOLDEN[name]
 
     assert hashlib.sha256((FOLDER / f"{name}.msgpack").read_bytes()).hexdigest() == digest
@@ -297,8 +297,8 @@ LATER = ("data", "original", "utc_offset_min", "clock_back", "lists")
 """Fields that the first version does not know."""
 
 
-@pytest.mark.parametrize("text", ["hello", "hello" * LONG_BYTES])
-def test_a_node_of_the_first_version_that_writes_an_entry_anew_keeps_all_of_it(text: str) -> None:
+@pytest.mark.parametrize("text", ["hello", "hello" * PREFIX_SEARCH_BYTES_MAX])
+def test_entry_rewritten_by_a_legacy_node_loses_nothing(text: str) -> None:
     events: list[Event] = [
         SessionCreated(session_id="s", at_ms=1, metadata={"team": "red"}, lists={"tags": ("a", 1, True)}),
         MessageAppended(session_id="s", at_ms=1, message_id="plain", role="user", text=text, tokens=1),
@@ -308,24 +308,24 @@ def test_a_node_of_the_first_version_that_writes_an_entry_anew_keeps_all_of_it(t
         ),
     ]  # fmt: skip
 
-    assert decode(_written_anew(encode(packed(events)))) == events
-    assert decode(_written_anew(encode(events))) != events
+    assert decode(_rewrite_as_legacy_node(encode(to_legacy_format(events)))) == events
+    assert decode(_rewrite_as_legacy_node(encode(events))) != events
 
 
-def test_what_a_node_of_the_first_version_would_forget_is_not_said_to_others() -> None:
+def test_legacy_format_drops_fields_that_legacy_nodes_ignore() -> None:
     deleted = MessageDeleted(session_id="s", at_ms=1, message_id="m", clock_back=True)
 
-    assert packed([deleted]) == [msgspec.structs.replace(deleted, clock_back=False)]
+    assert to_legacy_format([deleted]) == [msgspec.structs.replace(deleted, clock_back=False)]
 
 
-def _written_anew(payload: bytes) -> bytes:
+def _rewrite_as_legacy_node(payload: bytes) -> bytes:
     """Return an entry as a node writes it that skipped the later fields when it read it."""
     return msgspec.msgpack.encode(
         [{key: value for key, value in event.items() if key not in LATER} for event in msgspec.msgpack.decode(payload)]
     )
 
 
-def test_defaults_take_no_room() -> None:
+def test_defaults_are_not_encoded() -> None:
     assert b"tenant" not in encode([SessionDeleted(session_id="s", at_ms=1)])
 
 
@@ -368,7 +368,7 @@ GOOD = encode([SessionDeleted(session_id="s", at_ms=1)])
     ],
     ids=["nothing", "cut", "more behind", "no list", "unknown event", "field missing", "wrong type", "too deep"],
 )
-def test_a_payload_that_nobody_wrote_is_corruption(payload: bytes) -> None:
+def test_invalid_payload_is_corruption(payload: bytes) -> None:
     with pytest.raises(CorruptionError, match=rf"undecodable payload of {len(payload)} bytes"):
         decode(payload)
 

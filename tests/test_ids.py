@@ -6,7 +6,7 @@ from uuid import RFC_4122, UUID
 
 import pytest
 
-from engram.ids import COUNT_MAX, IDS_PER_READ, Ids
+from engram.ids import COUNTER_MAX, IDS_PER_RANDOM_READ, IdGenerator
 from engram.util.clock import SystemClock
 
 
@@ -23,20 +23,20 @@ class SetClock:
         return 0.0
 
 
-def test_ids_are_uuids_of_version_7_that_tell_their_time() -> None:
-    made = [UUID(Ids(SetClock([0x19A_2B3C_4D5E])).new()) for _ in range(300)]
+def test_ids_are_version_7_uuids_with_their_timestamp() -> None:
+    generated = [UUID(IdGenerator(SetClock([0x19A_2B3C_4D5E])).generate()) for _ in range(300)]
 
-    assert {(each.variant, each.version, each.int >> 80) for each in made} == {(RFC_4122, 7, 0x19A_2B3C_4D5E)}
-    assert len(set(made)) == 300
+    assert {(each.variant, each.version, each.int >> 80) for each in generated} == {(RFC_4122, 7, 0x19A_2B3C_4D5E)}
+    assert len(set(generated)) == 300
 
 
 @pytest.mark.parametrize("times_ms", [[5], [5, 5, 6, 6, 7], [9, 8, 7, 6], [5, 4, 900, 3]])
 def test_each_id_is_above_the_one_before_whatever_the_clock_does(times_ms: Sequence[int]) -> None:
-    ids = Ids(SetClock(times_ms))
+    ids = IdGenerator(SetClock(times_ms))
 
-    made = [ids.new() for _ in range(2 * COUNT_MAX + 10)]
+    generated = [ids.generate() for _ in range(2 * COUNTER_MAX + 10)]
 
-    assert all(one < other for one, other in pairwise(made))
+    assert all(one < other for one, other in pairwise(generated))
 
 
 def test_random_bits_are_read_for_many_ids_and_used_once() -> None:
@@ -46,9 +46,9 @@ def test_random_bits_are_read_for_many_ids_and_used_once() -> None:
         reads.append(count)
         return bytes(number % 256 for number in range(count))
 
-    ids = Ids(SystemClock(), read_random)
-    tails = [ids.new()[21:] for _ in range(IDS_PER_READ + 1)]
+    ids = IdGenerator(SystemClock(), read_random)
+    tails = [ids.generate()[21:] for _ in range(IDS_PER_RANDOM_READ + 1)]
 
     assert len(reads) == 2
     assert tails[0] != tails[1]
-    assert tails[0] == tails[IDS_PER_READ]
+    assert tails[0] == tails[IDS_PER_RANDOM_READ]

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from engram.inference.embedder import Matrix
-from engram.ingest import INLINE_CHARACTERS_MAX, Ingest
+from engram.ingest import INLINE_CHARACTERS_MAX, TextPreparer
 from engram.observability.metrics import Metrics
 from tests.api.node import Letters, StoppedClock, Words
 
@@ -25,8 +25,8 @@ class Watched(Letters):
         return super().embed(texts)
 
 
-def ingest(embedder: Letters | None) -> Ingest:
-    return Ingest(embedder=embedder, tokens=Words(), clock=StoppedClock(), metrics=Metrics(version="0"))
+def ingest(embedder: Letters | None) -> TextPreparer:
+    return TextPreparer(embedder=embedder, tokens=Words(), clock=StoppedClock(), metrics=Metrics(version="0"))
 
 
 async def test_requests_of_one_moment_share_a_call_and_get_their_own_texts_back() -> None:
@@ -43,7 +43,7 @@ async def test_requests_of_one_moment_share_a_call_and_get_their_own_texts_back(
     assert second.vectors[0].chunks[0].vector == expected
 
 
-async def test_one_request_waits_for_nobody() -> None:
+async def test_single_request_does_not_wait_for_a_batch() -> None:
     prepared = await asyncio.wait_for(ingest(Watched()).prepare(["a"]), timeout=60)
 
     assert prepared.tokens == [1]
@@ -53,7 +53,7 @@ async def test_a_request_that_is_alone_is_done_in_the_same_turn_of_the_loop() ->
     turned: list[bool] = []
     asyncio.get_running_loop().call_soon(turned.append, True)  # noqa: FBT003 - it takes no name
 
-    prepared = await ingest(Watched()).prepare(["a b"], is_alone=True)
+    prepared = await ingest(Watched()).prepare(["a b"], is_only_request=True)
 
     assert (prepared.tokens, turned) == ([2], [])
 
@@ -77,25 +77,25 @@ async def test_a_long_text_does_not_hold_up_the_others() -> None:
     assert sorted(map(len, embedder.calls)) == [1, 1]
 
 
-async def test_a_failure_reaches_everyone_who_waits_and_nobody_later() -> None:
+async def test_failure_affects_only_its_batch() -> None:
     shared = ingest(Watched())
 
-    answers = await asyncio.gather(shared.prepare(["fail"]), shared.prepare(["b"]), return_exceptions=True)
+    results = await asyncio.gather(shared.prepare(["fail"]), shared.prepare(["b"]), return_exceptions=True)
     later = await shared.prepare(["c"])
 
-    assert [type(answer) for answer in answers] == [ValueError, ValueError]
+    assert [type(result) for result in results] == [ValueError, ValueError]
     assert later.tokens == [1]
 
 
-async def test_a_client_that_gives_up_does_not_take_the_others_along() -> None:
+async def test_cancelled_request_does_not_cancel_its_batch() -> None:
     shared = ingest(Watched())
     async with asyncio.TaskGroup() as tasks:
-        gone = tasks.create_task(shared.prepare(["a"]))
+        abandoned = tasks.create_task(shared.prepare(["a"]))
         waiting = tasks.create_task(shared.prepare(["b"]))
         await asyncio.sleep(0)
-        gone.cancel()
+        abandoned.cancel()
 
-    assert gone.cancelled()
+    assert abandoned.cancelled()
     assert waiting.result().tokens == [1]
 
 

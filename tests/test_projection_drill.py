@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.projection_drill.drill import Order, run_drill
+from tests.projection_drill.drill import DrillOptions, run_drill
 from tests.projection_drill.faults import FAULTS
-from tests.projection_drill.report import Result
+from tests.projection_drill.report import DrillResult
 from tests.redis_server import HAS_REDIS, NO_REDIS
 
 SEED = "7"
@@ -19,7 +19,7 @@ FEW = ("kill-node", "flush-redis", "pause-redis", "delete-projections", "delete-
 async def test_nobody_notices_when_projections_are_lost(tmp_path: Path) -> None:
     done: list[None] = []
 
-    result = await run_drill(Order(seed=SEED, rounds=len(FEW), only=FEW), tmp_path, lambda: done.append(None))
+    result = await run_drill(DrillOptions(seed=SEED, rounds=len(FEW), only=FEW), tmp_path, lambda: done.append(None))
 
     assert result.problems == []
     assert len(done) == len(FEW)
@@ -29,10 +29,10 @@ async def test_nobody_notices_when_projections_are_lost(tmp_path: Path) -> None:
 
 
 def test_a_drill_that_compared_nothing_is_not_sound() -> None:
-    assert not Result(seed=SEED).is_sound
-    assert Result(seed=SEED, compared=1).is_sound
-    assert not Result(seed=SEED, compared=1, problems=["lost"]).is_sound
+    assert not DrillResult(seed=SEED).has_passed
+    assert DrillResult(seed=SEED, compared=1).has_passed
+    assert not DrillResult(seed=SEED, compared=1, problems=["lost"]).has_passed
 
 
 def test_every_fault_says_what_it_does() -> None:
-    assert all(fault.play.__doc__ for fault in FAULTS.values())
+    assert all(fault.inject.__doc__ for fault in FAULTS.values())

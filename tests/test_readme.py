@@ -32,7 +32,7 @@ def walk(port: int) -> int:
     Raises:
         AssertionError: One prints something else.
     """
-    taken = 0
+    step_count = 0
     for command, printed in steps():
         done = subprocess.run(
             ["bash", "-c", command.replace("localhost:3000", f"127.0.0.1:{port}")],
@@ -42,8 +42,8 @@ def walk(port: int) -> int:
             timeout=90,
         )
         assert re.fullmatch(as_pattern(printed), done.stdout.strip(), re.DOTALL), f"{command}\n{done.stdout}"
-        taken += 1
-    return taken
+        step_count += 1
+    return step_count
 
 
 @pytest.mark.skipif(shutil.which("curl") is None, reason="the walk needs curl")

@@ -22,10 +22,10 @@ class StoppedClock:
     """A clock that shows what it is told."""
 
     def __init__(self, now_ms: int) -> None:
-        self.shown_ms = now_ms
+        self.time_ms = now_ms
 
     def now_ms(self) -> int:
-        return self.shown_ms
+        return self.time_ms
 
     def monotonic_s(self) -> float:
         return 0.0
@@ -55,7 +55,7 @@ class FullLog:
         raise AssertionError("nobody hands over")
 
 
-class HandsOver:
+class TransferringLog:
     """A leader that is about to be one no more, to node 2 or, if that fails, to nobody."""
 
     def __init__(self, *, succeeds: bool) -> None:
@@ -73,24 +73,24 @@ class HandsOver:
         self._has_waited = True
 
 
-class Applies:
+class FixedVerdicts:
     """Answers at once with what it was made with."""
 
-    def __init__(self, answer: Sequence[Verdict] | Exception) -> None:
-        self._answer = answer
+    def __init__(self, outcome: Sequence[Verdict] | Exception) -> None:
+        self._outcome = outcome
         self.expected: list[tuple[int, int]] = []
 
     def expect_verdicts(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
         self.expected.append((log_index, term))
         future: asyncio.Future[Sequence[Verdict]] = asyncio.get_running_loop().create_future()
-        if isinstance(self._answer, Exception):
-            future.set_exception(self._answer)
+        if isinstance(self._outcome, Exception):
+            future.set_exception(self._outcome)
         else:
-            future.set_result(self._answer)
+            future.set_result(self._outcome)
         return future
 
 
-class NeverApplies:
+class StalledProjector:
     """A projector that is stuck."""
 
     def expect_verdicts(self, log_index: int, term: int) -> asyncio.Future[Sequence[Verdict]]:
@@ -98,13 +98,15 @@ class NeverApplies:
 
 
 def recorder(
-    log: OneNodeLog | FullLog | HandsOver, verdicts: Applies | NeverApplies, clock: StoppedClock | None = None
+    log: OneNodeLog | FullLog | TransferringLog,
+    verdicts: FixedVerdicts | StalledProjector,
+    clock: StoppedClock | None = None,
 ) -> Recorder:
     return Recorder(log, verdicts, clock or StoppedClock(1000), last_at_ms=lambda: 0, timeout_s=0.01)
 
 
-async def test_a_write_is_one_entry_and_answers_with_its_index_and_the_ledgers_word() -> None:
-    log, verdicts = OneNodeLog(), Applies([ACCEPTED])
+async def test_write_is_one_entry_and_returns_its_index_and_verdicts() -> None:
+    log, verdicts = OneNodeLog(), FixedVerdicts([ACCEPTED])
 
     receipt = await recorder(log, verdicts).record([EVENT])
 
@@ -116,16 +118,16 @@ async def test_a_write_is_one_entry_and_answers_with_its_index_and_the_ledgers_w
 
 async def test_a_stalled_projector_leaves_the_outcome_unknown() -> None:
     with pytest.raises(TimedOutError, match=r"entry 7 .* within 0\.01 s.* retry with the same ids"):
-        await recorder(OneNodeLog(), NeverApplies()).record([EVENT])
+        await recorder(OneNodeLog(), StalledProjector()).record([EVENT])
 
 
-async def test_an_overwritten_entry_is_not_taken_for_a_write() -> None:
+async def test_overwritten_entry_is_not_acknowledged() -> None:
     with pytest.raises(NoLeaderError):
-        await recorder(OneNodeLog(), Applies(NoLeaderError("another leader"))).record([EVENT])
+        await recorder(OneNodeLog(), FixedVerdicts(NoLeaderError("another leader"))).record([EVENT])
 
 
-async def test_a_refused_proposal_is_waited_for_by_nobody() -> None:
-    verdicts = Applies([ACCEPTED])
+async def test_rejected_proposal_leaves_no_waiter() -> None:
+    verdicts = FixedVerdicts([ACCEPTED])
 
     with pytest.raises(OverloadedError):
         await recorder(FullLog(), verdicts).record([EVENT])
@@ -134,13 +136,13 @@ async def test_a_refused_proposal_is_waited_for_by_nobody() -> None:
 
 async def test_a_write_during_a_handover_learns_who_leads() -> None:
     with pytest.raises(NotLeaderError) as raised:
-        await recorder(HandsOver(succeeds=True), Applies([ACCEPTED])).record([EVENT])
+        await recorder(TransferringLog(succeeds=True), FixedVerdicts([ACCEPTED])).record([EVENT])
 
     assert raised.value.leader_id == 2
 
 
-async def test_a_write_during_a_handover_that_fails_is_taken() -> None:
-    receipt = await recorder(HandsOver(succeeds=False), Applies([ACCEPTED])).record([EVENT])
+async def test_write_succeeds_after_a_failed_leadership_transfer() -> None:
+    receipt = await recorder(TransferringLog(succeeds=False), FixedVerdicts([ACCEPTED])).record([EVENT])
 
     assert receipt.log_index == 7
 
@@ -148,14 +150,14 @@ async def test_a_write_during_a_handover_that_fails_is_taken() -> None:
 def stamps(*clock_ms: int, folded_ms: Sequence[int] = ()) -> list[int]:
     """Return the stamps at such times of the clock, each when so much was the latest in the log."""
     clock, folded = StoppedClock(0), [0]
-    stamping = Recorder(OneNodeLog(), Applies([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
-    made = []
-    for clock.shown_ms, folded[0] in zip_longest(clock_ms, folded_ms, fillvalue=0):
-        made.append(stamping.stamp_ms())
-    return made
+    stamping = Recorder(OneNodeLog(), FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
+    timestamps = []
+    for clock.time_ms, folded[0] in zip_longest(clock_ms, folded_ms, fillvalue=0):
+        timestamps.append(stamping.next_timestamp_ms())
+    return timestamps
 
 
-def test_a_clock_that_is_set_back_by_a_moment_turns_no_stamp_back() -> None:
+def test_small_clock_step_back_keeps_timestamps_monotonic() -> None:
     assert stamps(NOW_MS, NOW_MS - 900, NOW_MS + 1) == [NOW_MS, NOW_MS, NOW_MS + 1]
 
 
@@ -164,43 +166,43 @@ def test_stamps_go_on_after_those_of_another_leader_whose_clock_is_a_moment_ahea
 
 
 @pytest.mark.parametrize("ahead_ms", [2_000, 3_600_000, 10 * 365 * 86_400_000])
-def test_a_clock_that_was_ahead_dates_nothing_that_comes_later(ahead_ms: int) -> None:
-    ahead = NOW_MS + ahead_ms
+def test_clock_far_ahead_does_not_affect_later_timestamps(ahead_ms: int) -> None:
+    future_ms = NOW_MS + ahead_ms
 
-    assert stamps(ahead, NOW_MS, NOW_MS + 5) == [ahead, NOW_MS, NOW_MS + 5]
-    assert stamps(NOW_MS, NOW_MS + 5, folded_ms=[ahead, ahead]) == [NOW_MS, NOW_MS + 5]
+    assert stamps(future_ms, NOW_MS, NOW_MS + 5) == [future_ms, NOW_MS, NOW_MS + 5]
+    assert stamps(NOW_MS, NOW_MS + 5, folded_ms=[future_ms, future_ms]) == [NOW_MS, NOW_MS + 5]
 
 
 def test_a_clock_that_was_never_set_is_not_believed() -> None:
     assert stamps(NOW_MS, 5_000, NOW_MS + 1) == [NOW_MS, NOW_MS, NOW_MS + 1]
 
 
-async def test_events_say_that_the_clock_was_ahead_before_them(caplog: pytest.LogCaptureFixture) -> None:
+async def test_events_are_flagged_when_the_log_is_ahead_of_the_clock(caplog: pytest.LogCaptureFixture) -> None:
     log, clock, folded = OneNodeLog(), StoppedClock(NOW_MS), [NOW_MS + 60_000]
-    recording = Recorder(log, Applies([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
+    recording = Recorder(log, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
 
     await recording.record([EVENT])
     await recording.record([EVENT])
-    ahead_ms = recording.ahead_ms()
-    clock.shown_ms += 60_000
+    ahead_ms = recording.log_ahead_of_clock_ms()
+    clock.time_ms += 60_000
     await recording.record([EVENT])
 
     assert [decode(data)[0].clock_back for data in log.entries] == [True, True, False]
-    assert (ahead_ms, recording.ahead_ms()) == (60_000, 0)
+    assert (ahead_ms, recording.log_ahead_of_clock_ms()) == (60_000, 0)
     assert [record.getMessage() for record in caplog.records] == [
         "the log has a later time than the clock: a clock was ahead, or this one is behind"
     ]
 
 
-async def test_events_of_another_log_say_nothing_of_the_clock_here() -> None:
+async def test_imported_events_have_no_clock_back_flag() -> None:
     log = OneNodeLog()
 
-    await recorder(log, Applies([ACCEPTED])).record_in_order([[replace(EVENT, clock_back=True)]])
+    await recorder(log, FixedVerdicts([ACCEPTED])).record_in_order([[replace(EVENT, clock_back=True)]])
 
     assert decode(log.entries[0]) == [EVENT]
 
 
-class FillsUp(OneNodeLog):
+class FillingLog(OneNodeLog):
     """Takes one entry, refuses the next, and would take more then."""
 
     def propose(self, data: bytes) -> LogPosition:
@@ -210,18 +212,18 @@ class FillsUp(OneNodeLog):
         return super().propose(data)
 
 
-async def test_of_entries_in_order_none_counts_behind_one_that_was_refused() -> None:
-    log = FillsUp()
+async def test_record_in_order_stops_at_the_first_rejected_entry() -> None:
+    log = FillingLog()
 
-    recorded = await recorder(log, Applies([ACCEPTED])).record_in_order([[EVENT]] * 3)
+    recorded = await recorder(log, FixedVerdicts([ACCEPTED])).record_in_order([[EVENT]] * 3)
 
     assert recorded.receipts == [(7, [ACCEPTED])]
     assert isinstance(recorded.error, OverloadedError)
     assert len(log.entries) == 2
 
 
-async def test_entries_in_order_say_which_of_them_are_known_to_count() -> None:
-    recorded = await recorder(OneNodeLog(), NeverApplies()).record_in_order([[EVENT]] * 2)
+async def test_record_in_order_returns_receipts_of_confirmed_entries() -> None:
+    recorded = await recorder(OneNodeLog(), StalledProjector()).record_in_order([[EVENT]] * 2)
 
     assert recorded.receipts == []
     assert isinstance(recorded.error, TimedOutError)

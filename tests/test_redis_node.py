@@ -37,19 +37,19 @@ def node(tmp_path: Path, redis: RedisServer) -> Iterator[ServerProcess]:
 async def dependency(node: ServerProcess) -> dict[str, Any]:
     """Return what /ready says of Redis."""
     ready = json.loads(await request_in_thread(f"{node.url}/ready"))
-    (found,) = [each for each in ready["dependencies"] if each["name"] == "redis"]
-    return dict(found)
+    (redis_status,) = [each for each in ready["dependencies"] if each["name"] == "redis"]
+    return dict(redis_status)
 
 
 async def wait_for(node: ServerProcess, detail: str, *, ready: bool) -> None:
     async def holds() -> bool:
-        told = await dependency(node)
-        return told["ready"] is ready and detail in told["detail"]
+        status = await dependency(node)
+        return status["ready"] is ready and detail in status["detail"]
 
     await wait_until(holds, f"Redis is ready={ready} and {detail!r}", within_s=WITHIN_S)
 
 
-async def say(node: ServerProcess, content: str) -> None:
+async def add_message(node: ServerProcess, content: str) -> None:
     assert (
         await request_in_thread(f"{node.url}/sessions/s1/messages", "POST", {"role": "user", "content": content}) == ""
     )
@@ -61,16 +61,16 @@ async def context(node: ServerProcess) -> str:
 
 async def test_requests_go_on_whatever_becomes_of_redis(node: ServerProcess, redis: RedisServer) -> None:
     await wait_for(node, "current", ready=True)
-    await say(node, "one")
+    await add_message(node, "one")
     await request_in_thread(f"{node.url}/sessions/s1/core-memory", "PUT", {"fact": "a fact"})
     misfortunes = [redis.flush, redis.pause, redis.resume, redis.kill, redis.start, redis.stop, redis.start]
     for number, befall in enumerate(misfortunes):
         befall()
-        await say(node, f"number {number}")
+        await add_message(node, f"number {number}")
 
-        told = await context(node)
-        assert f"number {number}" in told
-        assert "a fact" in told
+        context_text = await context(node)
+        assert f"number {number}" in context_text
+        assert "a fact" in context_text
         assert "a fact" in await request_in_thread(f"{node.url}/sessions/s1/core-memory")
     await wait_for(node, "current", ready=True)
     stored = redis.contents(2)["engram:1:default:s1:messages"]
@@ -82,7 +82,7 @@ async def test_requests_go_on_whatever_becomes_of_redis(node: ServerProcess, red
 
 async def test_a_node_without_its_redis_is_ready_and_says_so(node: ServerProcess, redis: RedisServer) -> None:
     redis.kill()
-    await say(node, "one")
+    await add_message(node, "one")
     await wait_for(node, "Connection", ready=False)
 
     assert json.loads(await request_in_thread(f"{node.url}/ready"))["status"] == "ready"
@@ -94,13 +94,13 @@ async def test_a_node_without_its_redis_is_ready_and_says_so(node: ServerProcess
 async def test_what_is_deleted_leaves_redis_before_it_is_answered_and_its_files_soon(
     node: ServerProcess, redis: RedisServer
 ) -> None:
-    await say(node, "MARKED")
+    await add_message(node, "MARKED")
     await request_in_thread(f"{node.url}/sessions/s2/core-memory", "PUT", {"fact": "MARKED too", "id": "f1"})
 
-    async def is_there() -> bool:
+    async def is_in_redis() -> bool:
         return str(redis.contents(2)).count("MARKED") == 2
 
-    await wait_until(is_there, "both are in Redis", within_s=WITHIN_S)
+    await wait_until(is_in_redis, "both are in Redis", within_s=WITHIN_S)
     await request_in_thread(f"{node.url}/sessions/s1", "DELETE")
     await request_in_thread(f"{node.url}/sessions/s2/core-memory/f1", "DELETE")
 
@@ -112,14 +112,14 @@ async def test_what_is_deleted_leaves_redis_before_it_is_answered_and_its_files_
     await wait_until(is_forgotten, "its files are written anew", within_s=WITHIN_S)
 
 
-async def test_passwords_are_in_no_answer_and_no_log(tmp_path: Path, redis: RedisServer) -> None:
+async def test_passwords_are_not_in_responses_or_logs(tmp_path: Path, redis: RedisServer) -> None:
     environ = {"REDIS_URL": f"redis://someone:wrong-{PASSWORD}@127.0.0.1:{redis.port}/2"}
     with ServerProcess(tmp_path / "node", find_free_port(), environ) as node:
         await wait_for(node, "AuthenticationError", ready=False)
-        told = await request_in_thread(f"{node.url}/ready")
+        response = await request_in_thread(f"{node.url}/ready")
 
         assert node.stop() == 0
-    assert "Geheim" not in told + node.log
+    assert "Geheim" not in response + node.log
 
 
 async def test_an_option_that_is_not_known_stops_the_start(tmp_path: Path) -> None:
@@ -161,7 +161,7 @@ async def test_a_server_behind_tls_is_used_and_its_certificate_checked(tmp_path:
         trusting = {"REDIS_URL": f"{url}?ssl_ca_certs={certificates / 'cert.pem'}"}
         with ServerProcess(tmp_path / "node", find_free_port(), trusting) as node:
             await wait_for(node, "current", ready=True)
-            await say(node, "over TLS")
+            await add_message(node, "over TLS")
             assert node.stop() == 0
         with ServerProcess(tmp_path / "careful", find_free_port(), {"REDIS_URL": url}) as node:
             await wait_for(node, "certificate", ready=False)

@@ -17,31 +17,31 @@ WITHIN_S_MAX = 60.0
 REFUSED = "an attempt to say something else under the same id"
 
 
-def ask(server: ServerProcess, path: str, body: object = None) -> Any:
+def request_json(server: ServerProcess, path: str, body: object = None) -> Any:
     request = urllib.request.Request(
         f"{server.url}{path}",
         data=None if body is None else json.dumps(body).encode(),
         headers={"Content-Type": "application/json"},
     )
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        content = answer.read()
+    with urllib.request.urlopen(request, timeout=60) as response:
+        content = response.read()
     return json.loads(content) if content else None
 
 
 def reads(server: ServerProcess) -> list[Any]:
     """Return what readers get, without the index that it is answered at: each start adds an entry."""
-    answers = [
-        ask(server, "/sessions/s1/context?query=coffee"),
-        ask(server, "/sessions/s1/messages"),
-        ask(server, "/sessions/s1/core-memory"),
-        ask(server, "/sessions/s1/search", {"query": "coffee machine", "top_k": 5}),
+    responses = [
+        request_json(server, "/sessions/s1/context?query=coffee"),
+        request_json(server, "/sessions/s1/messages"),
+        request_json(server, "/sessions/s1/core-memory"),
+        request_json(server, "/sessions/s1/search", {"query": "coffee machine", "top_k": 5}),
     ]
-    return [{name: value for name, value in answer.items() if name != "index"} for answer in answers]
+    return [{name: value for name, value in response.items() if name != "index"} for response in responses]
 
 
 def reduced_entries(server: ServerProcess) -> float:
-    with urllib.request.urlopen(f"{server.url}/metrics", timeout=60) as answer:
-        lines = answer.read().decode().splitlines()
+    with urllib.request.urlopen(f"{server.url}/metrics", timeout=60) as response:
+        lines = response.read().decode().splitlines()
     return next(float(line.split()[1]) for line in lines if line.startswith("engram_history_reduced_entries_total "))
 
 
@@ -53,7 +53,7 @@ async def test_old_history_is_reduced_and_memory_stays_as_it_was(tmp_path: Path,
     folder = DataFolder(tmp_path / "data")
     await folder.write([*conversation(), message("s1", "m1", REFUSED)])
     with ServerProcess(tmp_path, free_port, {"SNAPSHOT_LOG_THRESHOLD": "1"}) as server:
-        ask(server, "/sessions/s2/messages", {"role": "user", "content": "of today"})
+        request_json(server, "/sessions/s2/messages", {"role": "user", "content": "of today"})
         before = reads(server)
         server.stop()
     assert is_in_log(folder, REFUSED)
@@ -68,10 +68,10 @@ async def test_old_history_is_reduced_and_memory_stays_as_it_was(tmp_path: Path,
         assert reads(server) == before
         assert not is_in_log(folder, REFUSED)
         server.stop()
-        kept = await folder.digest()
+        digests = await folder.digest()
         for path in folder.path.glob("projections.db*"):
             path.unlink()
         server.start()
         server.stop()
 
-    assert await folder.digest() == kept
+    assert await folder.digest() == digests

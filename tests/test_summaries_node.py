@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import ask, ask_json
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.asking import get_json, send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples
@@ -29,34 +29,34 @@ async def write(port: int, count: int, first: int = 0) -> None:
         {"id": f"m{number}", "role": "user", "content": f"I have {number} apples in house {number * 7}."}
         for number in range(first, first + count)
     ]
-    answer = await ask(port, "POST", "/sessions/s1/messages", {"messages": messages})
-    assert answer is not None
-    assert answer.status == 200, answer.body
+    response = await send_request(port, "POST", "/sessions/s1/messages", {"messages": messages})
+    assert response is not None
+    assert response.status == 200, response.body
 
 
 async def summaries(port: int, count: int) -> list[Json]:
     """Return the summaries once there are so many."""
-    found: list[Json] = []
+    listed: list[Json] = []
 
-    async def are_there() -> bool:
-        answer = await ask_json(port, "/sessions/s1/summaries")
-        found[:] = [] if answer is None else answer["summaries"]
-        return len(found) == count
+    async def has_all_summaries() -> bool:
+        response = await get_json(port, "/sessions/s1/summaries")
+        listed[:] = [] if response is None else response["summaries"]
+        return len(listed) == count
 
-    await wait_until(are_there, f"{count} summaries on port {port}", within_s=WITHIN_S)
-    return found
+    await wait_until(has_all_summaries, f"{count} summaries on port {port}", within_s=WITHIN_S)
+    return listed
 
 
 async def consolidate(port: int) -> tuple[int, Json]:
-    answer = await ask(port, "POST", "/sessions/s1/consolidate")
-    assert answer is not None
-    return answer.status, json.loads(answer.body) if answer.body else {}
+    response = await send_request(port, "POST", "/sessions/s1/consolidate")
+    assert response is not None
+    return response.status, json.loads(response.body) if response.body else {}
 
 
 async def metrics(port: int) -> dict[str, float]:
-    answer = await ask(port, "GET", "/metrics")
-    assert answer is not None
-    return samples(answer.body.decode())
+    response = await send_request(port, "GET", "/metrics")
+    assert response is not None
+    return samples(response.body.decode())
 
 
 async def is_waiting(port: int) -> bool:
@@ -70,14 +70,14 @@ async def test_a_long_conversation_is_summarized_by_itself_and_stays_so(tmp_path
         await write(free_port, 13)
         await wait_until(partial(is_waiting, free_port), "the conversation waits for its end", within_s=WITHIN_S)
         await write(free_port, 47, first=13)
-        made = await summaries(free_port, 2)
+        first_summaries = await summaries(free_port, 2)
         moved = await metrics(free_port)
         server.kill()
         await asyncio.to_thread(server.start)
 
-        assert [summary["consumed_count"] for summary in made] == [28, 27]
-        assert "apples" in made[0]["text"]
-        assert await summaries(free_port, 2) == made
+        assert [summary["consumed_count"] for summary in first_summaries] == [28, 27]
+        assert "apples" in first_summaries[0]["text"]
+        assert await summaries(free_port, 2) == first_summaries
         assert moved["engram_consolidations_total"] == moved["engram_summaries"] == 2
         assert moved["engram_messages_consolidated_total"] == 55
         assert moved["engram_summarization_duration_seconds_count"] == 2
@@ -86,9 +86,9 @@ async def test_a_long_conversation_is_summarized_by_itself_and_stays_so(tmp_path
         server.kill()
 
 
-async def test_a_server_of_ones_own_summarizes(tmp_path: Path, free_port: int) -> None:
+async def test_remote_summarizer_is_used(tmp_path: Path, free_port: int) -> None:
     async with FakeOpenAI() as openai:
-        openai.says = "The user has 0 apples in a house."
+        openai.chat_reply = "The user has 0 apples in a house."
         environ = {
             "SUMMARIZER": "openai",
             "SUMMARIZER_MODEL": "m",
@@ -99,10 +99,10 @@ async def test_a_server_of_ones_own_summarizes(tmp_path: Path, free_port: int) -
         await asyncio.to_thread(server.start)
         try:
             await write(free_port, 21)
-            asked = await consolidate(free_port)
+            response = await consolidate(free_port)
             (summary,) = await summaries(free_port, 1)
 
-            assert asked == (202, {"status": "consolidation enqueued", "messages": 1})
+            assert response == (202, {"status": "consolidation enqueued", "messages": 1})
             assert (summary["text"], summary["model"]) == ("The user has 0 apples in a house.", "m")
             assert await asyncio.to_thread(server.stop) == 0
         finally:
@@ -110,26 +110,26 @@ async def test_a_server_of_ones_own_summarizes(tmp_path: Path, free_port: int) -
 
 
 async def test_every_node_has_the_same_summaries_and_the_next_leader_goes_on(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, Plan(heartbeat_ms=50, election_ms=300, environ=EAGER)) as cluster:
+    async with Cluster.running(tmp_path, ClusterOptions(heartbeat_ms=50, election_ms=300, environ=EAGER)) as cluster:
         leader = await cluster.find_leader()
         others = [node_id for node_id in cluster.nodes if node_id != leader]
         await write(cluster.ports[leader], 7)
 
         assert (await consolidate(cluster.ports[others[0]]))[0] == 307
         assert (await consolidate(cluster.ports[leader]))[0] == 202
-        made = await summaries(cluster.ports[leader], 1)
+        first_summaries = await summaries(cluster.ports[leader], 1)
 
-        assert made[0]["consumed_count"] == 2
+        assert first_summaries[0]["consumed_count"] == 2
         assert (await consolidate(cluster.ports[leader]))[1]["code"] == "nothing_to_summarize"
         for node_id in others:
-            assert await summaries(cluster.ports[node_id], 1) == made
+            assert await summaries(cluster.ports[node_id], 1) == first_summaries
 
         await cluster.nodes[leader].kill_now()
         successor = await cluster.find_leader(others)
         await write(cluster.ports[successor], 60, first=7)
 
         later = await summaries(cluster.ports[successor], 3)
-        assert later[0] == made[0]
+        assert later[0] == first_summaries[0]
         assert sum(summary["consumed_count"] for summary in later) == 62
         for node_id in others:
             assert await summaries(cluster.ports[node_id], 3) == later

@@ -65,7 +65,7 @@ def _uncollected() -> Iterator[None]:
     gc.enable()
 
 
-def place(path: Path) -> str:
+def relative_path(path: Path) -> str:
     return path.relative_to(PROJECT).as_posix()
 
 
@@ -107,9 +107,9 @@ def imported_names(node: ast.AST) -> list[str]:
             return []
 
 
-def offences(paths: Iterable[Path], found_in: Callable[[Path], Sequence[str]]) -> list[str]:
+def offences(paths: Iterable[Path], find_offences: Callable[[Path], Sequence[str]]) -> list[str]:
     """Return what a rule finds in the files, each with its file."""
-    return [f"{place(path)}: {offence}" for path in paths for offence in found_in(path)]
+    return [f"{relative_path(path)}: {offence}" for path in paths for offence in find_offences(path)]
 
 
 def test_a_function_fits_a_screen() -> None:
@@ -119,7 +119,7 @@ def test_a_function_fits_a_screen() -> None:
     assert offences([*PRODUCT, *AROUND, *TESTS], too_long) == []
 
 
-def test_imports_stand_at_the_top() -> None:
+def test_imports_are_at_the_top() -> None:
     def late(path: Path) -> Sequence[str]:
         return [
             f"{function.name}, line {node.lineno}"
@@ -128,10 +128,10 @@ def test_imports_stand_at_the_top() -> None:
             if isinstance(node, ast.Import | ast.ImportFrom)
         ]
 
-    assert offences([path for path in (*PRODUCT, *AROUND) if place(path) not in LATE_IMPORTS], late) == []
+    assert offences([path for path in (*PRODUCT, *AROUND) if relative_path(path) not in LATE_IMPORTS], late) == []
 
 
-def test_no_test_waits_for_a_time() -> None:
+def test_no_test_sleeps() -> None:
     def waits(path: Path) -> Sequence[str]:
         return [
             f"{ast.unparse(call)}, line {call.lineno}"
@@ -150,7 +150,7 @@ def test_no_test_mocks() -> None:
     assert offences(IN_REAL_TIME, mocks) == []
 
 
-def test_every_name_of_a_package_says_what_it_promises() -> None:
+def test_every_public_name_has_a_docstring() -> None:
     def silent(path: Path) -> Sequence[str]:
         nodes = [tree(path), *(node for node in tree(path).body if isinstance(node, ast.ClassDef | ast.FunctionDef))]
         public = [node for node in nodes if not getattr(node, "name", "").startswith("_")]
@@ -170,13 +170,13 @@ def test_what_is_imported_is_declared(package: str, folder: Path, paths: Sequenc
     }
     project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]
     declared = [*project["dependencies"], *chain.from_iterable(project.get("optional-dependencies", {}).values())]
-    wanted = {re.split(r"[<>=;\[]", line)[0].strip().lower().replace("_", "-") for line in declared}
+    declared_names = {re.split(r"[<>=;\[]", line)[0].strip().lower().replace("_", "-") for line in declared}
     owners = packages_distributions()
 
     assert {
         name
         for name in imported
-        if wanted.isdisjoint(
+        if declared_names.isdisjoint(
             owner.lower().replace("_", "-") for owner in (*owners.get(name, ()), FRAMEWORKS.get(name, name))
         )
     } == set()

@@ -7,14 +7,14 @@ from pathlib import Path
 from benchmarks.cluster.workload import RunningCluster, Turn, message_id
 from benchmarks.measurement.http_connection import HttpResponse, build_request, session_path
 from engram.settings import catalog as settings
-from tests.cluster.asking import ask, header
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.asking import get_header, send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.waiting import wait_until
 
 START_S_MAX = 60.0
 NOT_FOUND = 404
 
-PLAN = Plan(heartbeat_ms=settings.HEARTBEAT_MS.default, election_ms=settings.ELECTION_MS.default)
+PLAN = ClusterOptions(heartbeat_ms=settings.HEARTBEAT_MS.default, election_ms=settings.ELECTION_MS.default)
 
 
 class EngramSystem:
@@ -56,7 +56,7 @@ class EngramSystem:
 
     def build_read_own_write_request(self, session_id: str, number: int, acknowledged: HttpResponse) -> bytes:
         """Return the request with which the writer reads its message back; `acknowledged` is the answer to the write."""
-        index = header(acknowledged, b"engram-index")
+        index = get_header(acknowledged, b"engram-index")
         assert index is not None, "every answer has it"
         return _build_get_message(session_id, number, f"min_index={index.decode()}")
 
@@ -69,7 +69,7 @@ async def _wait_until_stores_open(port: int) -> None:
     """Wait until the long-term store, which a node opens after it is ready, is open too."""
 
     async def is_open() -> bool:
-        response = await ask(port, "GET", "/ready")
+        response = await send_request(port, "GET", "/ready")
         return response is not None and b'"ready":false' not in response.body
 
     await wait_until(is_open, f"all that the node at {port} stands on is ready", within_s=START_S_MAX, every_s=0.1)

@@ -17,7 +17,7 @@ import msgspec
 
 from benchmarks.cluster.workload import RunningCluster, Turn
 from benchmarks.measurement.http_connection import HttpResponse, build_request
-from tests.cluster.asking import ask
+from tests.cluster.asking import send_request
 from tests.cluster.waiting import wait_until
 from tests.server_process import find_free_port
 
@@ -156,7 +156,7 @@ async def _find_leader(ports: Sequence[int], processes: Sequence[_EtcdProcess]) 
 
 async def _fetch_status(port: int) -> dict[str, Any] | None:
     """Return the status of a node; None when it does not answer."""
-    response = await ask(port, "POST", "/v3/maintenance/status", {})
+    response = await send_request(port, "POST", "/v3/maintenance/status", {})
     if response is None or response.status != OK:
         return None
     content: dict[str, Any] = msgspec.json.decode(response.body)

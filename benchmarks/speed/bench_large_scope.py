@@ -25,7 +25,7 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measurement.timing import describe_machine
-from engram.commands import MessageDraft, Vectors, append_messages, create_session
+from engram.commands import MessageDraft, MessageVectors, append_messages, create_session
 from engram.events import TENANT_DEFAULT, Chunk, Event, encode
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.log.consensus.types import Entry
@@ -178,7 +178,7 @@ def _message_events(name: str, texts: Sequence[str], numbers: np.ndarray, embedd
         for position, text in enumerate(texts)
     ]
     vectors = [
-        Vectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])
+        MessageVectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=row.tobytes())])
         for text, row in zip(texts, numbers, strict=True)
     ]
     return append_messages(tenant=TENANT_DEFAULT, session_id=name, drafts=drafts, vectors=vectors, at_ms=AT_MS)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import numpy as np
 
-from engram.commands import MessageDraft, Vectors, append_messages
+from engram.commands import MessageDraft, MessageVectors, append_messages
 from engram.events import TENANT_DEFAULT, Chunk, encode
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.log.consensus.types import Entry, EntryKind
@@ -47,7 +47,7 @@ def _build_entry(number: int, embedder: BuiltinEmbedder, vector: bytes) -> Entry
     text = f"{TEXTS[number % len(TEXTS)]} That was number {number}."
     role = "assistant" if number % 2 else "user"
     draft = MessageDraft(f"message-{number}", role, text, None, None, {}, tokens=28)
-    vectors = Vectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=vector)])
+    vectors = MessageVectors(embedder.model, embedder.dimension, [Chunk(start=0, end=len(text), vector=vector)])
     events = append_messages(
         tenant=TENANT_DEFAULT,
         session_id=f"session-{number // SESSION_MESSAGES}",

@@ -10,7 +10,7 @@ from engram.api.auth.origin_guard import OriginGuard
 from engram.api.fair_queue import FairQueue
 from engram.api.http.bodies import BODY_DEADLINE_S
 from engram.api.http.open_streams import OpenStreams
-from engram.ingest import Ingest
+from engram.ingest import TextPreparer
 from engram.log.cluster import Cluster
 from engram.observability.metrics import Metrics
 from engram.observability.tracing import Tracer
@@ -61,7 +61,7 @@ class HandlerServices:
     """The services of a node that handlers may use directly."""
 
     applied: AppliedIndexWaiter
-    ingest: Ingest
+    ingest: TextPreparer
     clock: Clock
     metrics: Metrics
     new_id: Callable[[], str]

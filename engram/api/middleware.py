@@ -18,7 +18,7 @@ from engram.api.request_context import QueryContext
 from engram.api.route import Route
 from engram.errors import NotFoundError
 from engram.limits import ID_CHARACTERS_MAX, check_id
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 
 _CONDITIONAL_HEADERS: Final = (hdrs.IF_MATCH, hdrs.IF_NONE_MATCH, hdrs.IF_MODIFIED_SINCE, hdrs.IF_UNMODIFIED_SINCE)
 
@@ -165,7 +165,7 @@ async def _check_expected_owner(context: QueryContext[Any], chain: MiddlewareCha
         await context.wait_for_acknowledged_writes()
     name = context.path_params[0]
     await _check_session_owner(
-        context, name if chain.placeholders[0] == "session_id" else namespace_id(name.split("."))
+        context, name if chain.placeholders[0] == "session_id" else namespace_session_id(name.split("."))
     )
 
 

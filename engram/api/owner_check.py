@@ -12,7 +12,7 @@ from msgspec import Meta, Struct
 from engram.api.http.parameters import IdParam
 from engram.errors import ConflictError
 from engram.projections.primary.rows import SessionRow
-from engram.session_ids import is_of_client, title_of
+from engram.session_ids import describe_session, is_client_session
 
 
 class OwnerQuery(Struct, frozen=True, kw_only=True):
@@ -36,7 +36,7 @@ def find_owner_mismatch(session: SessionRow, expected: OwnerQuery) -> str | None
     """Return the field in which a session's owner is not the expected one. A namespace without an owner is shared, so it fits."""
     for name in OwnerQuery.__struct_fields__:
         value, actual = getattr(expected, name), getattr(session, name)
-        if value not in {None, actual} and (actual is not None or is_of_client(session.session_id)):
+        if value not in {None, actual} and (actual is not None or is_client_session(session.session_id)):
             return name
     return None
 
@@ -46,7 +46,7 @@ def check_owner(session: SessionRow, expected: OwnerQuery, *, may_read: bool) ->
     name = find_owner_mismatch(session, expected)
     if name is not None:
         session_id = session.session_id
-        subject = f"session {session_id!r}" if is_of_client(session_id) else title_of(session_id)
+        subject = f"session {session_id!r}" if is_client_session(session_id) else describe_session(session_id)
         owner = format_owner(getattr(session, name), may_read=may_read)
         raise ConflictError(
             f"{name} is {getattr(expected, name)!r}, and {subject} has {owner}", code="session_conflict"

@@ -75,7 +75,7 @@ class RecallHistory:
             self._query_characters -= len(self._recalls.popleft().query or "")
 
     def drop_after_deletions(self, _: Collection[SessionName], shrunk: Collection[SessionName], log_index: int) -> None:
-        """Drop the recalls of sessions in which something was deleted. The store calls this as its `Watcher`."""
+        """Drop the recalls of sessions in which something was deleted. The store calls this as its `JoinListener`."""
         if not shrunk:
             return
         for name in shrunk:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from engram.events import Label
+from engram.events import MetadataValue
 from engram.projections.primary.recent_activity import FirstAndLastMessages
 from engram.projections.primary.rows import MessageRow, SessionRow
 
@@ -54,5 +54,5 @@ def first_sentence(text: str) -> str:
     return title.removesuffix(".")
 
 
-def _title_from_label(label: Label | Sequence[Label] | None) -> str | None:
+def _title_from_label(label: MetadataValue | Sequence[MetadataValue] | None) -> str | None:
     return shorten_text(label, TITLE_CHARACTERS_MAX) or None if isinstance(label, str) else None

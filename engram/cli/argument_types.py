@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from engram.errors import RequestError
 from engram.events import Right
 from engram.limits import check_namespace
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from engram.util.addresses import PORT_MAX, parse_address
 
 
@@ -39,7 +39,7 @@ def parse_node_url(value: str) -> str:
 def parse_namespace(value: str) -> str:
     """Parse the dot-separated labels of a namespace, and return the id of the session that stores its documents."""
     try:
-        return namespace_id(check_namespace(value.split(".")))
+        return namespace_session_id(check_namespace(value.split(".")))
     except RequestError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 

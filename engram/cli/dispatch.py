@@ -11,7 +11,7 @@ from pathlib import Path
 from engram import __version__
 from engram.cli.arguments import build_parser
 from engram.cli.registry import COMMANDS, EXIT_FAILURE, EXIT_OK, exit_code
-from engram.errors import ConfigError, EngramError, first_of
+from engram.errors import ConfigError, EngramError, unwrap_exception_group
 from engram.observability import logs
 from engram.settings.config import Config
 from engram.settings.environment import strip_quotes
@@ -152,7 +152,7 @@ def _first_engram_error(errors: BaseExceptionGroup[BaseException]) -> EngramErro
     engram_errors, others = errors.split(EngramError)
     if engram_errors is None or others is not None:
         raise errors
-    error = first_of(engram_errors)
+    error = unwrap_exception_group(engram_errors)
     assert isinstance(error, EngramError)
     return error
 

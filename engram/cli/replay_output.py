@@ -11,7 +11,7 @@ from engram.api.schemas.views import view_fact, view_message, view_session, view
 from engram.errors import NotFoundError
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow, SummaryRow
 from engram.projections.primary.store import PrimaryStore
-from engram.session_ids import is_of_client, title_of
+from engram.session_ids import describe_session, is_client_session
 
 PAGE_SIZE: Final = 200
 """Rows that are held at a time."""
@@ -50,7 +50,7 @@ async def print_overview(replayed: ReplayedState, out: TextIO, *, is_json: bool)
         changed = format_time(row.updated_at_ms)
         numbers = f"{row.session_key:>8} {row.message_count:>8} {row.fact_count:>6} {row.token_count:>8}"
         records = f": {row.record_count} records" if row.record_count else ""
-        out.write(f"{numbers} {changed:<24} {title_of(row.session_id)}{records}\n")
+        out.write(f"{numbers} {changed:<24} {describe_session(row.session_id)}{records}\n")
     records = f", {counts.records} records" if counts.records else ""
     out.write(f"{counts.sessions} sessions, {counts.messages} messages, {counts.facts} facts{records}\n")
     out.writelines(f"digest of {name:<10} {digest}\n" for name, digest in digests.items())
@@ -169,7 +169,7 @@ def _format_session_header(row: SessionRow) -> Sequence[str]:
     counts = f"{row.message_count} messages, {row.fact_count} facts, {row.token_count} tokens"
     waiting = f", {row.pending_embeddings} without vectors" if row.pending_embeddings else ""
     records = f", {row.record_count} records" if row.record_count else ""
-    title = f"session {row.session_id}" if is_of_client(row.session_id) else title_of(row.session_id)
+    title = f"session {row.session_id}" if is_client_session(row.session_id) else describe_session(row.session_id)
     return [f"{title}: {about}\n", f"{counts}{records}{waiting}\n"]
 
 

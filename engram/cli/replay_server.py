@@ -19,7 +19,7 @@ from engram.errors import ConfigError, NotReadyError
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import AnyEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.ingest import Ingest
+from engram.ingest import TextPreparer
 from engram.log.proposals import LogPosition
 from engram.node.storage import create_origin_guard, make_embedder
 from engram.observability.metrics import Metrics
@@ -149,7 +149,7 @@ def _build_services(
             store, log, searcher, tokens, model=embedder.model, short_term_count=count, clock=clock
         ),
         context_reader=ContextReader(store, searcher, tokens, short_term_count=count),
-        ingest=Ingest(embedder=None, tokens=tokens, clock=clock, metrics=metrics),
+        ingest=TextPreparer(embedder=None, tokens=tokens, clock=clock, metrics=metrics),
         clock=clock,
         metrics=metrics,
         new_id=lambda: str(uuid.uuid4()),

@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 import msgspec
 
-from engram.events.access import TENANT_DEFAULT, Reach
+from engram.events.access import TENANT_DEFAULT, SessionRestriction
 
 
 def record_name(collection: str, key: str) -> str:
@@ -36,7 +36,7 @@ class RecordPut(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_defaul
     """Log index of the version that it replaces; 0: there must be none. If the current version differs, the entry has no effect."""
     clock_back: bool = False
     by: str | None = None
-    reach: Reach | None = None
+    reach: SessionRestriction | None = None
     changed_at_ms: int | None = None
     """Set if the put only moves `expires_at_ms`: when the value, which it repeats, was last changed."""
 
@@ -57,4 +57,4 @@ class RecordDeleted(msgspec.Struct, frozen=True, kw_only=True, tag=True, omit_de
     """Log index of the expected version: an expired record is not deleted if a client has changed it since."""
     clock_back: bool = False
     by: str | None = None
-    reach: Reach | None = None
+    reach: SessionRestriction | None = None

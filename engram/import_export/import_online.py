@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from engram.commands import Vectors
+from engram.commands import MessageVectors
 from engram.disk.database import Connection
 from engram.errors import (
     ConflictError,
@@ -29,7 +29,7 @@ from engram.errors import (
     UnauthenticatedError,
 )
 from engram.events import (
-    DELETIONS,
+    DELETION_EVENTS,
     Event,
     MessageAppended,
     MessageEmbedded,
@@ -50,7 +50,7 @@ from engram.import_export.import_plan import (
     plan_if_already_imported,
     prepend_tombstones,
 )
-from engram.ingest import Ingest, Prepared
+from engram.ingest import PreparedTexts, TextPreparer
 from engram.observability.metrics import Metrics
 from engram.projections.primary import tombstones
 from engram.projections.primary.load_state import load_batch_state
@@ -59,7 +59,7 @@ from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.fold import RULES, DecodedEntry, collect_needs, fold
 from engram.projections.state_machine.state import BatchState, Outcome, TombstoneSubject, Verdict
-from engram.recorder import Receipt, Recorder, signed
+from engram.recorder import Receipt, Recorder, attribute_to_key
 from engram.util.clock import Clock
 
 BATCH_LINES: Final = 128
@@ -148,7 +148,7 @@ class OnlineImporter:
         self,
         recorder: Recorder,
         reads: PrimaryStore,
-        ingest: Ingest,
+        ingest: TextPreparer,
         clock: Clock,
         metrics: Metrics,
         space: EmbeddingSpace,
@@ -300,7 +300,7 @@ class OnlineImporter:
         """Return how many of `planned` are done, and the error that stopped the others."""
         to_record = [plan for plan in planned if plan.entry_plan.events and plan.refusal is None]
         entries = await self._add_tokens_and_vectors(to_record)
-        recorded = await self._recorder.record_in_order([signed(events, by) for events in entries])
+        recorded = await self._recorder.record_in_order([attribute_to_key(events, by) for events in entries])
         receipts = dict(zip((plan.line.number for plan in to_record), recorded.receipts, strict=False))
         written = dict(zip((plan.line.number for plan in to_record), entries, strict=True))
         for done, plan in enumerate(planned):
@@ -329,13 +329,15 @@ class OnlineImporter:
         for event, verdict in zip(events, receipt.verdicts, strict=True):
             if isinstance(event, MessageAppended) and verdict.outcome is Outcome.ACCEPTED:
                 self._metrics.count_messages_added(event.role, 1)
-            if isinstance(event, DELETIONS):
+            if isinstance(event, DELETION_EVENTS):
                 counts.deleted_index = receipt.log_index
 
     async def _add_tokens_and_vectors(self, to_record: Sequence[_PlannedLine]) -> list[list[Event]]:
         """Return the events of each entry, with tokens counted by this node, and missing vectors added."""
         unembedded = [event for plan in to_record for event in _messages_without_vectors(plan.entry_plan.events)]
-        prepared = await self._ingest.prepare([event.text for event in unembedded]) if unembedded else Prepared((), ())
+        prepared = (
+            await self._ingest.prepare([event.text for event in unembedded]) if unembedded else PreparedTexts((), ())
+        )
         vectors = {
             id(event): message_vectors for event, message_vectors in zip(unembedded, prepared.vectors, strict=True)
         }
@@ -392,7 +394,7 @@ def _load_batch_and_tombstones(
         )
 
 
-def _build_embedded_event(message: MessageAppended, vectors: Vectors) -> MessageEmbedded:
+def _build_embedded_event(message: MessageAppended, vectors: MessageVectors) -> MessageEmbedded:
     return MessageEmbedded(
         session_id=message.session_id,
         at_ms=message.at_ms,

@@ -17,7 +17,7 @@ import numpy as np
 
 from engram.errors import InvalidError
 from engram.events import (
-    DELETIONS,
+    DELETION_EVENTS,
     Event,
     MessageAppended,
     MessageDeleted,
@@ -28,11 +28,11 @@ from engram.events import (
     SessionCreated,
     SessionDeleted,
     UserForgotten,
-    begins,
-    optional_digest,
+    creates_session,
+    optional_user_digest,
     user_digest,
 )
-from engram.limits import AHEAD_MS_MAX, check_session_id
+from engram.limits import CLOCK_AHEAD_MS_MAX, check_session_id
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.state_machine import summaries
 from engram.projections.state_machine.fold import RULES
@@ -99,7 +99,7 @@ def plan_entry(target: TargetState, events: Sequence[Event], deletions: Deletion
     has_begun = False
     for event in events:
         status = _classify_event(target, event, deletions)
-        has_begun = has_begun or (session is None and status is ImportStatus.NEW and begins(event))
+        has_begun = has_begun or (session is None and status is ImportStatus.NEW and creates_session(event))
         if has_begun and deletions != "skip" and isinstance(event, MessageDeleted):
             status = ImportStatus.NEW  # it keeps the position of a deleted message
         if isinstance(event, MessageEmbedded):
@@ -138,7 +138,7 @@ def depends_on_unrecorded_message(session: SessionState | None, events: Sequence
 
 
 def _classify_event(target: TargetState, event: Event, deletions: DeletionPolicy) -> ImportStatus:
-    if deletions == "skip" and isinstance(event, DELETIONS):
+    if deletions == "skip" and isinstance(event, DELETION_EVENTS):
         return ImportStatus.SKIPPED_DELETION
     session, rules = target.session, RULES[type(event)]
     if (
@@ -177,7 +177,7 @@ def _plan_embedding(
 def _strip_source_references(session: SessionState | None, event: RecordPut | RecordDeleted | SessionDeleted) -> Event:
     """Return an event without references to the log or the tenant that it comes from."""
     if isinstance(event, SessionDeleted):
-        digest = None if session is None else optional_digest(session.tenant, session.user_id)
+        digest = None if session is None else optional_user_digest(session.tenant, session.user_id)
         return msgspec.structs.replace(event, user_digest=digest)
     event = msgspec.structs.replace(event, expected_index=None)
     if isinstance(event, RecordPut) and event.message_id is not None:
@@ -223,7 +223,7 @@ def check_event(event: Event, *, now_ms: int) -> None:
     """
     if not isinstance(event, UserForgotten):
         check_session_id(event.session_id)
-    if not 0 <= event.at_ms <= now_ms + AHEAD_MS_MAX:
+    if not 0 <= event.at_ms <= now_ms + CLOCK_AHEAD_MS_MAX:
         raise InvalidError(f"at_ms is {event.at_ms}, but now it is {now_ms}: an event cannot be of a later time")
     RULES[type(event)].check_limits(event)
 

@@ -196,5 +196,5 @@ class AuthSetup:
 
     async def _record_key_usage(self, used: Mapping[str, Collection[str]]) -> None:
         for tenant, key_ids in used.items():
-            at_ms = self._recorder.stamp_ms()
+            at_ms = self._recorder.next_timestamp_ms()
             await self._recorder.record([KeysUsed(session_id="", tenant=tenant, at_ms=at_ms, key_ids=sorted(key_ids))])

@@ -32,10 +32,12 @@ async def serve(sockets: Sequence[socket.socket]) -> None:
     [sock] = sockets
     clock, tokens, embedder = SystemClock(), TokenCounter(), BuiltinEmbedder()
 
-    def prepare(request: ingest.Long) -> ingest.Prepared:
-        prepared = ingest.prepare_here(request, tokens, embedder, clock)
+    def prepare(request: ingest.LongTextRequest) -> ingest.PreparedTexts:
+        prepared = ingest.prepare_long_texts(request, tokens, embedder, clock)
         tokens.clear_cached_texts()
         return prepared
 
-    async with open_channel(sock, [READY.bind_handler(lambda: None), ingest.PREPARE.bind_handler(prepare)]) as channel:
+    async with open_channel(
+        sock, [READY.bind_handler(lambda: None), ingest.PREPARE_TEXTS.bind_handler(prepare)]
+    ) as channel:
         await channel.ended.wait()

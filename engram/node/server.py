@@ -30,16 +30,16 @@ from engram.api.http.tls import TlsAddress
 from engram.api.recall_history import RecallHistory
 from engram.api.server import HttpServer
 from engram.api.services import NodeServices
-from engram.errors import AddressError, FatalError, NotReadyError, first_of
+from engram.errors import AddressError, FatalError, NotReadyError, unwrap_exception_group
 from engram.events import RECORDS_LEVEL
-from engram.ids import Ids
+from engram.ids import IdGenerator
 from engram.import_export.dump import LogDumper
 from engram.import_export.import_online import OnlineImporter
 from engram.inference.embedder import RemoteEmbedder
 from engram.inference.factory import create_reranker
 from engram.inference.pretrained.reranker import PretrainedReranker
 from engram.inference.tokens import TokenCounter
-from engram.ingest import Ingest
+from engram.ingest import TextPreparer
 from engram.node import event_loop, long_text_process, lost_log_recovery
 from engram.node.address_file import publish_address
 from engram.node.auth_setup import AuthSetup
@@ -285,7 +285,9 @@ class _Node:
             rewrite_lock=self._eraser.rewrite_lock, on_replaced=self._searcher.drop_caches, clock=clock,
         )  # fmt: skip
         self._long_text_process = long_text_process.create_process_handle(clock)
-        ingest = Ingest(embedder=None, tokens=tokens, clock=clock, metrics=metrics, aside=self._long_text_process)
+        ingest = TextPreparer(
+            embedder=None, tokens=tokens, clock=clock, metrics=metrics, long_text_process=self._long_text_process
+        )
         is_current = storage.cluster is None and store.applied_index >= self._floor_index
         self._active_embedders = ActiveEmbedders(embedder, self._searcher, self._feed, ingest, is_settled=is_current)
         self._embedders = EmbedderSwitcher(
@@ -300,7 +302,7 @@ class _Node:
         self._active_embedders.attach_consumers(self._services.importer, self._services.as_of_reader)
         self._searcher.indexes.yield_to_requests(lambda: self._services.fair_queue.request_count)
 
-    def _make_services(self, tokens: TokenCounter, ingest: Ingest) -> NodeServices:
+    def _make_services(self, tokens: TokenCounter, ingest: TextPreparer) -> NodeServices:
         config, storage, metrics, embedder = self._config, self._storage, self._metrics, self._embedders.target
         store = storage.store
         short_term = store if self._redis is None else self._redis.memory
@@ -328,7 +330,7 @@ class _Node:
             importer=OnlineImporter(storage.recorder, store, ingest, self._clock, metrics, embedder_space(embedder)),
             clock=self._clock,
             metrics=metrics,
-            new_id=Ids(self._clock).new,
+            new_id=IdGenerator(self._clock).generate,
             readiness=self._check_readiness,
             version=__version__,
             cluster=storage.cluster,
@@ -500,7 +502,7 @@ class _Node:
             readiness.projections_status(self._storage.store.applied_index, status.commit_index, self._floor_index),
             readiness.embedder_status(self._embedders.target, self._searcher.query_embedder.outage()),
             readiness.summarizer_status(self._consolidation),
-            readiness.clock_status(self._storage.recorder.ahead_ms()),
+            readiness.clock_status(self._storage.recorder.log_ahead_of_clock_ms()),
             readiness.lancedb_status(self._feed.status()),
             readiness.redis_status(self._redis),
             *self._certificates.dependencies(),
@@ -511,7 +513,7 @@ class _Node:
 def _find_fatal_error(errors: BaseExceptionGroup[BaseException]) -> FatalError:
     """Return the first FatalError in `errors`, however deeply nested; without one, log the bug that stopped the node and wrap it."""
     fatal, others = errors.split(FatalError)
-    error = first_of(fatal or others or errors)
+    error = unwrap_exception_group(fatal or others or errors)
     if isinstance(error, FatalError):
         return error
     _log.critical("an unforeseen error stops the node", exc_info=error)

@@ -22,7 +22,7 @@ from engram.disk.folders import check_lance_folder
 from engram.disk.folders import create_data_folders as prepare_folders
 from engram.disk.free_space import FreeSpaceGuard, free_disk_space
 from engram.errors import ConfigError, NotReadyError
-from engram.events import LEVEL
+from engram.events import EVENT_LEVEL
 from engram.import_export.backup_format import BackupHeader
 from engram.inference import factory
 from engram.inference.embedder import LocalEmbedder, RemoteEmbedder
@@ -262,10 +262,10 @@ def _create_recorder(
         clock,
         last_at_ms=lambda: store.last_at_ms,
         timeout_s=config.write_timeout_s,
-        check_room=lambda size: (
+        check_free_space=lambda size: (
             space_guard.check_write(size) if replica.is_leader else None
         ),  # another node may have room
-        may_have_older=lambda: replica.may_have_legacy_members,
+        may_have_legacy_members=lambda: replica.may_have_legacy_members,
         quotas=TenantQuotas(store, lambda: replica.is_leader),
     )
 
@@ -287,7 +287,7 @@ def _create_transport_adapter(
     return TransportAdapter(
         replica, log, address=config.raft_address, http_address=config.http_address, listen=str(config.raft_bind),
         peers=config.peers, clock=clock, rng=random.SystemRandom(), tls=tls,
-        level=LEVEL, read_index=lambda: store.applied_index,
+        level=EVENT_LEVEL, read_index=lambda: store.applied_index,
     )  # fmt: skip
 
 

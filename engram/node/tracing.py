@@ -23,7 +23,7 @@ class _TracedRecorder:
 
     def __init__(self, recorder: EventRecorder) -> None:
         self._recorder = recorder
-        self.stamp_ms = recorder.stamp_ms
+        self.next_timestamp_ms = recorder.next_timestamp_ms
 
     async def record(self, events: Sequence[Event]) -> Receipt:
         return await time_stage("commit", self._recorder.record(events))

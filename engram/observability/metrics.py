@@ -157,11 +157,11 @@ class Metrics:
         total = self.http_requests_total.labels(method, route, str(status))
         duration = self.http_request_duration_seconds.labels(method, route)
 
-        def answered(seconds: float) -> None:
+        def observe_response(seconds: float) -> None:
             total.inc()
             duration.observe(seconds, current_exemplar())
 
-        return answered
+        return observe_response
 
     def observe_context(self, seconds: float) -> None:
         """Note the time that a context took."""

@@ -21,7 +21,7 @@ from engram.projections.primary.queries import EntryTrace
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.erasures import MESSAGE_ERASING_KINDS, Erasure, ErasureKind
 from engram.projections.state_machine.redaction import redact_payloads
-from engram.session_ids import is_of_client
+from engram.session_ids import is_client_session
 
 _logger = logging.getLogger(__name__)
 
@@ -198,7 +198,7 @@ class Eraser:
             await self._erase_from_long_term(self._long_term, erasures)
         if erasures:
             await self._store.complete_erasures(erasures, log_only=False)
-            if not all(is_of_client(erasure.session_id) for erasure in erasures):
+            if not all(is_client_session(erasure.session_id) for erasure in erasures):
                 await (
                     self._store.scrub_deleted_data()
                 )  # the labels of a namespace, which those rows had, can be the name of a user

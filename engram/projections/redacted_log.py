@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mappi
 
 import msgspec
 
-from engram.events import DELETIONS, TENANT_DEFAULT, Event, UserForgotten
+from engram.events import DELETION_EVENTS, TENANT_DEFAULT, Event, UserForgotten
 from engram.projections.entries import LogEntry, ReadableLog, has_events, read_in_batches
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
@@ -18,7 +18,7 @@ from engram.projections.primary.store import PrimaryStore
 
 def filter_deletions(events: Iterable[Event]) -> list[Event]:
     """Return those of `events` that delete something."""
-    return [event for event in events if isinstance(event, DELETIONS)]
+    return [event for event in events if isinstance(event, DELETION_EVENTS)]
 
 
 class RedactedEntry(msgspec.Struct, frozen=True):
@@ -65,7 +65,9 @@ class LogRedactor:
     def collect_deletions(self, events: Collection[Event]) -> None:
         """Note the sessions that `events` delete something from. Pass all events after the log index to look back to."""
         self._affects_all_sessions |= any(isinstance(event, UserForgotten) for event in events)
-        self._sessions.update((event.tenant, event.session_id) for event in events if isinstance(event, DELETIONS))
+        self._sessions.update(
+            (event.tenant, event.session_id) for event in events if isinstance(event, DELETION_EVENTS)
+        )
 
     def __bool__(self) -> bool:
         return bool(self._sessions)

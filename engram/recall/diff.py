@@ -17,7 +17,7 @@ from engram.events import (
     RecordDeleted,
     RecordPut,
 )
-from engram.limits import AnswerSize
+from engram.limits import ResponseSizeLimiter
 from engram.projections.as_of.reads import PastReads
 from engram.projections.entries import ReadableLog, decode_entry, read_entries_at
 from engram.projections.primary.rows import FactRow, MessageRow, RecordRow, SessionRow
@@ -119,7 +119,7 @@ async def diff_session(
             case _:
                 pass
     pinned = [fact for fact in await after.facts(session.session_key) if fact.log_index > before.applied_index]
-    size = AnswerSize(_SIZE_LIMIT_ADVICE)
+    size = ResponseSizeLimiter(_SIZE_LIMIT_ADVICE)
     size.add(*(fact.text for fact in pinned), *(summary.text for summary in summarized))
     return SessionDiff(
         before=None if earlier_session is None else await before.session_with_past_counts(earlier_session),
@@ -160,7 +160,7 @@ async def diff_documents(
             case _:
                 pass
     changed: list[DocumentChange] = []
-    size = AnswerSize(_SIZE_LIMIT_ADVICE)
+    size = ResponseSizeLimiter(_SIZE_LIMIT_ADVICE)
     for name in written_names:
         if (row := await after.record_row(session.session_key, name)) is not None:
             previous = await before.record_row(session.session_key, name)
@@ -212,7 +212,7 @@ async def _iter_decoded_batches(log: ReadableLog, log_indexes: Sequence[int]) ->
 
 
 async def _iter_added_messages(
-    reads: PastReads, row: SessionRow, after: int, size: AnswerSize
+    reads: PastReads, row: SessionRow, after: int, size: ResponseSizeLimiter
 ) -> AsyncIterator[MessageRow]:
     while True:
         page = await reads.messages(row.session_key, after=after, limit=PAGE_MESSAGES)

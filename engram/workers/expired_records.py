@@ -60,7 +60,7 @@ class RecordExpiryWorker:
         """
         expired = await self._store.expired_records(self._clock.now_ms(), BATCH_SIZE)
         for record in expired:
-            at_ms = self._recorder.stamp_ms()
+            at_ms = self._recorder.next_timestamp_ms()
             names = {record.name: record.log_index}
             await self._recorder.record(
                 delete_records(tenant=record.tenant, session_id=record.session_id, names=names, at_ms=at_ms)

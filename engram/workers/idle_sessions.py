@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from engram.errors import TimedOutError, UnavailableError
-from engram.events import SessionExpired, optional_digest
+from engram.events import SessionExpired, optional_user_digest
 from engram.projections.primary.idle_sessions import IdleSession, find_idle_sessions
 from engram.projections.primary.store import PrimaryStore
 from engram.projections.state_machine.state import Outcome
@@ -91,9 +91,9 @@ class IdleSessionWorker:
         event = SessionExpired(
             session_id=session.session_id,
             tenant=session.tenant,
-            at_ms=self._recorder.stamp_ms(),
+            at_ms=self._recorder.next_timestamp_ms(),
             last_index=session.updated_index,
-            user_digest=optional_digest(session.tenant, session.user_id),
+            user_digest=optional_user_digest(session.tenant, session.user_id),
         )
         receipt = await self._recorder.record([event])
         return receipt.verdicts[0].outcome is Outcome.ACCEPTED

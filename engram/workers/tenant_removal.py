@@ -60,7 +60,7 @@ class TenantRemovalWorker:
         """
         while session_ids := await self._store.run_query(partial(sample_session_ids, tenant=tenant, limit=BATCH_SIZE)):
             for session_id in session_ids:
-                at_ms = self._recorder.stamp_ms()
+                at_ms = self._recorder.next_timestamp_ms()
                 await self._recorder.record(delete_session(tenant=tenant, session_id=session_id, at_ms=at_ms))
             while len(await self._store.pending_erasures(limit=BATCH_SIZE, log_is_clean=False)) == BATCH_SIZE:
                 await self._sleep(PAUSE_S)

@@ -21,22 +21,22 @@ from engram.tls.x509 import PemKeyPair
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, running_node
 from tests.api.wire import request
-from tests.certificates import HOST, Pair, issue, new_authority, trusting
+from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.log.nodes import until
 
 AUTHORITY = new_authority()
-FIRST, SECOND = issue(AUTHORITY), issue(AUTHORITY)
+FIRST, SECOND = issue_certificate(AUTHORITY), issue_certificate(AUTHORITY)
 
 
 @pytest.fixture
-def pair(tmp_path: Path) -> Pair:
-    pair = Pair(tmp_path / "tls.crt", tmp_path / "tls.key")
+def pair(tmp_path: Path) -> CertificateFiles:
+    pair = CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key")
     pair.write(FIRST)
     return pair
 
 
 @pytest.fixture
-def tls(pair: Pair) -> HttpTls:
+def tls(pair: CertificateFiles) -> HttpTls:
     return HttpTls(*pair)
 
 
@@ -62,7 +62,7 @@ def get_tls_port(server: HttpServer) -> int:
 async def get(server: HttpServer, path: str, trusted: ssl.SSLContext | None = None) -> aiohttp.ClientResponse:
     """Ask over TLS, on a connection of its own."""
     async with (
-        aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusted or trusting(AUTHORITY))) as client,
+        aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusted or client_ssl_context(AUTHORITY))) as client,
         client.get(f"https://{HOST}:{get_tls_port(server)}{path}") as response,
     ):
         await response.read()
@@ -72,7 +72,7 @@ async def get(server: HttpServer, path: str, trusted: ssl.SSLContext | None = No
 async def get_served_certificate(server: HttpServer) -> bytes:
     """Return the certificate that a new connection is shown."""
     _, writer = await asyncio.open_connection(
-        "127.0.0.1", get_tls_port(server), ssl=trusting(AUTHORITY), server_hostname=HOST
+        "127.0.0.1", get_tls_port(server), ssl=client_ssl_context(AUTHORITY), server_hostname=HOST
     )
     connection: ssl.SSLObject = writer.get_extra_info("ssl_object")
     certificate = connection.getpeercert(binary_form=True)
@@ -95,7 +95,7 @@ async def test_tls_is_served_beside_plain_text(server: HttpServer) -> None:
 
 async def test_a_client_that_trusts_another_authority_does_not_connect(server: HttpServer) -> None:
     with pytest.raises(aiohttp.ClientConnectorCertificateError):
-        await get(server, "/health", trusting(new_authority()))
+        await get(server, "/health", client_ssl_context(new_authority()))
 
 
 async def test_plain_text_at_the_tls_port_gets_no_response(server: HttpServer) -> None:
@@ -105,7 +105,7 @@ async def test_plain_text_at_the_tls_port_gets_no_response(server: HttpServer) -
 
 
 async def test_versions_before_1_2_are_refused(server: HttpServer) -> None:
-    old = trusting(AUTHORITY)
+    old = client_ssl_context(AUTHORITY)
     old.set_ciphers("ALL:@SECLEVEL=0")
     with pytest.warns(DeprecationWarning, match="TLSv1_1"):
         old.minimum_version = old.maximum_version = ssl.TLSVersion.TLSv1_1
@@ -114,7 +114,9 @@ async def test_versions_before_1_2_are_refused(server: HttpServer) -> None:
         await get(server, "/health", old)
 
 
-async def test_a_new_certificate_is_shown_to_new_connections(server: HttpServer, tls: HttpTls, pair: Pair) -> None:
+async def test_a_new_certificate_is_shown_to_new_connections(
+    server: HttpServer, tls: HttpTls, pair: CertificateFiles
+) -> None:
     before = await get_served_certificate(server)
     await asyncio.to_thread(pair.write, SECOND)
     await asyncio.to_thread(tls.certificate.reload_if_changed)
@@ -122,7 +124,9 @@ async def test_a_new_certificate_is_shown_to_new_connections(server: HttpServer,
     assert (before, await get_served_certificate(server)) == (binary(FIRST), binary(SECOND))
 
 
-async def test_no_connection_fails_while_files_are_exchanged(server: HttpServer, tls: HttpTls, pair: Pair) -> None:
+async def test_no_connection_fails_while_files_are_exchanged(
+    server: HttpServer, tls: HttpTls, pair: CertificateFiles
+) -> None:
     def exchange() -> None:
         """Leave the files as a copy that is under way does, and look at them each time."""
         for issued in [SECOND, FIRST] * 5:
@@ -158,7 +162,7 @@ async def test_a_client_that_disconnects_early_causes_no_warning(
     server: HttpServer, node: Node, caplog: pytest.LogCaptureFixture
 ) -> None:
     node.may_erase.clear()
-    trusted = trusting(AUTHORITY)
+    trusted = client_ssl_context(AUTHORITY)
     _, writer = await asyncio.open_connection("127.0.0.1", get_tls_port(server), ssl=trusted, server_hostname=HOST)
     writer.write(request("DELETE", "/sessions/s1"))
     await node.waited_on.wait()
@@ -200,7 +204,7 @@ async def leader(cluster: FakeCluster, tmp_path: Path) -> AsyncIterator[Node]:
 
 async def test_a_write_to_a_follower_is_never_sent_on_to_a_plain_port(leader: Node, server: HttpServer) -> None:
     url, message = f"https://{HOST}:{get_tls_port(server)}", {"role": "user", "content": "hello"}
-    async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusting(AUTHORITY))) as client:
+    async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=client_ssl_context(AUTHORITY))) as client:
         written = await client.post(f"{url}/sessions/s1/messages", json=message, allow_redirects=False)
         exported = await client.get(f"{url}/export")
         headers = {"Content-Type": "application/x-ndjson"}
@@ -223,7 +227,7 @@ async def test_browsers_keep_to_tls_where_nothing_else_is_offered(
     address = TlsAddress("127.0.0.1", 0, tls.context)
     server = HttpServer(build_application(node.services()), host="127.0.0.1", port=0, stop_s=1, tls=address)
     await server.start()
-    async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusting(AUTHORITY))) as client:
+    async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=client_ssl_context(AUTHORITY))) as client:
         headers = {"Host": host}
         secure = await client.get(f"https://{HOST}:{get_tls_port(server)}/sessions", headers=headers)
         plain = await client.get(f"{server.url}/sessions", headers=headers)
@@ -233,7 +237,7 @@ async def test_browsers_keep_to_tls_where_nothing_else_is_offered(
     assert "Strict-Transport-Security" not in plain.headers
 
 
-def test_tls_works_on_uvloop(tls: HttpTls, pair: Pair, tmp_path: Path) -> None:
+def test_tls_works_on_uvloop(tls: HttpTls, pair: CertificateFiles, tmp_path: Path) -> None:
     """It has a TLS of its own."""
 
     async def probe() -> tuple[int, bytes]:

@@ -21,7 +21,7 @@ from engram.log.consensus.types import Entry, HardState
 from engram.log.disk.sqlite import SqliteLog
 from engram.log.disk.write_plan import AppendRequest
 from engram.projections.primary.store import PrimaryStore
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 
 AT_MS = 1_700_000_000_000
 TEXT = "the coffee machine is on the third floor"
@@ -102,7 +102,7 @@ def message(session_id: str, message_id: str, text: str, model: str = MODEL) -> 
 
 def document(key: str, value: str, *, labels: Sequence[str] = ("users", "ann")) -> list[Event]:
     """Return an entry in which a document gets a value."""
-    return [RecordPut(session_id=namespace_id(labels), at_ms=AT_MS, key=key, value=value)]
+    return [RecordPut(session_id=namespace_session_id(labels), at_ms=AT_MS, key=key, value=value)]
 
 
 def deletion(session_id: str) -> list[Event]:

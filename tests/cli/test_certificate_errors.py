@@ -11,20 +11,20 @@ from aiohttp.test_utils import TestServer
 from engram.cli.node_client import RemoteError, stream_get
 from engram_client import AsyncEngram
 from engram_client.errors import StrangerError
-from tests.certificates import HOST, Pair, issue, new_authority
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 
 AUTHORITY = new_authority()
 
 CERTIFICATES = {
-    "name": (issue(AUTHORITY, "memory.internal"), "for another name than 'localhost'", "Hostname mismatch"),
-    "expired": (issue(AUTHORITY, has_expired=True), "has expired", "has expired"),
-    "authority": (issue(new_authority()), r"not from an authority in .*ca\.crt", "issuer|signature"),
+    "name": (issue_certificate(AUTHORITY, "memory.internal"), "for another name than 'localhost'", "Hostname mismatch"),
+    "expired": (issue_certificate(AUTHORITY, has_expired=True), "has expired", "has expired"),
+    "authority": (issue_certificate(new_authority()), r"not from an authority in .*ca\.crt", "issuer|signature"),
 }
 
 
 def server_context(folder: Path, problem: str) -> ssl.SSLContext:
     (folder / "ca.crt").write_bytes(AUTHORITY.pem.certificate)
-    pair = Pair(folder / "tls.crt", folder / "tls.key")
+    pair = CertificateFiles(folder / "tls.crt", folder / "tls.key")
     pair.write(CERTIFICATES[problem][0])
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(pair.certificate, pair.key)

@@ -13,7 +13,7 @@ from engram_client import Engram
 from engram_client.errors import InvalidError, StrangerError
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.tls import Verify
-from tests.certificates import HOST, Pair, issue, new_authority, trusting
+from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 pytestmark = pytest.mark.thorough
@@ -24,8 +24,8 @@ AUTHORITY = new_authority()
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder, port = tmp_path_factory.mktemp("tls"), find_free_port()
-    pair = Pair(folder / "tls.crt", folder / "tls.key")
-    pair.write(issue(AUTHORITY))
+    pair = CertificateFiles(folder / "tls.crt", folder / "tls.key")
+    pair.write(issue_certificate(AUTHORITY))
     settings = {
         "ENGRAM_TLS_ADDR": f"127.0.0.1:{port}",
         "ENGRAM_TLS_CERT": str(pair.certificate),
@@ -59,7 +59,7 @@ def test_verify_accepts_the_same_forms_as_httpx(
     ways: dict[str, Verify | None] = {
         "path": roots,
         "text": str(roots),
-        "context": trusting(AUTHORITY),
+        "context": client_ssl_context(AUTHORITY),
         "environment": None,
     }
 

@@ -21,8 +21,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.certificates import HOST, Pair, issue, new_authority
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 CLIENT = PROJECT / "client-ts"
@@ -143,8 +143,12 @@ console.log(await session.add("Hi").catch((error) => error.message));
 @pytest.mark.thorough
 def test_client_trusts_the_authorities_of_its_runtime(installed: Path, tmp_path: Path) -> None:
     authority, port = new_authority(), find_free_port()
-    pair, roots, program = Pair(tmp_path / "tls.crt", tmp_path / "tls.key"), tmp_path / "ca.crt", installed / "tls.mjs"
-    pair.write(issue(authority))
+    pair, roots, program = (
+        CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key"),
+        tmp_path / "ca.crt",
+        installed / "tls.mjs",
+    )
+    pair.write(issue_certificate(authority))
     roots.write_bytes(authority.pem.certificate)
     program.write_text(TRUSTING)
     tls_settings = {"ENGRAM_TLS_CERT": str(pair.certificate), "ENGRAM_TLS_KEY": str(pair.key)}
@@ -192,7 +196,7 @@ async def write_on(processes: list[Process]) -> None:
 @pytest.mark.thorough
 @pytest.mark.timeout(120 + 60 * KILLS)
 async def test_typescript_writes_continue_when_leaders_are_killed(package: Path, tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, Plan()) as cluster, writers(cluster, package) as processes:
+    async with Cluster.running(tmp_path, ClusterOptions()) as cluster, writers(cluster, package) as processes:
         for kills_left in reversed(range(KILLS)):
             await write_on(processes)
             leader_id = await cluster.find_leader()

@@ -28,11 +28,11 @@ import uvloop
 from rich.console import Console
 
 from engram.util.clock import SystemClock
-from tests.cluster.asking import ask, ask_json
-from tests.cluster.cluster_process import Cluster, Plan
-from tests.cluster.losses import filled
+from tests.cluster.asking import get_json, send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.losses import full_file_system
 from tests.cluster.waiting import pause, wait_until
-from tests.cluster.workload import Habits, Workload
+from tests.cluster.workload import Workload, WorkloadOptions
 from tests.server_process import PROJECT, find_free_port
 from tools.dashboard import build_dashboard
 
@@ -45,12 +45,14 @@ HOLD_S = 45.0
 """How long a fault lasts. An alert that waits for ten minutes waits for thirty seconds here."""
 CALM_S = 30.0
 """Between two faults no alert fires for so long."""
-GONE_S_MAX = 300.0
+RESOLVE_S_MAX = 300.0
 DISK_BYTES = 2 * 1024**3
 """Twice what is too little for the alert."""
-PLAN = Plan(has_network=True, disk_bytes=DISK_BYTES, heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_FRONTS": "0"})
+PLAN = ClusterOptions(
+    has_network=True, disk_bytes=DISK_BYTES, heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_FRONTS": "0"}
+)
 """Slow elections, so that a machine with other work sees those alone that it should."""
-HABITS = Habits(writers=1, pause_s=0.2, read_every_s=0.5, timeout_s=2.0)
+WORKLOAD_OPTIONS = WorkloadOptions(writers=1, pause_s=0.2, read_every_s=0.5, timeout_s=2.0)
 CONFIG = """
 global: {{scrape_interval: 2s, scrape_timeout: 2s, evaluation_interval: 1s}}
 rule_files: [rules.yml]
@@ -61,49 +63,49 @@ scrape_configs:
 
 _clock = SystemClock()
 
-Hurt = Callable[[Cluster], AbstractAsyncContextManager[None]]
+FaultInjector = Callable[[Cluster], AbstractAsyncContextManager[None]]
 
 
 def _now_s() -> float:
     return _clock.now_ms() / 1000
 
 
-async def _two(cluster: Cluster) -> tuple[int, int]:
+async def _find_leader_and_follower(cluster: Cluster) -> tuple[int, int]:
     """Return the leader and one that follows it."""
     leader = await cluster.find_leader()
     return leader, next(node_id for node_id in sorted(cluster.ports) if node_id != leader)
 
 
 @asynccontextmanager
-async def _killed(cluster: Cluster) -> AsyncIterator[None]:
-    _, follower = await _two(cluster)
+async def _kill_follower(cluster: Cluster) -> AsyncIterator[None]:
+    _, follower = await _find_leader_and_follower(cluster)
     await cluster.nodes[follower].kill_now()
     yield
 
 
 @asynccontextmanager
-async def _hung(cluster: Cluster) -> AsyncIterator[None]:
-    leader, _ = await _two(cluster)
+async def _hang_leader(cluster: Cluster) -> AsyncIterator[None]:
+    leader, _ = await _find_leader_and_follower(cluster)
     cluster.nodes[leader].signal(signal.SIGSTOP)
     yield
 
 
 @asynccontextmanager
-async def _cut_off(cluster: Cluster) -> AsyncIterator[None]:
-    leader, _ = await _two(cluster)
+async def _isolate_leader(cluster: Cluster) -> AsyncIterator[None]:
+    leader, _ = await _find_leader_and_follower(cluster)
     cluster.network.separate(leader, *cluster.ports.keys() - {leader})
     yield
 
 
 @asynccontextmanager
-async def _most_killed(cluster: Cluster) -> AsyncIterator[None]:
-    for node_id in await _two(cluster):
+async def _kill_majority(cluster: Cluster) -> AsyncIterator[None]:
+    for node_id in await _find_leader_and_follower(cluster):
         await cluster.nodes[node_id].kill_now()
     yield
 
 
 @asynccontextmanager
-async def _restless(cluster: Cluster) -> AsyncIterator[None]:
+async def _hang_leaders_in_turn(cluster: Cluster) -> AsyncIterator[None]:
     for _ in range(5):
         leader = await cluster.find_leader()
         cluster.nodes[leader].signal(signal.SIGSTOP)
@@ -113,45 +115,47 @@ async def _restless(cluster: Cluster) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def _full(cluster: Cluster) -> AsyncIterator[None]:
-    leader, _ = await _two(cluster)
-    with filled(cluster.nodes[leader].data):
+async def _fill_leader_disk(cluster: Cluster) -> AsyncIterator[None]:
+    leader, _ = await _find_leader_and_follower(cluster)
+    with full_file_system(cluster.nodes[leader].data):
         yield
 
 
-class Fault(NamedTuple):
-    """What is done to the nodes, and the alerts that it has to set off; others that it may are in `also`.
+class AlertFault(NamedTuple):
+    """What is done to the nodes, and the alerts that it has to set off; others that it may are in `allowed_alerts`.
 
     Some writes fail during an election: more than one in a hundred of fifteen seconds, though not of five minutes.
     """
 
-    hurt: Hurt
-    must: Collection[str]
-    also: Collection[str] = ()
+    inject: FaultInjector
+    required_alerts: Collection[str]
+    allowed_alerts: Collection[str] = ()
 
 
-FAULTS: Mapping[str, Fault] = {
-    "a node is killed": Fault(_killed, {"EngramDown", "EngramMemberAway"}, {"EngramErrors"}),
-    "the leader hangs": Fault(_hung, {"EngramDown", "EngramMemberAway"}, {"EngramErrors", "EngramLoopBlocked"}),
-    "the leader is cut off from the others": Fault(_cut_off, {"EngramMemberAway"}, {"EngramErrors"}),
-    "two of three nodes are killed": Fault(_most_killed, {"EngramDown", "EngramNoLeader"}, {"EngramErrors"}),
-    "five leaders hang, one after the other": Fault(
-        _restless, {"EngramLeaderChanges"}, {"EngramErrors", "EngramLoopBlocked"}
+FAULTS: Mapping[str, AlertFault] = {
+    "a node is killed": AlertFault(_kill_follower, {"EngramDown", "EngramMemberAway"}, {"EngramErrors"}),
+    "the leader hangs": AlertFault(
+        _hang_leader, {"EngramDown", "EngramMemberAway"}, {"EngramErrors", "EngramLoopBlocked"}
     ),
-    "the leader's disk is full": Fault(
-        _full, {"EngramDiskFillsUp"}, {"EngramErrors", "EngramDown", "EngramMemberAway"}
+    "the leader is cut off from the others": AlertFault(_isolate_leader, {"EngramMemberAway"}, {"EngramErrors"}),
+    "two of three nodes are killed": AlertFault(_kill_majority, {"EngramDown", "EngramNoLeader"}, {"EngramErrors"}),
+    "five leaders hang, one after the other": AlertFault(
+        _hang_leaders_in_turn, {"EngramLeaderChanges"}, {"EngramErrors", "EngramLoopBlocked"}
+    ),
+    "the leader's disk is full": AlertFault(
+        _fill_leader_disk, {"EngramDiskFillsUp"}, {"EngramErrors", "EngramDown", "EngramMemberAway"}
     ),
 }
 
 
-class Span(NamedTuple):
+class TimeSpan(NamedTuple):
     """From when to when something was so, in seconds since 1970."""
 
     begun_s: float
     ended_s: float
 
 
-class Watch:
+class PrometheusServer:
     """A Prometheus on a free port, with the rules that are shipped."""
 
     def __init__(self, folder: Path, targets: Iterable[int]) -> None:
@@ -159,10 +163,10 @@ class Watch:
         self._folder = folder
         listed = ", ".join(f"'127.0.0.1:{port}'" for port in targets)
         (folder / "prometheus.yml").write_text(CONFIG.format(targets=listed))
-        (folder / "rules.yml").write_text(shortened(RULES.read_text()))
+        (folder / "rules.yml").write_text(scale_rule_times(RULES.read_text()))
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator["Watch"]:
+    async def running(self) -> AsyncIterator["PrometheusServer"]:
         """Run it, and end it."""
         with (self._folder / "prometheus.log").open("wb") as log:
             process = await asyncio.create_subprocess_exec(
@@ -174,36 +178,36 @@ class Watch:
                 stderr=log,
             )
         try:
-            await wait_until(self._answers, "Prometheus answers", within_s=60.0, every_s=0.2)
+            await wait_until(self._is_ready, "Prometheus answers", within_s=60.0, every_s=0.2)
             yield self
         finally:
             process.terminate()
             await process.wait()
 
-    async def series(self, query: str, span: Span) -> Sequence[Mapping[str, Any]]:
+    async def query_range(self, query: str, span: TimeSpan) -> Sequence[Mapping[str, Any]]:
         """Return what a query gives for each second of a time."""
-        asked = urlencode({"query": query, "start": span.begun_s, "end": span.ended_s, "step": 1})
-        answer = await ask_json(self.port, f"/api/v1/query_range?{asked}", timeout_s=30.0)
-        assert answer is not None, f"Prometheus does not take {query}"
-        found: Sequence[Mapping[str, Any]] = answer["data"]["result"]
-        return found
+        query_string = urlencode({"query": query, "start": span.begun_s, "end": span.ended_s, "step": 1})
+        response = await get_json(self.port, f"/api/v1/query_range?{query_string}", timeout_s=30.0)
+        assert response is not None, f"Prometheus does not take {query}"
+        matching_series: Sequence[Mapping[str, Any]] = response["data"]["result"]
+        return matching_series
 
-    async def fired(self, span: Span) -> Mapping[str, Span]:
+    async def fetch_fired_alerts(self, span: TimeSpan) -> Mapping[str, TimeSpan]:
         """Return when each alert fired first, and last."""
-        fired: dict[str, Span] = {}
-        for series in await self.series('ALERTS{alertstate="firing"}', span):
+        fired: dict[str, TimeSpan] = {}
+        for series in await self.query_range('ALERTS{alertstate="firing"}', span):
             times = [float(at_s) for at_s, _ in series["values"]]
-            name, known = series["metric"]["alertname"], fired.get(series["metric"]["alertname"])
-            begun_s, ended_s = known or (times[0], times[-1])
-            fired[name] = Span(min(begun_s, times[0]), max(ended_s, times[-1]))
+            name, existing = series["metric"]["alertname"], fired.get(series["metric"]["alertname"])
+            begun_s, ended_s = existing or (times[0], times[-1])
+            fired[name] = TimeSpan(min(begun_s, times[0]), max(ended_s, times[-1]))
         return fired
 
-    async def _answers(self) -> bool:
-        answer = await ask(self.port, "GET", "/-/ready")
-        return answer is not None and answer.status == 200
+    async def _is_ready(self) -> bool:
+        response = await send_request(self.port, "GET", "/-/ready")
+        return response is not None and response.status == 200
 
 
-def shortened(rules: str) -> str:
+def scale_rule_times(rules: str) -> str:
     """Return alert rules with every time divided by SCALE."""
 
     def short(match: re.Match[str]) -> str:
@@ -214,44 +218,46 @@ def shortened(rules: str) -> str:
     return re.sub(r"(for: |\[|offset )(\d+)([smhd])(\]|\n)", short, rules).replace(", 86400)", f", {86_400 // SCALE})")
 
 
-async def play(fault: Fault, cluster: Cluster, watch: Watch, known: Collection[str]) -> tuple[Span, Mapping[str, Span]]:
-    """Hurt a cluster for a while; return when that was, and which alerts fired from then until only `known` ones do."""
+async def run_fault(
+    fault: AlertFault, cluster: Cluster, prometheus: PrometheusServer, ignored_alerts: Collection[str]
+) -> tuple[TimeSpan, Mapping[str, TimeSpan]]:
+    """Hurt a cluster for a while; return when that was, and which alerts fired from then until only `ignored_alerts` ones do."""
 
     async def is_calm() -> bool:
-        return not {*await watch.fired(Span(_now_s() - CALM_S, _now_s()))} - {*known}
+        return not {*await prometheus.fetch_fired_alerts(TimeSpan(_now_s() - CALM_S, _now_s()))} - {*ignored_alerts}
 
     begun_s = _now_s()
-    async with fault.hurt(cluster):
+    async with fault.inject(cluster):
         await pause(max(0.0, HOLD_S - (_now_s() - begun_s)))
     ended_s = _now_s()
-    await cluster.mend()
-    await wait_until(is_calm, "no alert fires any more", within_s=GONE_S_MAX, every_s=2.0)
-    return Span(begun_s, ended_s), await watch.fired(Span(begun_s, _now_s()))
+    await cluster.undo_faults()
+    await wait_until(is_calm, "no alert fires any more", within_s=RESOLVE_S_MAX, every_s=2.0)
+    return TimeSpan(begun_s, ended_s), await prometheus.fetch_fired_alerts(TimeSpan(begun_s, _now_s()))
 
 
-def rows(name: str, fault: Fault, span: Span, fired: Mapping[str, Span]) -> Iterator[str]:
+def format_rows(name: str, fault: AlertFault, span: TimeSpan, fired: Mapping[str, TimeSpan]) -> Iterator[str]:
     """Yield what a fault came to, as lines of a table."""
-    for alert in sorted({*fired, *fault.must}):
+    for alert in sorted({*fired, *fault.required_alerts}):
         if alert not in fired:
             yield f"| {name} | {alert} | NEVER | |"
             continue
-        after_s, gone_s = fired[alert].begun_s - span.begun_s, fired[alert].ended_s - span.ended_s
-        doubt = "" if alert in {*fault.must, *fault.also} else " FALSE"
-        yield f"| {name} | {alert}{doubt} | {after_s:.0f} s | {gone_s:.0f} s |"
+        after_s, resolved_s = fired[alert].begun_s - span.begun_s, fired[alert].ended_s - span.ended_s
+        doubt = "" if alert in {*fault.required_alerts, *fault.allowed_alerts} else " FALSE"
+        yield f"| {name} | {alert}{doubt} | {after_s:.0f} s | {resolved_s:.0f} s |"
 
 
-async def use(cluster: Cluster) -> None:
+async def generate_dashboard_traffic(cluster: Cluster) -> None:
     """Let the cluster do what the workload does not, so that the dashboard has something to show of it."""
     port = cluster.ports[await cluster.find_leader()]
-    await ask(port, "POST", "/sessions/shown/messages", {"role": "user", "content": "We take the train."})
+    await send_request(port, "POST", "/sessions/shown/messages", {"role": "user", "content": "We take the train."})
     for _ in range(5):
-        await ask(port, "GET", "/sessions/shown/context?query=train")
-        await ask(port, "POST", "/sessions/shown/search", {"query": "train"})
+        await send_request(port, "GET", "/sessions/shown/context?query=train")
+        await send_request(port, "POST", "/sessions/shown/search", {"query": "train"})
         await pause(2.0)
     await asyncio.to_thread(urlretrieve, f"http://127.0.0.1:{port}/backup", os.devnull)
 
 
-async def without_data(watch: Watch, span: Span) -> list[str]:
+async def find_empty_panels(prometheus: PrometheusServer, span: TimeSpan) -> list[str]:
     """Return the panels of the dashboard, with their queries, that show nothing of all this time."""
     names = {"$job": "engram", "$instance": ".*", "$__rate_interval": "10s"}
     empty = []
@@ -260,33 +266,35 @@ async def without_data(watch: Watch, span: Span) -> list[str]:
             query = target["expr"]
             for name, value in names.items():
                 query = query.replace(name, value)
-            found = await watch.series(query, span)
-            if not any(value != "NaN" for series in found for _, value in series["values"]):
+            matching_series = await prometheus.query_range(query, span)
+            if not any(value != "NaN" for series in matching_series for _, value in series["values"]):
                 empty.append(f"{panel['title']}: {query}")
     return empty
 
 
-async def run(names: Sequence[str], folder: Path, tell: Callable[[str], None]) -> bool:
+async def run(names: Sequence[str], folder: Path, log: Callable[[str], None]) -> bool:
     """Go through faults; return whether the right alerts fired, and no others."""
     lines: list[str] = []
     rng, begun_s = random.Random(1), _now_s()
     async with Cluster.running(folder, PLAN) as cluster:
-        watch = Watch(folder, cluster.ports.values())
-        async with watch.running(), Workload(cluster.ports, rng, HABITS):
-            await use(cluster)
+        prometheus = PrometheusServer(folder, cluster.ports.values())
+        async with prometheus.running(), Workload(cluster.ports, rng, WORKLOAD_OPTIONS):
+            await generate_dashboard_traffic(cluster)
             await pause(CALM_S)
-            before = await watch.fired(Span(begun_s, _now_s()))
-            tell(f"fired before any fault, and so left out, as they are about this machine: {sorted(before) or 'none'}")
+            before = await prometheus.fetch_fired_alerts(TimeSpan(begun_s, _now_s()))
+            log(f"fired before any fault, and so left out, as they are about this machine: {sorted(before) or 'none'}")
             for name in names:
-                span, fired = await play(FAULTS[name], cluster, watch, before)
+                span, fired = await run_fault(FAULTS[name], cluster, prometheus, before)
                 fired = {
-                    alert: when for alert, when in fired.items() if alert not in before or alert in FAULTS[name].must
+                    alert: when
+                    for alert, when in fired.items()
+                    if alert not in before or alert in FAULTS[name].required_alerts
                 }
-                lines += rows(name, FAULTS[name], span, fired)
-                tell("\n".join(lines[-8:]))
-            empty = await without_data(watch, Span(begun_s, _now_s()))
-    tell("\n| fault | alert | fires after | gone after its end |\n|---|---|---|---|\n" + "\n".join(lines))
-    tell("\npanels without data:\n" + "\n".join(empty))
+                lines += format_rows(name, FAULTS[name], span, fired)
+                log("\n".join(lines[-8:]))
+            empty = await find_empty_panels(prometheus, TimeSpan(begun_s, _now_s()))
+    log("\n| fault | alert | fires after | gone after its end |\n|---|---|---|---|\n" + "\n".join(lines))
+    log("\npanels without data:\n" + "\n".join(empty))
     return not any("NEVER" in line or "FALSE" in line for line in lines)
 
 

@@ -7,15 +7,15 @@ import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request
 
-ASK_S = 2.0
+REQUEST_TIMEOUT_S = 2.0
 
 
-class AnswerError(AssertionError):
+class UnexpectedResponseError(AssertionError):
     """A node answered what it must not."""
 
 
-async def ask(
-    port: int, method: str, path: str, body: object = None, *, timeout_s: float = ASK_S
+async def send_request(
+    port: int, method: str, path: str, body: object = None, *, timeout_s: float = REQUEST_TIMEOUT_S
 ) -> HttpResponse | None:
     """Send one request over a connection of its own; None when no answer comes."""
     try:
@@ -25,24 +25,24 @@ async def ask(
         return None
 
 
-async def ask_json(port: int, path: str, *, timeout_s: float = ASK_S) -> dict[str, Any] | None:
+async def get_json(port: int, path: str, *, timeout_s: float = REQUEST_TIMEOUT_S) -> dict[str, Any] | None:
     """Return what a GET answers, None unless that is 200 and JSON."""
-    answer = await ask(port, "GET", path, timeout_s=timeout_s)
-    if answer is None or answer.status != 200:
+    response = await send_request(port, "GET", path, timeout_s=timeout_s)
+    if response is None or response.status != 200:
         return None
-    content: dict[str, Any] = msgspec.json.decode(answer.body)
+    content: dict[str, Any] = msgspec.json.decode(response.body)
     return content
 
 
-def header(answer: HttpResponse, name: bytes) -> bytes | None:
+def get_header(response: HttpResponse, name: bytes) -> bytes | None:
     """Return a header of an answer; `name` in lower case."""
-    start = answer.head.lower().find(b"\r\n" + name + b":")
+    start = response.head.lower().find(b"\r\n" + name + b":")
     if start < 0:
         return None
     start += len(name) + 3
-    return answer.head[start : answer.head.index(b"\r\n", start)].strip()
+    return response.head[start : response.head.index(b"\r\n", start)].strip()
 
 
-def told(answer: HttpResponse | None) -> str:
+def format_response(response: HttpResponse | None) -> str:
     """Return an answer in words, for a message."""
-    return "no answer" if answer is None else f"{answer.status}: {answer.body[:500].decode(errors='replace')}"
+    return "no answer" if response is None else f"{response.status}: {response.body[:500].decode(errors='replace')}"

@@ -12,13 +12,13 @@ import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from engram.projections.primary.store import PrimaryStore
-from tests.cluster.asking import AnswerError, told
+from tests.cluster.asking import UnexpectedResponseError, format_response
 from tests.cluster.workload import Workload, Writer
 
 PAGE_S_MAX = 30.0
 
 
-class Stored(NamedTuple):
+class StoredMessage(NamedTuple):
     """A message as a node gives it."""
 
     message_id: str
@@ -42,32 +42,39 @@ class Findings(NamedTuple):
         return Findings(*(mine + theirs for mine, theirs in zip(self, other, strict=True)))
 
 
-NOTHING_WRONG = Findings([], [], [], [])
+NO_FINDINGS = Findings([], [], [], [])
 
 
-def compare(place: str, acknowledged: Sequence[str], sent: Mapping[str, str], stored: Sequence[Stored]) -> Findings:
-    """Compare one session on one node, called `place`, with what its writer knows.
+def compare_session(
+    label: str, acknowledged: Sequence[str], sent: Mapping[str, str], stored: Sequence[StoredMessage]
+) -> Findings:
+    """Compare one session on one node, called `label`, with what its writer knows.
 
     What was sent and never acknowledged may be there once, or not.
     """
     times = Counter(message.message_id for message in stored)
     promised = set(acknowledged)
-    kept = [message.message_id for message in stored if message.message_id in promised]
+    stored_ids = [message.message_id for message in stored if message.message_id in promised]
     in_order = [message_id for message_id in acknowledged if times[message_id]]
     return Findings(
-        lost=[f"{place}/{message_id}" for message_id in acknowledged if not times[message_id]],
-        duplicates=[f"{place}/{message_id}, {count} times" for message_id, count in times.items() if count > 1],
-        disordered=_disorder(place, in_order, list(dict.fromkeys(kept))),
+        lost=[f"{label}/{message_id}" for message_id in acknowledged if not times[message_id]],
+        duplicates=[f"{label}/{message_id}, {count} times" for message_id, count in times.items() if count > 1],
+        disordered=_find_misordered(label, in_order, list(dict.fromkeys(stored_ids))),
         altered=[
-            f"{place}/{message.message_id}" for message in stored if sent.get(message.message_id) != message.content
+            f"{label}/{message.message_id}" for message in stored if sent.get(message.message_id) != message.content
         ],
     )
 
 
-def _disorder(place: str, wanted: Sequence[str], found: Sequence[str]) -> list[str]:
-    wrong = [(want, there) for want, there in zip(wanted, found, strict=True) if want != there]
+def _find_misordered(label: str, expected: Sequence[str], actual: Sequence[str]) -> list[str]:
+    wrong = [
+        (expected_id, actual_id)
+        for expected_id, actual_id in zip(expected, actual, strict=True)
+        if expected_id != actual_id
+    ]
     return [
-        f"{place}: {there} stands where {want} should, and {len(wrong)} are out of place" for want, there in wrong[:1]
+        f"{label}: {actual_id} stands where {expected_id} should, and {len(wrong)} are out of place"
+        for expected_id, actual_id in wrong[:1]
     ]
 
 
@@ -75,7 +82,7 @@ async def check_nodes(ports: Mapping[int, int], workload: Workload) -> tuple[Fin
     """Read every session from every node, and compare; also return which nodes could not be read, and why."""
     async with asyncio.TaskGroup() as group:
         checks = [group.create_task(_check_node(node_id, port, workload.writers)) for node_id, port in ports.items()]
-    findings, unread = NOTHING_WRONG, []
+    findings, unread = NO_FINDINGS, []
     for check in checks:
         outcome = check.result()
         if isinstance(outcome, Findings):
@@ -86,30 +93,30 @@ async def check_nodes(ports: Mapping[int, int], workload: Workload) -> tuple[Fin
 
 
 async def _check_node(node_id: int, port: int, writers: Sequence[Writer]) -> Findings | str:
-    findings = NOTHING_WRONG
+    findings = NO_FINDINGS
     try:
         async with HttpConnection.connect(port) as connection:
             for writer in writers:
-                stored = await _stored(connection, writer)
+                stored = await _fetch_messages(connection, writer)
                 acknowledged = [message_id for done in writer.acknowledged for message_id in done.ids]
-                findings += compare(f"node {node_id}: {writer.session_id}", acknowledged, writer.sent, stored)
-    except (OSError, AnswerError) as error:
+                findings += compare_session(f"node {node_id}: {writer.session_id}", acknowledged, writer.sent, stored)
+    except (OSError, UnexpectedResponseError) as error:
         return f"node {node_id} cannot be read: {type(error).__name__} {error}"
     return findings
 
 
-async def _stored(connection: HttpConnection, writer: Writer) -> list[Stored]:
+async def _fetch_messages(connection: HttpConnection, writer: Writer) -> list[StoredMessage]:
     """Return a session's messages, oldest first."""
     latest = max((done.log_index for done in writer.acknowledged), default=0)
-    stored: list[Stored] = []
+    stored: list[StoredMessage] = []
     cursor = ""
     while True:
         path = session_path(writer.session_id, f"/messages?order=asc&limit=200&min_index={latest}{cursor}")
-        answer = await _get(connection, path)
-        if answer.status == 404:
+        response = await _get(connection, path)
+        if response.status == 404:
             return []
-        page = msgspec.json.decode(answer.body)
-        stored += [Stored(message["id"], message["content"]) for message in page["messages"]]
+        page = msgspec.json.decode(response.body)
+        stored += [StoredMessage(message["id"], message["content"]) for message in page["messages"]]
         if page["next_cursor"] is None:
             return stored
         cursor = f"&cursor={quote(page['next_cursor'])}"
@@ -117,28 +124,33 @@ async def _stored(connection: HttpConnection, writer: Writer) -> list[Stored]:
 
 async def _get(connection: HttpConnection, path: str) -> HttpResponse:
     async with asyncio.timeout(PAGE_S_MAX):
-        answer = await connection.send(build_request("GET", path))
-    if answer.status not in {200, 404}:
-        raise AnswerError(f"GET {path}: {told(answer)}")
-    return answer
+        response = await connection.send(build_request("GET", path))
+    if response.status not in {200, 404}:
+        raise UnexpectedResponseError(f"GET {path}: {format_response(response)}")
+    return response
 
 
-async def digests(folders: Mapping[int, Path], scratch: Path, *, index: int) -> dict[int, dict[str, str]]:
+async def compute_node_digests(folders: Mapping[int, Path], scratch: Path, *, index: int) -> dict[int, dict[str, str]]:
     """Return the digest of each read model of each node, none of which runs; their files stay as they are.
 
     Raises:
         AnswerError: A node has not folded the entry at `index`: its read models are of another time.
     """
-    return {node_id: await _digest(folder, scratch / f"node-{node_id}", index) for node_id, folder in folders.items()}
+    return {
+        node_id: await _compute_node_digest(folder, scratch / f"node-{node_id}", index)
+        for node_id, folder in folders.items()
+    }
 
 
-async def _digest(folder: Path, scratch: Path, index: int) -> dict[str, str]:
-    await asyncio.to_thread(_copy, folder, scratch)
+async def _compute_node_digest(folder: Path, scratch: Path, index: int) -> dict[str, str]:
+    await asyncio.to_thread(_copy_store, folder, scratch)
     try:
         store = await PrimaryStore.open(scratch / "projections.db")
         try:
             if store.applied_index < index:
-                raise AnswerError(f"{folder} has folded entry {store.applied_index}, and entry {index} is committed")
+                raise UnexpectedResponseError(
+                    f"{folder} has folded entry {store.applied_index}, and entry {index} is committed"
+                )
             return await store.digest()
         finally:
             await store.close()
@@ -146,18 +158,18 @@ async def _digest(folder: Path, scratch: Path, index: int) -> dict[str, str]:
         await asyncio.to_thread(shutil.rmtree, scratch)
 
 
-def _copy(folder: Path, scratch: Path) -> None:
+def _copy_store(folder: Path, scratch: Path) -> None:
     scratch.mkdir(parents=True)
     for path in folder.glob("projections.db*"):
         shutil.copy(path, scratch)
 
 
-def differing(found: Mapping[int, Mapping[str, str]]) -> list[str]:
+def find_digest_differences(digests_by_node: Mapping[int, Mapping[str, str]]) -> list[str]:
     """Return which read models differ, and between which nodes."""
-    (first, wanted), *others = sorted(found.items())
+    (first, expected), *others = sorted(digests_by_node.items())
     return [
         f"{model}: node {node_id} is not like node {first}"
         for node_id, models in others
-        for model in sorted({*wanted, *models})
-        if models.get(model) != wanted.get(model)
+        for model in sorted({*expected, *models})
+        if models.get(model) != expected.get(model)
     ]

@@ -14,21 +14,21 @@ from typing import Any
 
 from benchmarks.measurement.http_connection import HttpResponse
 from benchmarks.speed.bench_revision import check_out
-from tests.cluster.asking import AnswerError, ask, ask_json, told
-from tests.cluster.proxy import Network
+from tests.cluster.asking import UnexpectedResponseError, format_response, get_json, send_request
+from tests.cluster.proxy import ProxyNetwork
 from tests.cluster.sockets import find_dialler
 from tests.cluster.waiting import wait_until
-from tests.server_process import ServerProcess, end_of, find_free_port, here
+from tests.server_process import ServerProcess, find_free_port, local_node_environ, log_tail
 
 START_S_MAX = 60.0
 SETTLE_S_MAX = 90.0
 CHANGE_S_MAX = 60.0
 STOP_S_MAX = 30.0
-TRIES = 5
+INIT_ATTEMPTS = 5
 
 
 @dataclass(frozen=True, kw_only=True)
-class Plan:
+class ClusterOptions:
     """What a cluster is made of."""
 
     size: int = 3
@@ -97,12 +97,12 @@ class Node(ServerProcess):
 class Cluster:
     """Nodes 1 to `size`, started and stopped one by one."""
 
-    def __init__(self, folder: Path, plan: Plan, network: Network | None) -> None:
+    def __init__(self, folder: Path, plan: ClusterOptions, network: ProxyNetwork | None) -> None:
         self.plan = plan
         self.nodes: dict[int, Node] = {}
         self.ports: dict[int, int] = {}
         """HTTP ports of the members, whom clients ask; they see every change of it."""
-        self.older: set[int] = set()
+        self.old_version_ids: set[int] = set()
         """Nodes that run the revision of the plan when they are started next."""
         self.settings: dict[int, dict[str, str]] = {}
         """What a node is told besides when it is started next."""
@@ -113,18 +113,20 @@ class Cluster:
 
     @classmethod
     @asynccontextmanager
-    async def running(cls, folder: Path, plan: Plan) -> AsyncIterator["Cluster"]:
+    async def running(cls, folder: Path, plan: ClusterOptions) -> AsyncIterator["Cluster"]:
         """Start a cluster and initialize it; at the end everything is killed."""
         async with AsyncExitStack() as opened:
-            network: Network | None = None
+            network: ProxyNetwork | None = None
             cluster: Cluster | None = None
             if plan.has_network:
-                network = await opened.enter_async_context(Network(lambda near, to: _dialler(cluster, near, to)))
+                network = await opened.enter_async_context(
+                    ProxyNetwork(lambda near, to: _find_dialling_node(cluster, near, to))
+                )
             cluster = cls(folder, plan, network)
             opened.callback(cluster.close)
             if plan.revision is not None:
                 await asyncio.to_thread(check_out, plan.revision, cluster._source)
-                cluster.older.update(range(1, plan.size + 1))
+                cluster.old_version_ids.update(range(1, plan.size + 1))
             for node_id in range(1, plan.size + 1):
                 cluster.ports[node_id] = (await cluster.add_node(node_id)).port
             for node_id in cluster.nodes:
@@ -133,7 +135,7 @@ class Cluster:
             yield cluster
 
     @property
-    def network(self) -> Network:
+    def network(self) -> ProxyNetwork:
         """What lies between the nodes; only where the plan asks for it."""
         assert self._network is not None, "the plan has no network"
         return self._network
@@ -158,55 +160,55 @@ class Cluster:
     async def initialize(self) -> None:
         """Make a cluster of the nodes that run, and wait until all of them serve."""
         for node_id in self.nodes:
-            await self.wait_answering(node_id)
-        answer: HttpResponse | None = None
-        for _ in range(TRIES):  # on a busy machine the others may not answer one another in time
-            answer = await ask(self.nodes[1].port, "POST", "/cluster/init", timeout_s=CHANGE_S_MAX)
-            if answer is not None and answer.status != 503:
+            await self.wait_responding(node_id)
+        response: HttpResponse | None = None
+        for _ in range(INIT_ATTEMPTS):  # on a busy machine the others may not answer one another in time
+            response = await send_request(self.nodes[1].port, "POST", "/cluster/init", timeout_s=CHANGE_S_MAX)
+            if response is not None and response.status != 503:
                 break
-        if answer is None or answer.status != 200:
-            raise AnswerError(f"cluster/init on node 1: {told(answer)}")
+        if response is None or response.status != 200:
+            raise UnexpectedResponseError(f"cluster/init on node 1: {format_response(response)}")
         await self.wait_ready(self.nodes)
 
     async def status(self, node_id: int) -> dict[str, Any] | None:
         """Return what a node says of its cluster, None when it does not answer."""
-        return await ask_json(self.nodes[node_id].port, "/cluster")
+        return await get_json(self.nodes[node_id].port, "/cluster")
 
     async def metric(self, node_id: int, name: str) -> float:
         """Return a metric without labels, as a node gives it; 0 when it gives none."""
-        answer = await ask(self.nodes[node_id].port, "GET", "/metrics")
-        lines = [] if answer is None else answer.body.decode().splitlines()
+        response = await send_request(self.nodes[node_id].port, "GET", "/metrics")
+        lines = [] if response is None else response.body.decode().splitlines()
         return next((float(line.split()[1]) for line in lines if line.startswith(f"{name} ")), 0.0)
 
     async def describe(self) -> str:
         """Return what each member says of itself, in one line: what to look at when something does not happen."""
         return "; ".join(
-            [f"node {node_id}: {_described(await self.status(node_id))}" for node_id in sorted(self.ports)]
+            [f"node {node_id}: {_format_status(await self.status(node_id))}" for node_id in sorted(self.ports)]
         )
 
     async def find_leader(self, among: Collection[int] | None = None) -> int:
         """Return the leader, once there is one that the others among these nodes, or all members, follow."""
-        found = 0
+        leader_id = 0
 
         async def is_followed() -> bool:
-            nonlocal found
-            asked = [await self.status(node_id) for node_id in (self.ports if among is None else among)]
-            seen = [status for status in asked if status is not None and status["role"] != "Learner"]
+            nonlocal leader_id
+            statuses = [await self.status(node_id) for node_id in (self.ports if among is None else among)]
+            seen = [status for status in statuses if status is not None and status["role"] != "Learner"]
             leaders = [status["node_id"] for status in seen if status["role"] == "Leader"]
-            found = leaders[0] if len(leaders) == 1 else 0
-            return found != 0 and all(status["leader_id"] == found for status in seen)
+            leader_id = leaders[0] if len(leaders) == 1 else 0
+            return leader_id != 0 and all(status["leader_id"] == leader_id for status in seen)
 
         await wait_until(is_followed, "one leader that all follow", within_s=SETTLE_S_MAX)
-        return found
+        return leader_id
 
-    async def wait_answering(self, node_id: int) -> None:
+    async def wait_responding(self, node_id: int) -> None:
         """Wait until a node serves, whether it is of use yet or not."""
 
-        async def answers() -> bool:
+        async def is_responding() -> bool:
             self._check_alive(node_id)
-            return await ask(self.nodes[node_id].port, "GET", "/health") is not None
+            return await send_request(self.nodes[node_id].port, "GET", "/health") is not None
 
-        await wait_until(answers, f"node {node_id} answers", within_s=START_S_MAX)
+        await wait_until(is_responding, f"node {node_id} answers", within_s=START_S_MAX)
 
     async def wait_ready(self, node_ids: Collection[int]) -> None:
         """Wait until these nodes say that they are ready."""
@@ -218,22 +220,22 @@ class Cluster:
 
         async def is_complete() -> bool:
             self._check_alive(node_id)
-            said = await ask_json(self.nodes[node_id].port, "/ready")
-            return said is not None and all(each["ready"] for each in said["dependencies"])
+            readiness = await get_json(self.nodes[node_id].port, "/ready")
+            return readiness is not None and all(each["ready"] for each in readiness["dependencies"])
 
         await wait_until(is_complete, f"node {node_id} is complete", within_s=START_S_MAX, every_s=0.1)
 
     async def wait_caught_up(self, node_id: int, leader_id: int) -> None:
         """Wait until a node has applied what the leader has applied now, and serves."""
         leader = await self.status(leader_id)
-        wanted = 0 if leader is None else leader["last_applied_index"]
+        target_index = 0 if leader is None else leader["last_applied_index"]
 
-        async def is_there() -> bool:
+        async def is_caught_up() -> bool:
             self._check_alive(node_id)
             status = await self.status(node_id)
-            return status is not None and status["last_applied_index"] >= wanted
+            return status is not None and status["last_applied_index"] >= target_index
 
-        await wait_until(is_there, f"node {node_id} has applied entry {wanted}", within_s=SETTLE_S_MAX)
+        await wait_until(is_caught_up, f"node {node_id} has applied entry {target_index}", within_s=SETTLE_S_MAX)
         await self.wait_ready([node_id])
 
     async def wait_settled(self, node_ids: Collection[int]) -> int:
@@ -242,8 +244,8 @@ class Cluster:
 
         async def are_equal() -> bool:
             before = list(indexes)
-            asked = [await self.status(node_id) for node_id in node_ids]
-            indexes[:] = [-1 if status is None else status["last_applied_index"] for status in asked]
+            statuses = [await self.status(node_id) for node_id in node_ids]
+            indexes[:] = [-1 if status is None else status["last_applied_index"] for status in statuses]
             return indexes == before and len(set(indexes)) == 1 and -1 not in indexes
 
         await self.find_leader(node_ids)
@@ -253,22 +255,22 @@ class Cluster:
             raise type(error)(f"{error}: {dict(zip(node_ids, indexes, strict=True))}") from None
         return indexes[0]
 
-    async def change(self, path: str, body: object) -> HttpResponse:
+    async def post_to_leader(self, path: str, body: object) -> HttpResponse:
         """Send a request of the operator's to the leader, following it once where it moves.
 
         Raises:
             AnswerError: It was not done.
         """
-        answer: HttpResponse | None = None
+        response: HttpResponse | None = None
         deadline_s = asyncio.get_running_loop().time() + CHANGE_S_MAX
         while asyncio.get_running_loop().time() < deadline_s:
             leader_id = await self.find_leader()
-            answer = await ask(self.nodes[leader_id].port, "POST", path, body, timeout_s=CHANGE_S_MAX)
-            if answer is not None and answer.status == 200:
-                return answer
-            if answer is not None and answer.status not in {307, 409, 503, 504}:
+            response = await send_request(self.nodes[leader_id].port, "POST", path, body, timeout_s=CHANGE_S_MAX)
+            if response is not None and response.status == 200:
+                return response
+            if response is not None and response.status not in {307, 409, 503, 504}:
                 break
-        raise AnswerError(f"{path} with {body} on the leader: {told(answer)}")
+        raise UnexpectedResponseError(f"{path} with {body} on the leader: {format_response(response)}")
 
     async def stop_all(self) -> dict[int, int]:
         """Ask all nodes that run to end; return their exit codes."""
@@ -281,7 +283,7 @@ class Cluster:
         """Delete what a node that does not run has on its disk."""
         await asyncio.to_thread(shutil.rmtree, self.nodes[node_id].data)
 
-    async def mend(self) -> None:
+    async def undo_faults(self) -> None:
         """Undo what was done to the members: cuts, stops and kills."""
         if self._network is not None:
             self._network.heal(reset=True)
@@ -307,29 +309,31 @@ class Cluster:
             "NODE_ID": str(node_id),
             "RAFT_ADDR": f"127.0.0.1:{node.raft_port}",
             "RAFT_ADVERTISE_ADDR": peers[node_id],
-            "CLUSTER_PEERS": _listed(peers),
-            "CLUSTER_HTTP_PEERS": _listed(http_peers),
+            "CLUSTER_PEERS": _format_peers(peers),
+            "CLUSTER_HTTP_PEERS": _format_peers(http_peers),
             "ENGRAM_HEARTBEAT_MS": str(self.plan.heartbeat_ms),
             "ENGRAM_ELECTION_MS": str(self.plan.election_ms),
             "LOG_FORMAT": "json",
             "ENGRAM_REPLACE_LOST_DISKS": "off",  # the drills see what a lost disk does, and replace it themselves
-            **({"PYTHONPATH": str(self._source)} if node_id in self.older else here()),
+            **({"PYTHONPATH": str(self._source)} if node_id in self.old_version_ids else local_node_environ()),
             **self.plan.environ,
             **self.settings.get(node_id, {}),
         }
-        if node_id in self.older:
+        if node_id in self.old_version_ids:
             del environ["ENGRAM_REPLACE_LOST_DISKS"]  # it refuses to start with a setting that it does not know
         return environ
 
     async def _is_ready(self, node_id: int) -> bool:
         self._check_alive(node_id)
-        answer = await ask(self.nodes[node_id].port, "GET", "/ready")
-        return answer is not None and answer.status == 200
+        response = await send_request(self.nodes[node_id].port, "GET", "/ready")
+        return response is not None and response.status == 200
 
     def _check_alive(self, node_id: int) -> None:
         node = self.nodes[node_id]
         if node.exit_code is not None:
-            raise AnswerError(f"node {node_id} ended with exit code {node.exit_code}:\n{end_of(node.log)}")
+            raise UnexpectedResponseError(
+                f"node {node_id} ended with exit code {node.exit_code}:\n{log_tail(node.log)}"
+            )
 
     def _mount(self, folder: Path, size_bytes: int) -> None:
         folder.mkdir(parents=True)
@@ -338,14 +342,14 @@ class Cluster:
         self._mounts.append(folder)
 
 
-def _dialler(cluster: Cluster | None, near: int, to: int) -> int | None:
+def _find_dialling_node(cluster: Cluster | None, near: int, to: int) -> int | None:
     if cluster is None:
         return None
     launched = [(node.node_id, node.pid) for node in list(cluster.nodes.values()) if node.is_launched]
     return find_dialler(launched, from_port=near, to_port=to)
 
 
-def _described(status: Mapping[str, Any] | None) -> str:
+def _format_status(status: Mapping[str, Any] | None) -> str:
     if status is None:
         return "no answer"
     return (
@@ -353,5 +357,5 @@ def _described(status: Mapping[str, Any] | None) -> str:
     )
 
 
-def _listed(addresses: Mapping[int, str]) -> str:
+def _format_peers(addresses: Mapping[int, str]) -> str:
     return ",".join(f"{node_id}:{address}" for node_id, address in addresses.items())

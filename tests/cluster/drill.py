@@ -29,23 +29,23 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from benchmarks.measurement.timing import describe_machine
 from tests.cluster import encryption, faults, losses, report, upgrade
-from tests.cluster.checks import check_nodes, differing, digests
-from tests.cluster.cluster_process import Cluster, Node, Plan
-from tests.cluster.report import Outcome
-from tests.cluster.scene import Scene
-from tests.cluster.workload import Habits, Workload
+from tests.cluster.checks import check_nodes, compute_node_digests, find_digest_differences
+from tests.cluster.cluster_process import Cluster, ClusterOptions, Node
+from tests.cluster.report import DrillResult
+from tests.cluster.scene import DrillContext
+from tests.cluster.workload import Workload, WorkloadOptions
 
-EXAMPLES = 5
+EXAMPLES_MAX = 5
 """How many cases of one kind are told."""
-COMPLAINTS_MAX = 20
-GREETING = " serves http://"
+LOGGED_ERRORS_MAX = 20
+STARTUP_BANNER = " serves http://"
 """The one line of a node that is for people."""
 TABLE_COLUMNS = 150
 """Where it does not go to a terminal, whose width is its own."""
 QUICK_SCALE = 0.2
 """Of what takes long, without --full."""
 
-CALM = Habits(pause_s=0.05)
+LIGHT_WORKLOAD = WorkloadOptions(pause_s=0.05)
 """What a stop costs a write is asked, not what a machine without a free core does."""
 
 SMALL_DISK_BYTES = 96 * 1024 * 1024
@@ -55,45 +55,51 @@ SMALL_DISK_BYTES = 96 * 1024 * 1024
 class Drill:
     """One way to hurt a cluster."""
 
-    play: Callable[[Scene], Awaitable[None]]
+    run_round: Callable[[DrillContext], Awaitable[None]]
     rounds: int = 3
     rounds_full: int = 20
-    plan: Plan = field(default_factory=Plan)
-    habits: Habits = field(default_factory=Habits)
+    plan: ClusterOptions = field(default_factory=ClusterOptions)
+    workload_options: WorkloadOptions = field(default_factory=WorkloadOptions)
 
 
-CUTTABLE = Plan(has_network=True)
+PARTITIONABLE_CLUSTER = ClusterOptions(has_network=True)
 
 DRILLS: Mapping[str, Drill] = {
-    "kill-leader": Drill(play=faults.kill_leader, rounds=10, rounds_full=100),
-    "stop-leader": Drill(play=faults.stop_leader, rounds=10, rounds_full=100),
-    "partition-leader": Drill(play=faults.isolate_leader, plan=CUTTABLE),
-    "partition-follower": Drill(play=faults.isolate_follower, plan=CUTTABLE),
-    "one-way-out": Drill(play=faults.silence_leader, plan=CUTTABLE),
-    "one-way-in": Drill(play=faults.deafen_leader, plan=CUTTABLE),
-    "rolling-restart": Drill(play=faults.restart_one_by_one, rounds=2, rounds_full=10, habits=CALM),
-    "all-killed": Drill(play=faults.kill_all, rounds_full=10),
-    "full-disk": Drill(
-        play=losses.fill_disk,
-        rounds_full=5,
-        plan=Plan(disk_bytes=SMALL_DISK_BYTES, environ={"ENGRAM_DISK_RESERVE_MB": "16"}),
+    "kill-leader": Drill(run_round=faults.kill_leader, rounds=10, rounds_full=100),
+    "stop-leader": Drill(run_round=faults.stop_leader, rounds=10, rounds_full=100),
+    "partition-leader": Drill(run_round=faults.isolate_leader, plan=PARTITIONABLE_CLUSTER),
+    "partition-follower": Drill(run_round=faults.isolate_follower, plan=PARTITIONABLE_CLUSTER),
+    "one-way-out": Drill(run_round=faults.silence_leader, plan=PARTITIONABLE_CLUSTER),
+    "one-way-in": Drill(run_round=faults.deafen_leader, plan=PARTITIONABLE_CLUSTER),
+    "rolling-restart": Drill(
+        run_round=faults.restart_one_by_one, rounds=2, rounds_full=10, workload_options=LIGHT_WORKLOAD
     ),
-    "wiped-disk": Drill(play=losses.wipe_disk, rounds=2, rounds_full=5),
+    "all-killed": Drill(run_round=faults.kill_all, rounds_full=10),
+    "full-disk": Drill(
+        run_round=losses.fill_disk,
+        rounds_full=5,
+        plan=ClusterOptions(disk_bytes=SMALL_DISK_BYTES, environ={"ENGRAM_DISK_RESERVE_MB": "16"}),
+    ),
+    "wiped-disk": Drill(run_round=losses.wipe_disk, rounds=2, rounds_full=5),
     "long-absence": Drill(
-        play=losses.stay_away,
+        run_round=losses.catch_up_by_snapshot,
         rounds=1,
         rounds_full=1,
-        habits=Habits(writers=16, pause_s=0, batch_share=0, text_bytes=600),
+        workload_options=WorkloadOptions(writers=16, pause_s=0, batch_share=0, text_bytes=600),
     ),
-    "membership": Drill(play=losses.exchange_members, rounds=4, rounds_full=10),
-    "upgrade": Drill(play=upgrade.upgrade, rounds=1, rounds_full=1, plan=upgrade.PLAN, habits=upgrade.HABITS),
-    "plain-to-tls": Drill(play=encryption.change_over, rounds=1, rounds_full=3, habits=CALM),
-    "anything": Drill(play=faults.do_anything, rounds=5, rounds_full=50, plan=CUTTABLE),
+    "membership": Drill(run_round=losses.replace_member, rounds=4, rounds_full=10),
+    "upgrade": Drill(
+        run_round=upgrade.upgrade, rounds=1, rounds_full=1, plan=upgrade.PLAN, workload_options=upgrade.WORKLOAD_OPTIONS
+    ),
+    "plain-to-tls": Drill(
+        run_round=encryption.migrate_to_tls, rounds=1, rounds_full=3, workload_options=LIGHT_WORKLOAD
+    ),
+    "anything": Drill(run_round=faults.inject_random_faults, rounds=5, rounds_full=50, plan=PARTITIONABLE_CLUSTER),
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class DrillOptions:
     """How drills are to be run."""
 
     seed: int
@@ -108,18 +114,22 @@ class Order:
     """Where the nodes' logs go when something is wrong."""
 
 
-def rounds_of(name: str, order: Order) -> int:
+def count_rounds(name: str, drill_options: DrillOptions) -> int:
     """Return how many rounds a drill goes through."""
-    return order.rounds or (DRILLS[name].rounds_full if order.full else DRILLS[name].rounds)
+    return drill_options.rounds or (DRILLS[name].rounds_full if drill_options.full else DRILLS[name].rounds)
 
 
-async def run_drill(name: str, order: Order, folder: Path, tick: Callable[[], None]) -> Outcome:
+async def run_drill(name: str, drill_options: DrillOptions, folder: Path, tick: Callable[[], None]) -> DrillResult:
     """Run one drill on a fresh cluster in `folder`; `tick` is called after each round. Raises nothing that it finds."""
     drill = DRILLS[name]
-    rng = random.Random(f"{order.seed} {name}")
-    plan = replace(drill.plan, heartbeat_ms=order.heartbeat_ms, election_ms=order.election_ms)
-    outcome = Outcome(
-        drill=name, heartbeat_ms=plan.heartbeat_ms, election_ms=plan.election_ms, seed=order.seed, nodes=plan.size
+    rng = random.Random(f"{drill_options.seed} {name}")
+    plan = replace(drill.plan, heartbeat_ms=drill_options.heartbeat_ms, election_ms=drill_options.election_ms)
+    outcome = DrillResult(
+        drill=name,
+        heartbeat_ms=plan.heartbeat_ms,
+        election_ms=plan.election_ms,
+        seed=drill_options.seed,
+        nodes=plan.size,
     )
     if plan.disk_bytes is not None and os.geteuid() != 0:
         outcome.skipped = "mounting small disks takes root"
@@ -127,72 +137,83 @@ async def run_drill(name: str, order: Order, folder: Path, tick: Callable[[], No
     try:
         async with Cluster.running(folder, plan) as cluster:
             try:
-                workload = await _play(drill, order, cluster, rng, outcome, tick)
-                await _check(cluster, workload, outcome)
-                await _compare(cluster, outcome, folder / "scratch", await cluster.wait_settled(sorted(cluster.ports)))
+                workload = await _run_rounds(drill, drill_options, cluster, rng, outcome, tick)
+                await _check_messages(cluster, workload, outcome)
+                await _compare_digests(
+                    cluster, outcome, folder / "scratch", await cluster.wait_settled(sorted(cluster.ports))
+                )
             finally:
-                outcome.complaints = _complaints(cluster.nodes.values())
-                if outcome.problems and order.keep is not None:
-                    await asyncio.to_thread(_keep_logs, cluster.nodes.values(), order.keep / name)
+                outcome.complaints = _count_logged_errors(cluster.nodes.values())
+                if outcome.problems and drill_options.keep is not None:
+                    await asyncio.to_thread(_save_logs, cluster.nodes.values(), drill_options.keep / name)
     except (AssertionError, OSError, ExceptionGroup) as error:
-        outcome.problems += _told(error)
+        outcome.problems += _format_errors(error)
     return outcome
 
 
-async def _play(
-    drill: Drill, order: Order, cluster: Cluster, rng: random.Random, outcome: Outcome, tick: Callable[[], None]
+async def _run_rounds(
+    drill: Drill,
+    drill_options: DrillOptions,
+    cluster: Cluster,
+    rng: random.Random,
+    outcome: DrillResult,
+    tick: Callable[[], None],
 ) -> Workload:
     """Go through the rounds and let the clients finish."""
-    habits = replace(drill.habits, writers=3, pause_s=0.05, read_every_s=0.1) if order.gentle else drill.habits
-    workload = Workload(cluster.ports, rng, habits)
-    scene = Scene(cluster, workload, rng, scale=1.0 if order.full else QUICK_SCALE)
+    workload_options = (
+        replace(drill.workload_options, writers=3, pause_s=0.05, read_every_s=0.1)
+        if drill_options.gentle
+        else drill.workload_options
+    )
+    workload = Workload(cluster.ports, rng, workload_options)
+    context = DrillContext(cluster, workload, rng, scale=1.0 if drill_options.full else QUICK_SCALE)
     try:
         async with workload:
             try:
-                for _ in range(rounds_of(outcome.drill, order)):
-                    await drill.play(scene)
+                for _ in range(count_rounds(outcome.drill, drill_options)):
+                    await drill.run_round(context)
                     tick()
             except (AssertionError, OSError) as error:
-                outcome.problems += _told(error)
-            await cluster.mend()
+                outcome.problems += _format_errors(error)
+            await cluster.undo_faults()
     except (AssertionError, OSError, ExceptionGroup) as error:
-        outcome.problems += _told(error)
-        await cluster.mend()
-    outcome.rounds, outcome.notes = scene.rounds, scene.notes
+        outcome.problems += _format_errors(error)
+        await cluster.undo_faults()
+    outcome.rounds, outcome.notes = context.rounds, context.notes
     outcome.acknowledged = workload.messages
     outcome.outcomes = dict(workload.outcomes())
     outcome.reads = sum(reader.answered.total() for reader in workload.readers)
     stale = [case for reader in workload.readers for case in reader.stale]
     outcome.stale_reads = len(stale)
-    outcome.problems += [f"stale read: {case}" for case in stale[:EXAMPLES]]
-    outcome.problems += workload.failures()[:EXAMPLES]
+    outcome.problems += [f"stale read: {case}" for case in stale[:EXAMPLES_MAX]]
+    outcome.problems += workload.failures()[:EXAMPLES_MAX]
     return workload
 
 
-async def _check(cluster: Cluster, workload: Workload, outcome: Outcome) -> None:
+async def _check_messages(cluster: Cluster, workload: Workload, outcome: DrillResult) -> None:
     """Look for what was promised on every node, also when they do not come to rest: then it matters most."""
     try:
         await cluster.wait_settled(sorted(cluster.ports))
     except AssertionError as error:
-        outcome.problems += _told(error)
+        outcome.problems += _format_errors(error)
     findings, unread = await check_nodes(cluster.ports, workload)
     for kind, cases in findings._asdict().items():
         setattr(outcome, kind, len(cases))
-        outcome.problems += [f"{kind}: {case}" for case in cases[:EXAMPLES]]
+        outcome.problems += [f"{kind}: {case}" for case in cases[:EXAMPLES_MAX]]
     outcome.problems += unread
 
 
-async def _compare(cluster: Cluster, outcome: Outcome, scratch: Path, index: int) -> None:
+async def _compare_digests(cluster: Cluster, outcome: DrillResult, scratch: Path, index: int) -> None:
     """Stop all nodes and compare what they have folded."""
     codes = await cluster.stop_all()
     outcome.problems += [f"node {node_id} ended with exit code {code}" for node_id, code in codes.items() if code]
     folders = {node_id: cluster.nodes[node_id].data for node_id in cluster.ports}
-    differences = differing(await digests(folders, scratch, index=index))
+    differences = find_digest_differences(await compute_node_digests(folders, scratch, index=index))
     outcome.digests_equal = not differences
-    outcome.problems += differences[: 4 * EXAMPLES]
+    outcome.problems += differences[: 4 * EXAMPLES_MAX]
 
 
-def _complaints(nodes: Iterable[Node]) -> dict[str, int]:
+def _count_logged_errors(nodes: Iterable[Node]) -> dict[str, int]:
     """Return which errors stand in the nodes' logs and how often; a line that is no log line is one, too."""
     complaints: Counter[str] = Counter()
     for node in nodes:
@@ -201,22 +222,22 @@ def _complaints(nodes: Iterable[Node]) -> dict[str, int]:
                 record = msgspec.json.decode(line)
                 level, message = record["level"], record["message"]
             except (msgspec.DecodeError, KeyError, TypeError):
-                level, message = "info" if GREETING in line else "error", line
+                level, message = "info" if STARTUP_BANNER in line else "error", line
             if level in {"error", "critical"}:
                 complaints[message[:200]] += 1
-    return dict(complaints.most_common(COMPLAINTS_MAX))
+    return dict(complaints.most_common(LOGGED_ERRORS_MAX))
 
 
-def _keep_logs(nodes: Iterable[Node], folder: Path) -> None:
+def _save_logs(nodes: Iterable[Node], folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for node in nodes:
         (folder / f"node-{node.node_id}.log").write_text(node.log)
 
 
-def _told(error: BaseException) -> list[str]:
+def _format_errors(error: BaseException) -> list[str]:
     """Return what went wrong, a line for each error of a group."""
     if isinstance(error, BaseExceptionGroup):
-        return [line for one in error.exceptions for line in _told(one)]
+        return [line for one in error.exceptions for line in _format_errors(one)]
     return [f"{type(error).__name__}: {error}"]
 
 
@@ -232,7 +253,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--folder", type=Path, help="where the nodes' data goes; default: a temporary folder")
     parser.add_argument("--out", type=Path, help="where drill.json, drill.png and logs of broken drills go")
     options = parser.parse_args(arguments)
-    order = Order(
+    drill_options = DrillOptions(
         seed=options.seed,
         rounds=options.rounds,
         heartbeat_ms=options.heartbeat_ms,
@@ -241,37 +262,41 @@ def main(arguments: Sequence[str]) -> int:
         keep=options.out / "broken" if options.out else None,
     )
     machine = describe_machine()
-    outcomes = _run(options.only or list(DRILLS), order, options.folder)
+    outcomes = _run_drills(options.only or list(DRILLS), drill_options, options.folder)
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
-    console.print(report.table(outcomes))
+    console.print(report.build_table(outcomes))
     for outcome in outcomes:
-        for line in report.notes(outcome):
+        for line in report.format_notes(outcome):
             console.print(line, markup=False, highlight=False)
-    console.print(f"replay: make drill ARGS='--seed {order.seed} ...'", markup=False)
+    console.print(f"replay: make drill ARGS='--seed {drill_options.seed} ...'", markup=False)
     if options.out is not None:
-        merged = report.merge(options.out / "drill.json", outcomes)
-        report.write(options.out / "drill.json", machine, merged)
-        console.print(f"written: {options.out / 'drill.json'}{report.draw(options.out / 'drill.png', merged)}")
-    return int(not all(outcome.is_sound for outcome in outcomes))
+        merged = report.merge_results(options.out / "drill.json", outcomes)
+        report.write_results(options.out / "drill.json", machine, merged)
+        console.print(
+            f"written: {options.out / 'drill.json'}{report.plot_recovery_times(options.out / 'drill.png', merged)}"
+        )
+    return int(not all(outcome.has_passed for outcome in outcomes))
 
 
-def _run(names: Sequence[str], order: Order, place: Path | None) -> list[Outcome]:
+def _run_drills(names: Sequence[str], drill_options: DrillOptions, parent_folder: Path | None) -> list[DrillResult]:
     outcomes = []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     console = Console(stderr=True)
     with Progress(*columns, console=console, transient=True) as progress:
         for name in names:
-            task = progress.add_task(name, total=rounds_of(name, order))
-            with tempfile.TemporaryDirectory(prefix="engram-drill-", dir=place) as folder:
-                outcome = uvloop.run(_until_told(run_drill(name, order, Path(folder), partial(progress.advance, task))))
+            task = progress.add_task(name, total=count_rounds(name, drill_options))
+            with tempfile.TemporaryDirectory(prefix="engram-drill-", dir=parent_folder) as folder:
+                outcome = uvloop.run(
+                    _cancel_on_sigterm(run_drill(name, drill_options, Path(folder), partial(progress.advance, task)))
+                )
             progress.remove_task(task)
-            verdict = outcome.skipped or ("ok" if outcome.is_sound else f"BROKEN: {outcome.problems[0][:300]}")
+            verdict = outcome.skipped or ("ok" if outcome.has_passed else f"BROKEN: {outcome.problems[0][:300]}")
             progress.console.print(f"{name}: {verdict}", markup=False, highlight=False)
             outcomes.append(outcome)
     return outcomes
 
 
-async def _until_told(running: Coroutine[None, None, Outcome]) -> Outcome:
+async def _cancel_on_sigterm(running: Coroutine[None, None, DrillResult]) -> DrillResult:
     """Do it, or end it on SIGTERM: the nodes must not outlive their drill."""
     task = asyncio.current_task()
     assert task is not None

@@ -6,58 +6,62 @@ from pathlib import Path
 
 from engram.tls.nodes import node_host_name
 from engram.tls.x509 import CertificateAuthority
-from tests.certificates import issue, new_authority, write_node
+from tests.certificates import issue_certificate, new_authority, write_node_certificates
 from tests.cluster.faults import restart_one_by_one
-from tests.cluster.scene import Scene
+from tests.cluster.scene import DrillContext
 from tests.cluster.waiting import wait_until
 
-TAKEN = "a new certificate is in use"
-NOTICE_S_MAX = 30.0
+RELOAD_LOG_MESSAGE = "a new certificate is in use"
+RELOAD_S_MAX = 30.0
 
 
-async def change_over(scene: Scene) -> None:
+async def migrate_to_tls(context: DrillContext) -> None:
     """Restart all nodes one by one, twice; then exchange their certificates and their authority without a restart."""
-    cluster, first, second = scene.cluster, new_authority(), new_authority()
+    cluster, first, second = context.cluster, new_authority(), new_authority()
     for node_id in cluster.ports:
-        await _give(scene, node_id, first, first.pem.certificate)
+        await _install_certificate(context, node_id, first, first.pem.certificate)
     for mode in ("both", "required"):
         for node_id in cluster.ports:
-            cluster.settings[node_id] = {"RAFT_TLS": mode, "RAFT_TLS_DIR": str(_place(scene, node_id))}
-        await restart_one_by_one(scene)
+            cluster.settings[node_id] = {"RAFT_TLS": mode, "RAFT_TLS_DIR": str(_tls_folder(context, node_id))}
+        await restart_one_by_one(context)
     trusted = first.pem.certificate + second.pem.certificate
     for signing, roots in ((first, trusted), (second, trusted), (second, second.pem.certificate)):
         for node_id in cluster.ports:
-            await _renew(scene, node_id, signing, roots)
-        await _connect_anew(scene)
+            await _renew_certificate(context, node_id, signing, roots)
+        await _force_new_connections(context)
 
 
-async def _connect_anew(scene: Scene) -> None:
+async def _force_new_connections(context: DrillContext) -> None:
     """Restart the leader, so that there are connections which the new certificates were needed for."""
-    leader = await scene.leader_amid_writes()
-    fault = scene.begin(leader)
-    await scene.cluster.nodes[leader].kill_now()
-    first_write_ms = await scene.first_write(fault)
-    await scene.write_on()
-    await scene.bring_back(leader)
-    scene.end(fault, first_write_ms)
+    leader = await context.find_active_leader()
+    fault = context.begin_fault(leader)
+    await context.cluster.nodes[leader].kill_now()
+    first_write_ms = await context.measure_first_write_ms(fault)
+    await context.let_clients_write()
+    await context.restart_nodes(leader)
+    context.end_fault(fault, first_write_ms)
 
 
-async def _renew(scene: Scene, node_id: int, authority: CertificateAuthority, roots: bytes) -> None:
-    node = scene.cluster.nodes[node_id]
-    before = node.log.count(TAKEN)
-    await _give(scene, node_id, authority, roots)
+async def _renew_certificate(
+    context: DrillContext, node_id: int, authority: CertificateAuthority, roots: bytes
+) -> None:
+    node = context.cluster.nodes[node_id]
+    before = node.log.count(RELOAD_LOG_MESSAGE)
+    await _install_certificate(context, node_id, authority, roots)
     node.signal(signal.SIGHUP)
 
-    async def is_taken() -> bool:
-        return node.log.count(TAKEN) > before
+    async def is_reloaded() -> bool:
+        return node.log.count(RELOAD_LOG_MESSAGE) > before
 
-    await wait_until(is_taken, f"node {node_id} has taken its new certificate", within_s=NOTICE_S_MAX)
-
-
-async def _give(scene: Scene, node_id: int, authority: CertificateAuthority, roots: bytes) -> None:
-    issued = issue(authority, node_host_name(node_id))
-    await asyncio.to_thread(write_node, _place(scene, node_id), issued, roots)
+    await wait_until(is_reloaded, f"node {node_id} has taken its new certificate", within_s=RELOAD_S_MAX)
 
 
-def _place(scene: Scene, node_id: int) -> Path:
-    return scene.cluster.nodes[node_id].data.parent / "tls"
+async def _install_certificate(
+    context: DrillContext, node_id: int, authority: CertificateAuthority, roots: bytes
+) -> None:
+    issued = issue_certificate(authority, node_host_name(node_id))
+    await asyncio.to_thread(write_node_certificates, _tls_folder(context, node_id), issued, roots)
+
+
+def _tls_folder(context: DrillContext, node_id: int) -> Path:
+    return context.cluster.nodes[node_id].data.parent / "tls"

@@ -15,14 +15,14 @@ from typing import Self, cast
 
 HOST = "127.0.0.1"
 
-_NO_FAREWELL = struct.pack("ii", 1, 0)
+_LINGER_ZERO = struct.pack("ii", 1, 0)
 """Lingering for no time: the other end gets a reset."""
 
 Direction = tuple[int, int]
 """Sender and receiver."""
 
 
-class Network:
+class ProxyNetwork:
     """The links between nodes.
 
     Args:
@@ -52,7 +52,7 @@ class Network:
 
     async def open(self, node_id: int, *, ingress_port: int, port: int) -> None:
         """Stand in front of `port`, where node `node_id` listens or will."""
-        factory = partial(self._accepting_end, node_id, ingress_port, port)
+        factory = partial(self._create_accepting_endpoint, node_id, ingress_port, port)
         self._servers[node_id] = await asyncio.get_running_loop().create_server(factory, HOST, ingress_port)
 
     def cut(self, sender: int, receiver: int) -> None:
@@ -80,23 +80,23 @@ class Network:
         """Whether what the first says does not reach the second."""
         return direction in self._cuts
 
-    def _accepting_end(self, node_id: int, ingress_port: int, port: int) -> asyncio.Protocol:
-        return _Accepted(partial(self._accept, node_id, ingress_port, port))
+    def _create_accepting_endpoint(self, node_id: int, ingress_port: int, port: int) -> asyncio.Protocol:
+        return _AcceptedEndpoint(partial(self._accept, node_id, ingress_port, port))
 
-    def _accept(self, node_id: int, ingress_port: int, port: int, end: "_End") -> None:
+    def _accept(self, node_id: int, ingress_port: int, port: int, end: "_Endpoint") -> None:
         self._group.create_task(self._admit(node_id, ingress_port, port, end))
 
-    async def _admit(self, node_id: int, ingress_port: int, port: int, end: "_End") -> None:
+    async def _admit(self, node_id: int, ingress_port: int, port: int, end: "_Endpoint") -> None:
         # In a thread: it reads files, and meanwhile the others talk on.
         dialler = await asyncio.to_thread(self._find_dialler, end.peer_port, ingress_port)
-        if dialler is None or end.is_over:  # it hung up while it was looked for
+        if dialler is None or end.is_closed:  # it hung up while it was looked for
             end.abort()
             return
         link = _Link(self, dialler, node_id, port, end)
         self._links.add(link)
         link.adjust()
 
-    def forget(self, link: "_Link") -> None:
+    def remove_link(self, link: "_Link") -> None:
         """Let go of a link that has ended."""
         self._links.discard(link)
 
@@ -105,15 +105,15 @@ class Network:
         self._group.create_task(link.connect())
 
 
-class _End(asyncio.Protocol):
+class _Endpoint(asyncio.Protocol):
     """One socket of a link. What arrives here goes out at the other end, unless it is cut."""
 
     def __init__(self) -> None:
         self.transport: asyncio.Transport | None = None
-        self.other: _End | None = None
+        self.other: _Endpoint | None = None
         self.on_lost: Callable[[], None] = lambda: None
-        self.is_over = False
-        self._held = bytearray()
+        self.is_closed = False
+        self._buffer = bytearray()
         self._is_cut = True
         """Until there is another end, and nothing between them."""
         self._is_full = False
@@ -128,27 +128,27 @@ class _End(asyncio.Protocol):
     def adjust(self, *, is_cut: bool) -> None:
         """Hold what arrives, or let it through."""
         self._is_cut = is_cut
-        self._read_or_not()
+        self._update_reading()
         if not is_cut and self.other is not None and self.other.transport is not None:
-            if self._held and not self.other.transport.is_closing():
-                self.other.transport.write(bytes(self._held))
-            self._held.clear()
-            if self.is_over:
+            if self._buffer and not self.other.transport.is_closing():
+                self.other.transport.write(bytes(self._buffer))
+            self._buffer.clear()
+            if self.is_closed:
                 self.other.transport.close()
 
     def abort(self) -> None:
         """Break the connection as a reset does, not as one that was closed."""
-        if self.transport is not None and not self.is_over:
-            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _NO_FAREWELL)
+        if self.transport is not None and not self.is_closed:
+            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_ZERO)
             self.transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
-        self._read_or_not()
+        self._update_reading()
 
     def data_received(self, data: bytes) -> None:
         if self._is_cut or self.other is None or self.other.transport is None:
-            self._held += data
+            self._buffer += data
         elif not self.other.transport.is_closing():
             self.other.transport.write(data)
 
@@ -163,10 +163,10 @@ class _End(asyncio.Protocol):
     def throttle(self, *, is_full: bool) -> None:
         """Take no more than the other end can pass on."""
         self._is_full = is_full
-        self._read_or_not()
+        self._update_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.is_over = True
+        self.is_closed = True
         if not self._is_cut and self.other is not None and self.other.transport is not None:
             if exc is None:
                 self.other.transport.close()
@@ -174,8 +174,8 @@ class _End(asyncio.Protocol):
                 self.other.abort()
         self.on_lost()
 
-    def _read_or_not(self) -> None:
-        if self.transport is None or self.is_over or self.transport.is_closing():
+    def _update_reading(self) -> None:
+        if self.transport is None or self.is_closed or self.transport.is_closing():
             return
         wants = not (self._is_cut or self._is_full)
         if wants and not self.transport.is_reading():
@@ -184,10 +184,10 @@ class _End(asyncio.Protocol):
             self.transport.pause_reading()
 
 
-class _Accepted(_End):
+class _AcceptedEndpoint(_Endpoint):
     """The end that was dialled."""
 
-    def __init__(self, accept: Callable[[_End], None]) -> None:
+    def __init__(self, accept: Callable[[_Endpoint], None]) -> None:
         super().__init__()
         self._accept = accept
 
@@ -199,15 +199,15 @@ class _Accepted(_End):
 class _Link:
     """One connection from node to node, in two halves."""
 
-    def __init__(self, network: Network, dialler: int, dialled: int, port: int, near: _End) -> None:
+    def __init__(self, network: ProxyNetwork, dialler: int, dialled: int, port: int, near: _Endpoint) -> None:
         self.directions: frozenset[Direction] = frozenset({(dialler, dialled), (dialled, dialler)})
         self._network = network
         self._forth, self._back = (dialler, dialled), (dialled, dialler)
         self._port = port
         self._near = near
-        self._far: _End | None = None
+        self._far: _Endpoint | None = None
         self._is_connecting = False
-        near.on_lost = self._lost
+        near.on_lost = self._on_connection_lost
 
     def adjust(self) -> None:
         """Follow the network's cuts."""
@@ -222,15 +222,15 @@ class _Link:
     async def connect(self) -> None:
         """Dial the node; who dialled here hears of it when nobody answers."""
         try:
-            _, far = await asyncio.get_running_loop().create_connection(_End, HOST, self._port)
+            _, far = await asyncio.get_running_loop().create_connection(_Endpoint, HOST, self._port)
         except OSError:
             self.abort()
             return
-        far.on_lost = self._lost
+        far.on_lost = self._on_connection_lost
         far.other, self._near.other = self._near, far
         self._far = far
         self.adjust()
-        if self._near.is_over:
+        if self._near.is_closed:
             far.abort()
 
     def abort(self) -> None:
@@ -238,8 +238,8 @@ class _Link:
         self._near.abort()
         if self._far is not None:
             self._far.abort()
-        self._network.forget(self)
+        self._network.remove_link(self)
 
-    def _lost(self) -> None:
-        if self._near.is_over and (self._far is None or self._far.is_over):
-            self._network.forget(self)
+    def _on_connection_lost(self) -> None:
+        if self._near.is_closed and (self._far is None or self._far.is_closed):
+            self._network.remove_link(self)

@@ -9,18 +9,18 @@ import msgspec
 from rich.table import Table
 
 from benchmarks.measurement.timing import Timing
-from tests.cluster.scene import Round
+from tests.cluster.scene import RoundResult
 
 PREDECESSOR_MS = 763.0
 """Its median from the kill of the leader to the first accepted write."""
 COLOURS = 10
-LINES = ("-", "--")
+LINE_STYLES = ("-", "--")
 """One for the first ten, one for those that have the same colours."""
-AIMS_MS = (150.0, 500.0)
+TARGETS_MS = (150.0, 500.0)
 """For the median and the 99th percentile."""
 
 
-class Outcome(msgspec.Struct, kw_only=True):
+class DrillResult(msgspec.Struct, kw_only=True):
     """One drill. The lists of messages are cut short; the numbers are not."""
 
     drill: str
@@ -37,7 +37,7 @@ class Outcome(msgspec.Struct, kw_only=True):
     """Answers to reads that asked for what was acknowledged."""
     stale_reads: int = 0
     digests_equal: bool = False
-    rounds: list[Round] = msgspec.field(default_factory=list)
+    rounds: list[RoundResult] = msgspec.field(default_factory=list)
     notes: dict[str, list[float]] = msgspec.field(default_factory=dict)
     outcomes: dict[str, int] = msgspec.field(default_factory=dict)
     """What the writers' attempts met with, and how often."""
@@ -49,24 +49,24 @@ class Outcome(msgspec.Struct, kw_only=True):
     """Why it could not be tried here."""
 
     @property
-    def is_sound(self) -> bool:
+    def has_passed(self) -> bool:
         """Nothing lost, doubled, disordered or unequal, and nothing else went wrong."""
         return not self.problems and (self.digests_equal or bool(self.skipped))
 
 
-def table(outcomes: Sequence[Outcome]) -> Table:
+def build_table(outcomes: Sequence[DrillResult]) -> Table:
     """Return the outcomes, one line for each drill."""
-    shown = Table(
+    results_table = Table(
         "drill", "heartbeat/\nelection ms", "rounds", "acknow-\nledged", "lost", "dupli-\ncates", "stale\nreads",
         "digests\nequal", "first write after ms\np50 / p99 / max", "longest time\nwithout writes ms", "slowest\nwrite ms", "",
     )  # fmt: skip
     for outcome in outcomes:
         timing = f"{outcome.heartbeat_ms}/{outcome.election_ms}"
         if outcome.skipped:
-            shown.add_row(outcome.drill, timing, "SKIP", outcome.skipped)
+            results_table.add_row(outcome.drill, timing, "SKIP", outcome.skipped)
             continue
         rounds = outcome.rounds
-        shown.add_row(
+        results_table.add_row(
             outcome.drill,
             timing,
             str(len(rounds)),
@@ -75,25 +75,25 @@ def table(outcomes: Sequence[Outcome]) -> Table:
             str(outcome.duplicates),
             f"{outcome.stale_reads}/{outcome.reads:,}",
             "yes" if outcome.digests_equal else "NO",
-            _quantiles([one.first_write_ms for one in rounds]),
+            _format_quantiles([one.first_write_ms for one in rounds]),
             f"{max((one.gap_ms for one in rounds), default=0):.0f}",
             f"{max((one.slowest_write_ms for one in rounds), default=0):.0f}",
-            "ok" if outcome.is_sound else "BROKEN",
+            "ok" if outcome.has_passed else "BROKEN",
         )
-    return shown
+    return results_table
 
 
-def notes(outcome: Outcome) -> list[str]:
+def format_notes(outcome: DrillResult) -> list[str]:
     """Return what else was measured, and what went wrong, line by line."""
-    complained = [f"in the logs, {count} times: {message}" for message, count in outcome.complaints.items()]
-    measured = [f"{what}: {_quantiles(values, digits=1)}" for what, values in outcome.notes.items()]
+    logged_errors = [f"in the logs, {count} times: {message}" for message, count in outcome.complaints.items()]
+    measured = [f"{what}: {_format_quantiles(values, digits=1)}" for what, values in outcome.notes.items()]
     return [
         f"{outcome.drill}: {line}"
-        for line in (*measured, *complained, *(f"PROBLEM: {problem}" for problem in outcome.problems))
+        for line in (*measured, *logged_errors, *(f"PROBLEM: {problem}" for problem in outcome.problems))
     ]
 
 
-def _quantiles(values: Sequence[float], *, digits: int = 0) -> str:
+def _format_quantiles(values: Sequence[float], *, digits: int = 0) -> str:
     if not values:
         return ""
     timing = Timing([value / 1000 for value in values], 1)
@@ -102,29 +102,29 @@ def _quantiles(values: Sequence[float], *, digits: int = 0) -> str:
     )
 
 
-def merge(path: Path, outcomes: Sequence[Outcome]) -> list[Outcome]:
+def merge_results(path: Path, outcomes: Sequence[DrillResult]) -> list[DrillResult]:
     """Return the outcomes that stand in the file, with those of this run instead of older ones of the same drill."""
-    kept = msgspec.json.decode(path.read_bytes(), type=_Kept).results if path.exists() else []
-    fresh = {_key(outcome): outcome for outcome in outcomes if not outcome.skipped}
-    return [*(outcome for outcome in kept if _key(outcome) not in fresh), *fresh.values()]
+    existing = msgspec.json.decode(path.read_bytes(), type=_ResultsFile).results if path.exists() else []
+    fresh = {_result_key(outcome): outcome for outcome in outcomes if not outcome.skipped}
+    return [*(outcome for outcome in existing if _result_key(outcome) not in fresh), *fresh.values()]
 
 
-class _Kept(msgspec.Struct):
+class _ResultsFile(msgspec.Struct):
     machine: dict[str, str]
-    results: list[Outcome]
+    results: list[DrillResult]
 
 
-def write(path: Path, machine: dict[str, str], outcomes: Sequence[Outcome]) -> None:
+def write_results(path: Path, machine: dict[str, str], outcomes: Sequence[DrillResult]) -> None:
     """Keep the outcomes."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(msgspec.json.format(msgspec.json.encode(_Kept(machine, list(outcomes))), indent=2) + b"\n")
+    path.write_bytes(msgspec.json.format(msgspec.json.encode(_ResultsFile(machine, list(outcomes))), indent=2) + b"\n")
 
 
-def _key(outcome: Outcome) -> tuple[str, int, int]:
+def _result_key(outcome: DrillResult) -> tuple[str, int, int]:
     return (outcome.drill, outcome.heartbeat_ms, outcome.election_ms)
 
 
-def draw(path: Path, outcomes: Sequence[Outcome]) -> str:
+def plot_recovery_times(path: Path, outcomes: Sequence[DrillResult]) -> str:
     """Draw, for each drill, the share of faults after which a write was accepted within a time.
 
     Returns the addition to the line that says what was written; empty where matplotlib is not installed.
@@ -143,9 +143,9 @@ def draw(path: Path, outcomes: Sequence[Outcome]) -> str:
                 [0, *shares],
                 where="post",
                 label=label,
-                linestyle=LINES[number // COLOURS % 2],
+                linestyle=LINE_STYLES[number // COLOURS % 2],
             )
-    for aim_ms, share in zip(AIMS_MS, (0.5, 0.99), strict=True):
+    for aim_ms, share in zip(TARGETS_MS, (0.5, 0.99), strict=True):
         axes.plot([aim_ms], [share], "kv", markersize=8)
     axes.axvline(PREDECESSOR_MS, color="grey", linestyle=":", label="the predecessor's median")
     axes.set_xscale("log")

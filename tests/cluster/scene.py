@@ -9,7 +9,7 @@ from time import perf_counter
 import msgspec
 
 from tests.cluster.cluster_process import Cluster
-from tests.cluster.waiting import NeverError, pause
+from tests.cluster.waiting import WaitTimeoutError, pause
 from tests.cluster.workload import Workload
 
 WRITTEN_S_MAX = 60.0
@@ -22,7 +22,7 @@ AFTER_S = 0.3
 """Writes after a fault, so that all clients have noticed."""
 
 
-class Round(msgspec.Struct, kw_only=True):
+class RoundResult(msgspec.Struct, kw_only=True):
     """What one fault meant for the clients, in milliseconds."""
 
     first_write_ms: float
@@ -34,7 +34,7 @@ class Round(msgspec.Struct, kw_only=True):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fault:
+class InjectedFault:
     """Something that was done to nodes."""
 
     at_s: float
@@ -42,7 +42,7 @@ class Fault:
 
 
 @dataclass
-class Scene:
+class DrillContext:
     """One drill under way."""
 
     cluster: Cluster
@@ -50,59 +50,61 @@ class Scene:
     rng: random.Random
     scale: float = 1.0
     """Of what takes long in full."""
-    rounds: list[Round] = field(default_factory=list)
+    rounds: list[RoundResult] = field(default_factory=list)
     notes: dict[str, list[float]] = field(default_factory=dict)
     """Further measurements, by what they say."""
 
-    async def write_on(self, low_s: float = AFTER_S, high_s: float | None = None) -> None:
+    async def let_clients_write(self, low_s: float = AFTER_S, high_s: float | None = None) -> None:
         """Let the clients write for some time between these."""
         await pause(self.rng.uniform(low_s, high_s or low_s))
 
-    async def leader_amid_writes(self) -> int:
+    async def find_active_leader(self) -> int:
         """Return the leader, after some writes, the last of which it accepted just now."""
-        await self.write_on(*CALM_S)
+        await self.let_clients_write(*CALM_S)
         while True:  # between the nodes' answers and ours there may have been an election
             leader = await self.cluster.find_leader()
             others = set(self.cluster.ports) - {leader}
-            with suppress(NeverError):
-                await self.workload.wait_written(perf_counter(), but_by=others, within_s=LEADS_S_MAX)
+            with suppress(WaitTimeoutError):
+                await self.workload.wait_written(perf_counter(), excluded_ids=others, within_s=LEADS_S_MAX)
                 return leader
 
-    async def follower_amid_writes(self) -> int:
+    async def pick_follower(self) -> int:
         """Return one of the nodes that do not lead, after some writes."""
-        leader = await self.leader_amid_writes()
+        leader = await self.find_active_leader()
         return self.rng.choice([node_id for node_id in self.cluster.ports if node_id != leader])
 
-    def begin(self, *victims: int) -> Fault:
+    def begin_fault(self, *victims: int) -> InjectedFault:
         """Note that these nodes fail now: to be called right before it is done to them."""
-        self.workload.shun(victims)
-        return Fault(at_s=perf_counter(), victims=victims)
+        self.workload.avoid_nodes(victims)
+        return InjectedFault(at_s=perf_counter(), victims=victims)
 
-    async def first_write(self, fault: Fault) -> float:
+    async def measure_first_write_ms(self, fault: InjectedFault) -> float:
         """Wait until a write is accepted by a node that did not fail; return the milliseconds from the fault."""
         try:
-            first_s = await self.workload.wait_written(fault.at_s, but_by=fault.victims, within_s=WRITTEN_S_MAX)
-        except NeverError as error:
-            raise NeverError(f"{error} after nodes {fault.victims} failed ({await self.cluster.describe()})") from None
+            first_s = await self.workload.wait_written(fault.at_s, excluded_ids=fault.victims, within_s=WRITTEN_S_MAX)
+        except WaitTimeoutError as error:
+            raise WaitTimeoutError(
+                f"{error} after nodes {fault.victims} failed ({await self.cluster.describe()})"
+            ) from None
         return 1000 * (first_s - fault.at_s)
 
-    def end(self, fault: Fault, first_write_ms: float) -> None:
+    def end_fault(self, fault: InjectedFault, first_write_ms: float) -> None:
         """Keep what the clients saw of a fault."""
         now_s = perf_counter()
-        self.workload.shun(())
+        self.workload.avoid_nodes(())
         self.rounds.append(
-            Round(
+            RoundResult(
                 first_write_ms=round(first_write_ms, 1),
                 gap_ms=round(1000 * self.workload.longest_gap_s(fault.at_s, now_s), 1),
                 slowest_write_ms=round(1000 * self.workload.slowest_s(fault.at_s, now_s), 1),
             )
         )
 
-    def note(self, what: str, value: float) -> None:
+    def record_measurement(self, what: str, value: float) -> None:
         """Keep a further measurement."""
         self.notes.setdefault(what, []).append(round(value, 1))
 
-    async def bring_back(self, *node_ids: int) -> None:
+    async def restart_nodes(self, *node_ids: int) -> None:
         """Start nodes that do not run, and wait until they have caught up; note how long that took."""
         started_s = perf_counter()
         for node_id in node_ids:
@@ -110,4 +112,4 @@ class Scene:
         leader = await self.cluster.find_leader()
         for node_id in node_ids:
             await self.cluster.wait_caught_up(node_id, leader)
-        self.note("back and caught up after s", perf_counter() - started_s)
+        self.record_measurement("back and caught up after s", perf_counter() - started_s)

@@ -12,32 +12,32 @@ def find_dialler(pids: Iterable[tuple[int, int]], *, from_port: int, to_port: in
 
     None when none does: it is someone else's, or its owner has ended already.
     """
-    inode = _inode(from_port, to_port)
+    inode = _find_socket_inode(from_port, to_port)
     if inode is None:
         return None
-    return next((node_id for node_id, pid in pids if _owns(pid, f"socket:[{inode}]")), None)
+    return next((node_id for node_id, pid in pids if _owns_socket(pid, f"socket:[{inode}]")), None)
 
 
-def _inode(from_port: int, to_port: int) -> str | None:
+def _find_socket_inode(from_port: int, to_port: int) -> str | None:
     """Return the socket whose local port is `from_port` and whose remote port is `to_port`."""
     # The tables have thousands of lines, of connections that have ended, and taking each apart would take too long.
     line = re.compile(rf":{from_port:04X} [0-9A-F]+:{to_port:04X} (?:\S+ +){{6}}(\d+)")
     for table in _TABLES:
-        if table.exists() and (found := line.search(table.read_text())):  # the system may have no IPv6
-            return found[1]
+        if table.exists() and (match := line.search(table.read_text())):  # the system may have no IPv6
+            return match[1]
     return None
 
 
-def _owns(pid: int, name: str) -> bool:
+def _owns_socket(pid: int, name: str) -> bool:
     folder = Path(f"/proc/{pid}/fd")
     try:
         descriptors = list(folder.iterdir())
     except OSError:  # it has ended
         return False
-    return any(_target(descriptor) == name for descriptor in descriptors)
+    return any(_read_link(descriptor) == name for descriptor in descriptors)
 
 
-def _target(descriptor: Path) -> str:
+def _read_link(descriptor: Path) -> str:
     try:
         return str(descriptor.readlink())
     except OSError:  # closed meanwhile

@@ -4,81 +4,94 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import AnswerError
-from tests.cluster.checks import NOTHING_WRONG, Stored, compare, differing, digests
+from tests.cluster.asking import UnexpectedResponseError
+from tests.cluster.checks import (
+    NO_FINDINGS,
+    StoredMessage,
+    compare_session,
+    compute_node_digests,
+    find_digest_differences,
+)
 from tests.projections.histories import History, appended, apply, open_store, to_entries
 
 SENT = {"m0": "zero", "m1": "one", "m2": "two", "m3": "three"}
 ACKNOWLEDGED = ["m0", "m1", "m2"]
 
 
-def stored(*ids: str) -> list[Stored]:
-    return [Stored(message_id, SENT[message_id]) for message_id in ids]
+def stored(*ids: str) -> list[StoredMessage]:
+    return [StoredMessage(message_id, SENT[message_id]) for message_id in ids]
 
 
-def test_all_that_was_acknowledged_once_and_in_order_is_right() -> None:
-    assert compare("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2")) == NOTHING_WRONG
+def test_complete_ordered_session_has_no_findings() -> None:
+    assert compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2")) == NO_FINDINGS
 
 
-def test_what_was_sent_and_not_acknowledged_may_be_there() -> None:
-    assert compare("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2", "m3")) == NOTHING_WRONG
+def test_unacknowledged_message_may_be_stored() -> None:
+    assert compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2", "m3")) == NO_FINDINGS
 
 
-def test_an_acknowledged_message_that_is_gone_is_lost() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, stored("m0", "m2"))
+def test_missing_acknowledged_message_is_reported_lost() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m2"))
 
-    assert findings == NOTHING_WRONG._replace(lost=["here/m1"])
-
-
-def test_a_session_that_is_gone_lost_everything() -> None:
-    assert len(compare("here", ACKNOWLEDGED, SENT, []).lost) == len(ACKNOWLEDGED)
+    assert findings == NO_FINDINGS._replace(lost=["here/m1"])
 
 
-def test_a_message_that_stands_twice_is_a_duplicate() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m1", "m2"))
-
-    assert findings == NOTHING_WRONG._replace(duplicates=["here/m1, 2 times"])
+def test_missing_session_loses_all_messages() -> None:
+    assert len(compare_session("here", ACKNOWLEDGED, SENT, []).lost) == len(ACKNOWLEDGED)
 
 
-def test_a_message_that_stands_twice_is_a_duplicate_though_nobody_was_promised_it() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2", "m3", "m3"))
+def test_message_stored_twice_is_a_duplicate() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m1", "m2"))
+
+    assert findings == NO_FINDINGS._replace(duplicates=["here/m1, 2 times"])
+
+
+def test_unacknowledged_message_stored_twice_is_a_duplicate() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m1", "m2", "m3", "m3"))
 
     assert findings.duplicates == ["here/m3, 2 times"]
 
 
-def test_another_order_than_that_of_the_acknowledgements_is_told() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, stored("m1", "m0", "m2"))
+def test_wrong_order_is_reported() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, stored("m1", "m0", "m2"))
 
-    assert findings == NOTHING_WRONG._replace(disordered=["here: m1 stands where m0 should, and 2 are out of place"])
-
-
-def test_another_text_than_was_sent_is_told() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, [*stored("m0", "m1"), Stored("m2", "too")])
-
-    assert findings == NOTHING_WRONG._replace(altered=["here/m2"])
+    assert findings == NO_FINDINGS._replace(disordered=["here: m1 stands where m0 should, and 2 are out of place"])
 
 
-def test_a_message_that_nobody_sent_is_told() -> None:
-    findings = compare("here", ACKNOWLEDGED, SENT, [*stored("m0", "m1", "m2"), Stored("m9", "nine")])
+def test_altered_text_is_reported() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, [*stored("m0", "m1"), StoredMessage("m2", "too")])
 
-    assert findings == NOTHING_WRONG._replace(altered=["here/m9"])
+    assert findings == NO_FINDINGS._replace(altered=["here/m2"])
 
 
-def test_what_is_wrong_adds_up() -> None:
-    one = compare("here", ACKNOWLEDGED, SENT, stored("m0", "m2"))
-    other = compare("there", ACKNOWLEDGED, SENT, stored("m0", "m1"))
+def test_message_never_sent_is_reported() -> None:
+    findings = compare_session("here", ACKNOWLEDGED, SENT, [*stored("m0", "m1", "m2"), StoredMessage("m9", "nine")])
 
-    assert (NOTHING_WRONG + one + other).lost == ["here/m1", "there/m2"]
+    assert findings == NO_FINDINGS._replace(altered=["here/m9"])
+
+
+def test_findings_can_be_added() -> None:
+    one = compare_session("here", ACKNOWLEDGED, SENT, stored("m0", "m2"))
+    other = compare_session("there", ACKNOWLEDGED, SENT, stored("m0", "m1"))
+
+    assert (NO_FINDINGS + one + other).lost == ["here/m1", "there/m2"]
 
 
 def test_read_models_that_differ_are_named() -> None:
-    found = {1: {"messages": "aa", "facts": "bb"}, 2: {"messages": "aa", "facts": "bb"}, 3: {"messages": "ab"}}
+    digests_by_node = {
+        1: {"messages": "aa", "facts": "bb"},
+        2: {"messages": "aa", "facts": "bb"},
+        3: {"messages": "ab"},
+    }
 
-    assert differing(found) == ["facts: node 3 is not like node 1", "messages: node 3 is not like node 1"]
+    assert find_digest_differences(digests_by_node) == [
+        "facts: node 3 is not like node 1",
+        "messages: node 3 is not like node 1",
+    ]
 
 
 def test_equal_read_models_do_not_differ() -> None:
-    assert differing({1: {"messages": "aa"}, 2: {"messages": "aa"}}) == []
+    assert find_digest_differences({1: {"messages": "aa"}, 2: {"messages": "aa"}}) == []
 
 
 def make_folders(path: Path) -> dict[int, Path]:
@@ -99,21 +112,21 @@ async def test_nodes_that_folded_the_same_have_equal_digests(tmp_path: Path) -> 
     for folder in folders.values():
         await write_node(folder, [appended("m1"), appended("m2")])
 
-    found = await digests(folders, tmp_path / "scratch", index=2)
+    digests_by_node = await compute_node_digests(folders, tmp_path / "scratch", index=2)
 
-    assert differing(found) == []
+    assert find_digest_differences(digests_by_node) == []
 
 
-async def test_a_node_that_folded_something_else_is_found(tmp_path: Path) -> None:
+async def test_node_with_different_projection_is_reported(tmp_path: Path) -> None:
     folders = make_folders(tmp_path)
     await write_node(folders[1], [appended("m1"), appended("m2")])
     await write_node(folders[2], [appended("m1"), appended("m2", "other")])
 
-    found = await digests(folders, tmp_path / "scratch", index=2)
+    digests_by_node = await compute_node_digests(folders, tmp_path / "scratch", index=2)
 
-    assert differing(found) == ["messages: node 2 is not like node 1"]
+    assert find_digest_differences(digests_by_node) == ["messages: node 2 is not like node 1"]
 
 
-async def test_a_node_that_folded_nothing_is_not_taken_for_an_equal_one(tmp_path: Path) -> None:
-    with pytest.raises(AnswerError, match="has folded entry 0"):
-        await digests(make_folders(tmp_path), tmp_path / "scratch", index=1)
+async def test_node_with_empty_projection_does_not_count_as_equal(tmp_path: Path) -> None:
+    with pytest.raises(UnexpectedResponseError, match="has folded entry 0"):
+        await compute_node_digests(make_folders(tmp_path), tmp_path / "scratch", index=1)

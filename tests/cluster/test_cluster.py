@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.drill import Order, run_drill
-from tests.cluster.report import Outcome
-from tests.cluster.upgrade import RELEASED
+from tests.cluster.drill import DrillOptions, run_drill
+from tests.cluster.report import DrillResult
+from tests.cluster.upgrade import RELEASED_REVISION
 from tests.server_process import PROJECT
 
 ROUNDS = {"kill-leader": 2, "partition-leader": 1, "rolling-restart": 1, "wiped-disk": 1, "plain-to-tls": 1}
 HAS_RELEASE = (
     shutil.which("git") is not None
     and not subprocess.run(
-        ["git", "cat-file", "-e", f"{RELEASED}^{{commit}}"], cwd=PROJECT, capture_output=True, check=False
+        ["git", "cat-file", "-e", f"{RELEASED_REVISION}^{{commit}}"], cwd=PROJECT, capture_output=True, check=False
     ).returncode
 )
 
@@ -28,7 +28,7 @@ HAS_RELEASE = (
 @pytest.mark.parametrize("name", ROUNDS)
 async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(name: str, tmp_path: Path) -> None:
     done: list[None] = []
-    order = Order(seed=7, rounds=ROUNDS[name], heartbeat_ms=50, election_ms=300, gentle=True)
+    order = DrillOptions(seed=7, rounds=ROUNDS[name], heartbeat_ms=50, election_ms=300, gentle=True)
 
     outcome = await run_drill(name, order, tmp_path, lambda: done.append(None))
 
@@ -41,15 +41,18 @@ async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(name
 
 @pytest.mark.thorough
 @pytest.mark.timeout(1800)
-@pytest.mark.skipif(not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED} is not at hand")
+@pytest.mark.skipif(not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED_REVISION} is not at hand")
 async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost(tmp_path: Path) -> None:
     outcome = await run_drill(
-        "upgrade", Order(seed=7, rounds=1, heartbeat_ms=100, election_ms=1000, gentle=True), tmp_path, lambda: None
+        "upgrade",
+        DrillOptions(seed=7, rounds=1, heartbeat_ms=100, election_ms=1000, gentle=True),
+        tmp_path,
+        lambda: None,
     )
 
     assert outcome.problems == []
     assert outcome.digests_equal
 
 
-def test_a_drill_that_ended_early_is_not_sound() -> None:
-    assert not Outcome(drill="kill-leader", heartbeat_ms=50, election_ms=300, seed=7).is_sound
+def test_drill_that_ended_early_does_not_pass() -> None:
+    assert not DrillResult(drill="kill-leader", heartbeat_ms=50, election_ms=300, seed=7).has_passed

@@ -10,8 +10,8 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.cluster.asking import ask, header
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.asking import get_header, send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.waiting import pause
 
 WRITES = 40
@@ -25,10 +25,10 @@ async def write(cluster: Cluster, numbers: range) -> None:
     for number in numbers:
         message = {"role": "user", "content": f"text {number}", "id": f"m{number}"}
         while True:
-            answer = await ask(port, "POST", "/sessions/s/messages", message)
-            if answer is not None and answer.status == 204:
+            response = await send_request(port, "POST", "/sessions/s/messages", message)
+            if response is not None and response.status == 204:
                 break
-            location = None if answer is None else header(answer, b"location")
+            location = None if response is None else get_header(response, b"location")
             port = int(location.split(b":")[2].split(b"/")[0]) if location else next(ports)
             await pause(0.02)
 
@@ -60,9 +60,9 @@ class Reader:
         headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": self.ids[-1]} if self.ids else {})
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=2, sock_read=20)
         url = f"http://127.0.0.1:{self._cluster.ports[self.node_id]}/events?after=0"
-        async with aiohttp.ClientSession(timeout=timeout) as http, http.get(url, headers=headers) as answer:
+        async with aiohttp.ClientSession(timeout=timeout) as http, http.get(url, headers=headers) as response:
             event_id = ""
-            async for raw in answer.content:
+            async for raw in response.content:
                 name, _, value = raw.decode().rstrip("\n").partition(": ")
                 if name == "id":
                     event_id = value
@@ -73,7 +73,7 @@ class Reader:
 @pytest.mark.thorough
 @pytest.mark.timeout(150)
 async def test_a_stream_misses_nothing_and_doubles_nothing_over_two_failovers(tmp_path: Path) -> None:
-    plan = Plan(heartbeat_ms=50, election_ms=300)
+    plan = ClusterOptions(heartbeat_ms=50, election_ms=300)
     async with Cluster.running(tmp_path, plan) as cluster:
         leader_id = await cluster.find_leader()
         reader = Reader(cluster, next(node_id for node_id in cluster.ports if node_id != leader_id))
@@ -88,6 +88,6 @@ async def test_a_stream_misses_nothing_and_doubles_nothing_over_two_failovers(tm
             await write(cluster, range(2 * WRITES, 3 * WRITES))
 
     assert reader.messages == [f"m{number}" for number in range(3 * WRITES)]
-    places = [tuple(map(int, event_id.replace("/", ".").split("."))) for event_id in reader.ids]
-    assert len(set(places)) == len(places)
-    assert [place[0] for place in places] == sorted(place[0] for place in places)
+    positions = [tuple(map(int, event_id.replace("/", ".").split("."))) for event_id in reader.ids]
+    assert len(set(positions)) == len(positions)
+    assert [position[0] for position in positions] == sorted(position[0] for position in positions)

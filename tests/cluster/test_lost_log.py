@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import ask
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.asking import send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timeout(300)]
 
-PATIENT = Plan(heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_REPLACE_LOST_DISKS": "on"})
+PATIENT = ClusterOptions(heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_REPLACE_LOST_DISKS": "on"})
 
 
 async def test_a_member_without_its_log_gets_everything_again(tmp_path: Path) -> None:
@@ -19,9 +19,9 @@ async def test_a_member_without_its_log_gets_everything_again(tmp_path: Path) ->
         leader = cluster.nodes[await cluster.find_leader()]
         lost = next(node for node in cluster.nodes.values() if node is not leader)
         message = {"role": "user", "content": "the ferry leaves at noon", "id": "m1"}
-        answer = await ask(leader.port, "POST", "/sessions/s1/messages", message)
-        assert answer is not None
-        assert answer.status == 204
+        response = await send_request(leader.port, "POST", "/sessions/s1/messages", message)
+        assert response is not None
+        assert response.status == 204
         await cluster.wait_caught_up(lost.node_id, leader.node_id)
 
         await lost.stop_now()
@@ -29,8 +29,8 @@ async def test_a_member_without_its_log_gets_everything_again(tmp_path: Path) ->
         await cluster.launch(lost.node_id)
 
         async def has_all() -> bool:
-            answer = await ask(lost.port, "GET", "/sessions/s1/messages/m1")
-            return answer is not None and answer.status == 200 and not list(lost.data.glob("*.of-lost-log"))
+            response = await send_request(lost.port, "GET", "/sessions/s1/messages/m1")
+            return response is not None and response.status == 200 and not list(lost.data.glob("*.of-lost-log"))
 
         await wait_until(has_all, "the member has the message again", within_s=90)
         assert "they are set aside" in lost.log

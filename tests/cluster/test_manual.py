@@ -63,8 +63,8 @@ class Reader:
 
     def start(self, command: str) -> None:
         """Start a node by its line."""
-        found = re.search(r"NODE_ID=(\d+)", command)
-        name = found[1] if found else "1"
+        match = re.search(r"NODE_ID=(\d+)", command)
+        name = match[1] if match else "1"
         self._started[name] = command
         with (self.folder / f"{name}.log").open("ab") as log:
             self._nodes[name] = subprocess.Popen(
@@ -77,7 +77,7 @@ class Reader:
         self._nodes[name].send_signal(number)
         self._nodes[name].wait(COMMAND_S_MAX)
 
-    def start_again(self, name: str, change: Callable[[str], str] = str) -> None:
+    def restart(self, name: str, change: Callable[[str], str] = str) -> None:
         """Start a node as before, but for `change`."""
         self.start(change(self._started[name]))
 
@@ -88,28 +88,28 @@ class Reader:
                 node.kill()
                 node.wait()
 
-    def ask(self, port: int, path: str, body: object = None) -> bytes:
+    def send_request(self, port: int, path: str, body: object = None) -> bytes:
         """Return what the node answers that is at `port` of the page; empty when it refuses, or is not there."""
         data = None if body is None else msgspec.json.encode(body)
         url = self.here(f"http://127.0.0.1:{port}{path}")
         request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
         try:
-            with urllib.request.urlopen(request, timeout=5) as answer:
-                found: bytes = answer.read()
-                return found
+            with urllib.request.urlopen(request, timeout=5) as response:
+                response_body: bytes = response.read()
+                return response_body
         except (urllib.error.URLError, OSError):
             return b""
 
     def wait_ready(self, port: int) -> None:
         """Wait until the node at `port` of the page is ready."""
-        self.until(lambda: bool(self.ask(port, "/ready")), f"the node on port {port} is ready")
+        self.until(lambda: bool(self.send_request(port, "/ready")), f"the node on port {port} is ready")
 
     def write(self, text: str) -> None:
         """Write a message to whichever node leads."""
 
         def is_written() -> bool:
             return any(
-                self.ask(port, "/sessions/s/messages", {"messages": [{"id": text, "role": "user", "content": text}]})
+                self.send_request(port, "/sessions/s/messages", {"messages": [{"id": text, "role": "user", "content": text}]})
                 for port in (3000, 3001, 3002, 3003)
             )  # fmt: skip
 
@@ -119,8 +119,8 @@ class Reader:
         """Wait until the node at `port` of the page has these messages."""
 
         def has_them() -> bool:
-            answer = self.ask(port, "/sessions/s/messages")
-            return bool(answer) and [one["content"] for one in msgspec.json.decode(answer)["messages"]] == texts
+            response = self.send_request(port, "/sessions/s/messages")
+            return bool(response) and [one["content"] for one in msgspec.json.decode(response)["messages"]] == texts
 
         self.until(has_them, f"the node on port {port} has {texts}")
 
@@ -148,26 +148,26 @@ class Reader:
 
 def section(title: str) -> str:
     """Return a section of the page."""
-    found = re.search(rf"^## {re.escape(title)}\n(.*?)(?=^## |\Z)", MANUAL.read_text(), re.DOTALL | re.MULTILINE)
-    assert found is not None, f"the page has no section {title!r}"
-    return found[1]
+    match = re.search(rf"^## {re.escape(title)}\n(.*?)(?=^## |\Z)", MANUAL.read_text(), re.DOTALL | re.MULTILINE)
+    assert match is not None, f"the page has no section {title!r}"
+    return match[1]
 
 
 def block(title: str) -> list[str]:
     """Return the lines of the first block of a section."""
-    found = re.search(r"^```\n(.*?)^```", section(title), re.DOTALL | re.MULTILINE)
-    assert found is not None, f"{title!r} has no commands"
-    return found[1].splitlines()
+    match = re.search(r"^```\n(.*?)^```", section(title), re.DOTALL | re.MULTILINE)
+    assert match is not None, f"{title!r} has no commands"
+    return match[1].splitlines()
 
 
 def command(title: str, beginning: str) -> str:
     """Return the command within a section's text that begins so."""
-    found = re.search(rf"`({re.escape(beginning)}[^`]*)`", section(title))
-    assert found is not None, f"{title!r} does not say `{beginning}`"
-    return found[1]
+    match = re.search(rf"`({re.escape(beginning)}[^`]*)`", section(title))
+    assert match is not None, f"{title!r} does not say `{beginning}`"
+    return match[1]
 
 
-def test_no_other_machine_is_ever_asked(tmp_path: Path) -> None:
+def test_manual_commands_contact_only_this_machine(tmp_path: Path) -> None:
     reader = Reader(tmp_path)
 
     assert reader.here("CLUSTER_PEERS=1:127.0.0.1:9001 engram cluster add 2 127.0.0.1:9002")
@@ -185,7 +185,7 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
 
 @pytest.mark.thorough
 @pytest.mark.timeout(1200)
-def test_a_cluster_is_run_as_the_manual_says(reader: Reader) -> None:
+def test_cluster_runs_as_documented(reader: Reader) -> None:
     texts = ["alone"]
     reader.start("ENGRAM_DATA_DIR=data/1 .venv/bin/engram serve &")  # a node that ran alone keeps its memories
     reader.wait_ready(3000)
@@ -206,18 +206,18 @@ def test_a_cluster_is_run_as_the_manual_says(reader: Reader) -> None:
 
     reader.stop("3", signal.SIGKILL)
     shutil.rmtree(reader.folder / "data/3")
-    reader.start_again("3")  # the leader does the rest
+    reader.restart("3")  # the leader does the rest
     _write_and_find(reader, texts, "replaced", (3000, 3001, 3002))
 
     for name, port in (("3", 3002), ("2", 3001), ("1", 3000)):
         reader.stop(name)
-        reader.start_again(name)
+        reader.restart(name)
         reader.wait_ready(port)
     _write_and_find(reader, texts, "restarted", (3000, 3001, 3002))
 
     reader.stop("2")
     (reader.folder / "data/2").rename(reader.folder / "moved")
-    reader.start_again("2", _moved)
+    reader.restart("2", _moved)
     _write_and_find(reader, texts, "moved", (3000, 3003, 3002))
 
 
@@ -229,7 +229,7 @@ def _moved(line: str) -> str:
 
 @pytest.mark.thorough
 @pytest.mark.timeout(1200)
-def test_what_is_left_of_a_cluster_is_recovered_as_the_manual_says(reader: Reader) -> None:
+def test_cluster_recovers_as_documented(reader: Reader) -> None:
     title = "Recover when a majority is lost"
     reader.run("export ENGRAM_REPLACE_LOST_DISKS=off")
     for line in block("Three nodes on one machine"):
@@ -238,8 +238,8 @@ def test_what_is_left_of_a_cluster_is_recovered_as_the_manual_says(reader: Reade
     _write_and_find(reader, texts, "before", (3000, 3001, 3002))
     reader.stop("3", signal.SIGKILL)
     shutil.rmtree(reader.folder / "data/3")
-    reader.start_again("3")
-    reader.until(lambda: bool(reader.ask(3002, "/health")), "node 3 answers")
+    reader.restart("3")
+    reader.until(lambda: bool(reader.send_request(3002, "/health")), "node 3 answers")
     for line in block("Replace a node that lost its disk"):
         reader.run(line)
     _write_and_find(reader, texts, "replaced", (3000, 3001, 3002))
@@ -253,11 +253,11 @@ def test_what_is_left_of_a_cluster_is_recovered_as_the_manual_says(reader: Reade
     reader.stop("1")
     settings = "NODE_ID=1 RAFT_ADDR=127.0.0.1:9001 ENGRAM_DATA_DIR=data/1 "
     reader.run(settings + command(title, "engram cluster recover"))
-    reader.start_again("1")
+    reader.restart("1")
     reader.wait_ready(3000)
     add = command(title, "engram cluster add 2 127.0.0.1:9002")
     for name, line in (("2", add), ("3", "engram cluster add 3 127.0.0.1:9003")):
-        reader.start_again(name)
+        reader.restart(name)
         reader.run(line)
 
     _write_and_find(reader, texts, "after", (3000, 3001, 3002))

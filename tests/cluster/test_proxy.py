@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from tests.cluster.proxy import Network
+from tests.cluster.proxy import ProxyNetwork
 from tests.cluster.sockets import find_dialler
 from tests.server_process import find_free_port
 
@@ -36,7 +36,7 @@ class Listening:
 class Pair:
     """Two nodes and the network between them: this process dials as node 1."""
 
-    network: Network
+    network: ProxyNetwork
     ingress_port: int
     listening: Listening
 
@@ -53,7 +53,7 @@ async def pair() -> AsyncIterator[Pair]:
 
     listening = Listening()
     server = await asyncio.start_server(listening.serve, "127.0.0.1", port)
-    async with Network(dialler) as network:
+    async with ProxyNetwork(dialler) as network:
         await network.open(LISTENER, ingress_port=ingress_port, port=port)
         yield Pair(network, ingress_port, listening)
     server.close()
@@ -73,20 +73,20 @@ async def hears_nothing(reader: asyncio.StreamReader) -> bool:
     return False
 
 
-async def test_what_is_said_arrives_both_ways(pair: Pair) -> None:
+async def test_bytes_pass_in_both_directions(pair: Pair) -> None:
     reader, writer = await pair.dial()
-    said = random.Random(1).randbytes(5_000_000)
+    payload = random.Random(1).randbytes(5_000_000)
 
     async with asyncio.TaskGroup() as group:
-        back = group.create_task(read(reader, len(said)))
-        writer.write(said)
+        back = group.create_task(read(reader, len(payload)))
+        writer.write(payload)
         await writer.drain()
 
-    assert back.result() == said
+    assert back.result() == payload
     writer.close()
 
 
-async def test_a_cut_holds_what_is_said_and_healing_lets_it_flow(pair: Pair) -> None:
+async def test_cut_buffers_bytes_until_healed(pair: Pair) -> None:
     reader, writer = await pair.dial()
     writer.write(b"before")
     await read(reader, 6)
@@ -142,7 +142,7 @@ async def test_a_connection_made_during_a_cut_is_answered_after_it(pair: Pair) -
     writer.close()
 
 
-async def test_the_end_of_a_connection_passes_but_not_through_a_cut(pair: Pair) -> None:
+async def test_close_propagates_except_through_a_cut(pair: Pair) -> None:
     reader, writer = await pair.dial()
     other_reader, other_writer = await pair.dial()
     for each in (writer, other_writer):
@@ -162,9 +162,9 @@ async def test_the_end_of_a_connection_passes_but_not_through_a_cut(pair: Pair) 
     other_writer.close()
 
 
-async def test_whoever_is_no_node_is_hung_up_on() -> None:
+async def test_connection_from_unknown_process_is_aborted() -> None:
     port, ingress_port = find_free_port(), find_free_port()
-    async with Network(lambda near, to: find_dialler([], from_port=near, to_port=to)) as network:
+    async with ProxyNetwork(lambda near, to: find_dialler([], from_port=near, to_port=to)) as network:
         await network.open(LISTENER, ingress_port=ingress_port, port=port)
         reader, writer = await asyncio.open_connection("127.0.0.1", ingress_port)
 

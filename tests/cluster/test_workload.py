@@ -10,14 +10,14 @@ from time import perf_counter
 
 import pytest
 
-from tests.cluster.asking import ask
-from tests.cluster.checks import NOTHING_WRONG, check_nodes
+from tests.cluster.asking import send_request
+from tests.cluster.checks import NO_FINDINGS, check_nodes
 from tests.cluster.cluster_process import Node
-from tests.cluster.waiting import NeverError
-from tests.cluster.workload import BrokenPromiseError, Habits, Workload
+from tests.cluster.waiting import WaitTimeoutError
+from tests.cluster.workload import GuaranteeViolationError, Workload, WorkloadOptions
 from tests.server_process import find_free_port
 
-HABITS = Habits(writers=3, pause_s=0.001, timeout_s=0.5, batch_share=0.3, read_every_s=0.005)
+HABITS = WorkloadOptions(writers=3, pause_s=0.001, timeout_s=0.5, batch_share=0.3, read_every_s=0.005)
 
 Answering = Callable[[str], Awaitable[bytes]]
 """Takes the first line of a request, returns the response."""
@@ -61,29 +61,31 @@ async def hanging(line: str) -> bytes:
     return b""
 
 
-async def write_some(ports: dict[int, int], *, but_by: tuple[int, ...] = (), habits: Habits = HABITS) -> Workload:
+async def write_some(
+    ports: dict[int, int], *, but_by: tuple[int, ...] = (), habits: WorkloadOptions = HABITS
+) -> Workload:
     async with Workload(ports, random.Random(1), habits) as workload:
         for _ in range(20):
-            await workload.wait_written(perf_counter(), but_by=but_by, within_s=10)
+            await workload.wait_written(perf_counter(), excluded_ids=but_by, within_s=10)
     return workload
 
 
 @pytest.mark.thorough
-async def test_what_a_node_loses_would_be_found_and_a_crash_loses_nothing(tmp_path: Path) -> None:
+async def test_workload_detects_loss_and_crash_loses_nothing(tmp_path: Path) -> None:
     node = Node(1, tmp_path, port=find_free_port(), raft_port=find_free_port(), announced_port=0)
     await asyncio.to_thread(node.start)
     try:
         async with Workload({1: node.port}, random.Random(1), HABITS) as workload:
-            await workload.wait_written(perf_counter(), but_by=(), within_s=10)
+            await workload.wait_written(perf_counter(), excluded_ids=(), within_s=10)
             node.signal(signal.SIGKILL)
             await node.wait_ended()
             await asyncio.to_thread(node.start)
-            await workload.wait_written(perf_counter(), but_by=(), within_s=10)
+            await workload.wait_written(perf_counter(), excluded_ids=(), within_s=10)
 
         assert workload.outcomes()["not connected"] > 0
-        assert await check_nodes({1: node.port}, workload) == (NOTHING_WRONG, [])
-        await ask(node.port, "DELETE", "/sessions/s-1/messages/m0", timeout_s=10)
-        assert await check_nodes({1: node.port}, workload) == (NOTHING_WRONG._replace(lost=["node 1: s-1/m0"]), [])
+        assert await check_nodes({1: node.port}, workload) == (NO_FINDINGS, [])
+        await send_request(node.port, "DELETE", "/sessions/s-1/messages/m0", timeout_s=10)
+        assert await check_nodes({1: node.port}, workload) == (NO_FINDINGS._replace(lost=["node 1: s-1/m0"]), [])
     finally:
         await asyncio.to_thread(node.kill)
 
@@ -96,7 +98,7 @@ async def test_a_node_that_refuses_is_left_for_another() -> None:
 
 
 async def test_a_node_that_hangs_is_left_for_another_in_time() -> None:
-    habits = Habits(writers=2, pause_s=0.001, timeout_s=0.2, batch_share=0)
+    habits = WorkloadOptions(writers=2, pause_s=0.001, timeout_s=0.2, batch_share=0)
     async with fake_node(hanging) as one, fake_node(accepting) as other:
         workload = await write_some({1: one, 2: other}, habits=habits)
 
@@ -118,34 +120,34 @@ async def test_a_redirect_is_followed_at_once() -> None:
 
 
 async def test_nodes_that_redirect_to_one_another_are_no_endless_loop() -> None:
-    places: list[int] = []
+    redirect_ports: list[int] = []
 
     async def redirecting(line: str) -> bytes:
-        return response(307, f"Location: http://127.0.0.1:{places[0]}{line.split()[1]}")
+        return response(307, f"Location: http://127.0.0.1:{redirect_ports[0]}{line.split()[1]}")
 
     async with fake_node(redirecting) as one, fake_node(redirecting) as other:
-        places.append(one)
+        redirect_ports.append(one)
         with pytest.raises(ExceptionGroup) as caught:
             async with Workload({1: one, 2: other}, random.Random(1), HABITS) as workload:
-                await workload.wait_written(perf_counter(), but_by=(), within_s=0.2)
+                await workload.wait_written(perf_counter(), excluded_ids=(), within_s=0.2)
 
-    assert caught.group_contains(NeverError)
+    assert caught.group_contains(WaitTimeoutError)
     assert workload.outcomes()["redirected twice"] > 0
 
 
 @pytest.mark.thorough
-async def test_the_informed_client_asks_nobody_whom_it_was_told_to_shun() -> None:
+async def test_informed_client_skips_avoided_nodes() -> None:
     async with fake_node(hanging) as one, fake_node(accepting) as other:
-        workload = Workload({1: one, 2: other}, random.Random(1), Habits(writers=0, timeout_s=2))
+        workload = Workload({1: one, 2: other}, random.Random(1), WorkloadOptions(writers=0, timeout_s=2))
         workload.writers[0].caller.node_id = 1
         async with workload:
-            workload.shun([1])
-            await workload.wait_written(perf_counter(), but_by=[1], within_s=1)
+            workload.avoid_nodes([1])
+            await workload.wait_written(perf_counter(), excluded_ids=[1], within_s=1)
 
     assert {done.node_id for done in workload.acknowledgements()} == {2}
 
 
-async def test_an_answer_that_no_client_may_see_ends_the_drill() -> None:
+async def test_unexpected_response_ends_the_drill() -> None:
     async def failing(line: str) -> bytes:
         return response(400)
 
@@ -153,7 +155,7 @@ async def test_an_answer_that_no_client_may_see_ends_the_drill() -> None:
         with pytest.raises(ExceptionGroup) as caught:
             await write_some({1: one})
 
-    assert caught.group_contains(BrokenPromiseError)
+    assert caught.group_contains(GuaranteeViolationError)
 
 
 async def test_a_node_that_fails_is_left_for_another_and_noted() -> None:
@@ -168,7 +170,7 @@ async def test_a_node_that_fails_is_left_for_another_and_noted() -> None:
 
 
 @pytest.mark.parametrize("stale", [response(404), response(200, "Engram-Index: 6")], ids=["gone", "of before"])
-async def test_a_read_without_what_was_acknowledged_is_noted(stale: bytes) -> None:
+async def test_stale_read_is_recorded(stale: bytes) -> None:
     async def forgetting(line: str) -> bytes:
         return await accepting(line) if line.startswith("POST") else stale
 
@@ -178,7 +180,7 @@ async def test_a_read_without_what_was_acknowledged_is_noted(stale: bytes) -> No
     assert all(reader.stale for reader in workload.readers)
 
 
-async def test_a_read_that_is_refused_is_not_a_lie() -> None:
+async def test_refused_read_is_not_stale() -> None:
     async def busy(line: str) -> bytes:
         return await accepting(line) if line.startswith("POST") else response(503)
 
@@ -189,7 +191,7 @@ async def test_a_read_that_is_refused_is_not_a_lie() -> None:
     assert all(reader.unanswered.total() for reader in workload.readers)
 
 
-async def test_the_time_without_writes_reaches_from_the_last_before_to_the_first_after() -> None:
+async def test_write_gap_spans_last_write_before_to_first_after() -> None:
     released = asyncio.Event()
     released.set()
 
@@ -198,14 +200,14 @@ async def test_the_time_without_writes_reaches_from_the_last_before_to_the_first
         return await accepting(line)
 
     async with fake_node(waiting) as one:
-        async with Workload({1: one}, random.Random(1), Habits(writers=2, timeout_s=60)) as workload:
-            await workload.wait_written(perf_counter(), but_by=(), within_s=10)
+        async with Workload({1: one}, random.Random(1), WorkloadOptions(writers=2, timeout_s=60)) as workload:
+            await workload.wait_written(perf_counter(), excluded_ids=(), within_s=10)
             released.clear()
             from_s = perf_counter()
-            with pytest.raises(NeverError):
-                await workload.wait_written(from_s + 0.05, but_by=(), within_s=0.3)
+            with pytest.raises(WaitTimeoutError):
+                await workload.wait_written(from_s + 0.05, excluded_ids=(), within_s=0.3)
             released.set()
-            to_s = await workload.wait_written(from_s + 0.05, but_by=(), within_s=10)
+            to_s = await workload.wait_written(from_s + 0.05, excluded_ids=(), within_s=10)
 
         assert 0.2 < workload.longest_gap_s(from_s, to_s) <= to_s - from_s + 0.05
         assert workload.slowest_s(from_s, to_s) > 0.2

@@ -2,78 +2,80 @@
 
 import os
 
-from tests.cluster.asking import AnswerError
-from tests.cluster.cluster_process import Plan
-from tests.cluster.scene import Scene
-from tests.cluster.upgrade_clients import Forgetter, Pioneer, check_left
-from tests.cluster.workload import Habits
+from tests.cluster.asking import UnexpectedResponseError
+from tests.cluster.cluster_process import ClusterOptions
+from tests.cluster.scene import DrillContext
+from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
+from tests.cluster.workload import WorkloadOptions
 
-RELEASED = os.environ.get("UPGRADE_FROM") or "95d9928"
+RELEASED_REVISION = os.environ.get("UPGRADE_FROM") or "95d9928"
 """The commit that the nodes begin with: 95d9928 or 81004bc. Whatever they wrote, and whoever talks to them, has to work for ever."""
 MISSED_SESSIONS = 5
 """More than a leader keeps in memory for a node that is a little late."""
 
-PLAN = Plan(revision=RELEASED)
-HABITS = Habits(pause_s=0.05, timeout_s=5.0)
+PLAN = ClusterOptions(revision=RELEASED_REVISION)
+WORKLOAD_OPTIONS = WorkloadOptions(pause_s=0.05, timeout_s=5.0)
 """Nodes that start take the processors of the others: who asks again too soon only adds to it."""
 
 
-async def upgrade(scene: Scene) -> None:
+async def upgrade(context: DrillContext) -> None:
     """Upgrade all nodes. The first goes back for a while; the last is away, and gets what the others wrote as a snapshot."""
-    cluster, pioneer = scene.cluster, Pioneer()
-    first, second, last = scene.rng.sample(sorted(cluster.ports), 3)
-    async with Forgetter(cluster.ports, scene.rng) as forgetter:
-        await scene.write_on(1.0)
+    cluster, new_feature_client = context.cluster, NewFeatureClient()
+    first, second, last = context.rng.sample(sorted(cluster.ports), 3)
+    async with DeletingClient(cluster.ports, context.rng) as deleting_client:
+        await context.let_clients_write(1.0)
         for node_id, is_older in ((first, False), (first, True), (first, False), (second, False)):
-            await _exchange(scene, node_id, is_older=is_older)
-            await _lead_in_turn(scene, pioneer)
-        await _exchange(scene, last, is_older=True, missed=pioneer)
-        await _lead_in_turn(scene, pioneer)
-        await _exchange(scene, last, is_older=False)
-        await _lead_in_turn(scene, pioneer)
+            await _restart_as_version(context, node_id, is_older=is_older)
+            await _rotate_leadership(context, new_feature_client)
+        await _restart_as_version(context, last, is_older=True, missed=new_feature_client)
+        await _rotate_leadership(context, new_feature_client)
+        await _restart_as_version(context, last, is_older=False)
+        await _rotate_leadership(context, new_feature_client)
     leader = await cluster.find_leader()
     for node_id in cluster.ports:
         await cluster.wait_caught_up(node_id, leader)
-    problems = await check_left(cluster, forgetter, pioneer)
+    problems = await check_remaining_data(cluster, deleting_client, new_feature_client)
     if problems:
-        raise AnswerError("\n".join(problems[:20]))
+        raise UnexpectedResponseError("\n".join(problems[:20]))
 
 
-async def _exchange(scene: Scene, node_id: int, *, is_older: bool, missed: Pioneer | None = None) -> None:
+async def _restart_as_version(
+    context: DrillContext, node_id: int, *, is_older: bool, missed: NewFeatureClient | None = None
+) -> None:
     """Stop a node as an operator does, and start it as one of the versions. What `missed` writes comes as a snapshot."""
-    cluster = scene.cluster
-    await scene.write_on()
-    fault = scene.begin(node_id)
+    cluster = context.cluster
+    await context.let_clients_write()
+    fault = context.begin_fault(node_id)
     code = await cluster.nodes[node_id].stop_now()
     if code != 0:
-        raise AnswerError(f"node {node_id} ended with exit code {code} after SIGTERM")
-    first_write_ms = await scene.first_write(fault)
-    (cluster.older.add if is_older else cluster.older.discard)(node_id)
-    await scene.write_on()
+        raise UnexpectedResponseError(f"node {node_id} ended with exit code {code} after SIGTERM")
+    first_write_ms = await context.measure_first_write_ms(fault)
+    (cluster.old_version_ids.add if is_older else cluster.old_version_ids.discard)(node_id)
+    await context.let_clients_write()
     if missed is not None:
         for _ in range(MISSED_SESSIONS):
             await missed.write(cluster)
-        await cluster.change("/cluster/snapshot", None)
-    await scene.bring_back(node_id)
+        await cluster.post_to_leader("/cluster/snapshot", None)
+    await context.restart_nodes(node_id)
     await cluster.wait_complete(node_id)
     if missed is not None and not await cluster.metric(node_id, "engram_snapshot_install_total"):
-        raise AnswerError(f"node {node_id} was brought up to date without a snapshot")
-    scene.end(fault, first_write_ms)
+        raise UnexpectedResponseError(f"node {node_id} was brought up to date without a snapshot")
+    context.end_fault(fault, first_write_ms)
 
 
-async def _lead_in_turn(scene: Scene, pioneer: Pioneer) -> None:
+async def _rotate_leadership(context: DrillContext, new_feature_client: NewFeatureClient) -> None:
     """Let a node of each version lead for a time."""
-    cluster = scene.cluster
-    newer = set(cluster.ports) - cluster.older
-    for group in (newer, cluster.older, newer):
+    cluster = context.cluster
+    newer = set(cluster.ports) - cluster.old_version_ids
+    for group in (newer, cluster.old_version_ids, newer):
         if not group:
             continue
-        leader = scene.rng.choice(sorted(group))
-        fault = scene.begin()
-        await cluster.change("/cluster/transfer-leadership", {"node_id": leader})
-        first_write_ms = await scene.first_write(fault)
+        leader = context.rng.choice(sorted(group))
+        fault = context.begin_fault()
+        await cluster.post_to_leader("/cluster/transfer-leadership", {"node_id": leader})
+        first_write_ms = await context.measure_first_write_ms(fault)
         if leader in newer:
-            await pioneer.write(cluster)
-            await pioneer.change_documents(cluster)
-        await scene.write_on(0.5)
-        scene.end(fault, first_write_ms)
+            await new_feature_client.write(cluster)
+            await new_feature_client.change_documents(cluster)
+        await context.let_clients_write(0.5)
+        context.end_fault(fault, first_write_ms)

@@ -9,12 +9,12 @@ from typing import Any, Self
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
-from tests.cluster.asking import AnswerError, ask, told
+from tests.cluster.asking import UnexpectedResponseError, format_response, send_request
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.waiting import pause
-from tests.cluster.workload import Caller, Habits
+from tests.cluster.workload import FailoverClient, WorkloadOptions
 
-PATIENT = Habits(timeout_s=20.0)
+LONG_TIMEOUT_OPTIONS = WorkloadOptions(timeout_s=20.0)
 """A deletion is answered when the text is gone from the disk."""
 PAUSE_S = 0.05
 DELETED_EVERY = 8
@@ -25,14 +25,14 @@ LONG_BYTES = 1024 * 1024
 DOCUMENT, FORGOTTEN_DOCUMENT = "/documents/pioneer/state", "/documents/pioneer.own/state"
 
 
-class Forgetter:
+class DeletingClient:
     """Writes batches and facts, deletes some of them, and remembers what has to be left."""
 
     def __init__(self, ports: Mapping[int, int], rng: random.Random) -> None:
         self.messages: dict[str, list[str]] = {}
         """Texts that each session must have, in order; none: it was deleted."""
         self.facts: dict[str, list[str]] = {}
-        self._caller = Caller(ports, rng, PATIENT)
+        self._caller = FailoverClient(ports, rng, LONG_TIMEOUT_OPTIONS)
         self._stopping = asyncio.Event()
         self._group = asyncio.TaskGroup()
 
@@ -53,30 +53,30 @@ class Forgetter:
                 await self._write_and_delete(f"forgetful-{len(self.messages)}")
                 await pause(PAUSE_S)
         finally:
-            self._caller.hang_up()
+            self._caller.disconnect()
 
     async def _write_and_delete(self, session_id: str) -> None:
         texts = [f"{what} of {session_id}" for what in ("the first", "the second", "the third")]
-        drafts = [{"id": f"m{place}", "role": "user", "content": text} for place, text in enumerate(texts)]
-        await self._ask("POST", session_path(session_id, "/messages"), {"messages": drafts})
-        for place in range(2):
-            fact = {"id": f"f{place}", "fact": f"fact {place} of {session_id}"}
-            await self._ask("PUT", session_path(session_id, "/core-memory"), fact)
-        await self._ask("DELETE", session_path(session_id, "/messages/m1"))
-        await self._ask("DELETE", session_path(session_id, "/core-memory/f0"))
-        kept, facts = [texts[0], texts[2]], [f"fact 1 of {session_id}"]
+        drafts = [{"id": f"m{number}", "role": "user", "content": text} for number, text in enumerate(texts)]
+        await self._send_until_accepted("POST", session_path(session_id, "/messages"), {"messages": drafts})
+        for number in range(2):
+            fact = {"id": f"f{number}", "fact": f"fact {number} of {session_id}"}
+            await self._send_until_accepted("PUT", session_path(session_id, "/core-memory"), fact)
+        await self._send_until_accepted("DELETE", session_path(session_id, "/messages/m1"))
+        await self._send_until_accepted("DELETE", session_path(session_id, "/core-memory/f0"))
+        remaining_texts, facts = [texts[0], texts[2]], [f"fact 1 of {session_id}"]
         if len(self.messages) % DELETED_EVERY == DELETED_EVERY - 1:
-            await self._ask("DELETE", session_path(session_id))
-            kept, facts = [], []
-        self.messages[session_id], self.facts[session_id] = kept, facts
+            await self._send_until_accepted("DELETE", session_path(session_id))
+            remaining_texts, facts = [], []
+        self.messages[session_id], self.facts[session_id] = remaining_texts, facts
 
-    async def _ask(self, method: str, path: str, body: object = None) -> None:
+    async def _send_until_accepted(self, method: str, path: str, body: object = None) -> None:
         request = build_request(method, path, body)
         while await self._caller.attempt(request, {200, 204}) is None:
             await pause(PAUSE_S)
 
 
-class Pioneer:
+class NewFeatureClient:
     """Sends batches with everything that the released version does not know, and deletes one message of each."""
 
     def __init__(self) -> None:
@@ -88,16 +88,16 @@ class Pioneer:
     async def write(self, cluster: Cluster) -> None:
         """Write one session, by way of nodes of the new version alone."""
         session_id = f"pioneer-{len(self.sent)}"
-        drafts = [_draft(session_id, place) for place in range(3)]
+        drafts = [_build_draft(session_id, number) for number in range(3)]
         long = {"id": "long", "role": "user", "content": f"{session_id} " + "long text " * (LONG_BYTES // 10 - 10)}
         silent = {"role": "assistant", "content": None, "tool_calls": [{"id": session_id}]}
-        shown = {"role": "user", "content": [{"type": "image_url", "image_url": {"url": "A" * PICTURE_BYTES}}]}
+        with_image = {"role": "user", "content": [{"type": "image_url", "image_url": {"url": "A" * PICTURE_BYTES}}]}
         path = session_path(session_id, "/messages")
-        await _do(cluster, "POST", path, {"messages": drafts})
-        await _do(cluster, "POST", path, long)
-        await _do(cluster, "POST", path, {"id": "silent", **silent})
-        await _do(cluster, "POST", path, {"id": "shown", **shown})
-        await _do(cluster, "DELETE", f"{path}/m1")
+        await _send_to_new_leader(cluster, "POST", path, {"messages": drafts})
+        await _send_to_new_leader(cluster, "POST", path, long)
+        await _send_to_new_leader(cluster, "POST", path, {"id": "silent", **silent})
+        await _send_to_new_leader(cluster, "POST", path, {"id": "shown", **with_image})
+        await _send_to_new_leader(cluster, "DELETE", f"{path}/m1")
         for draft in drafts:
             del draft["timestamp"]  # it is given back in UTC; what was said of its zone is in the digests
         self.sent[session_id] = [
@@ -105,7 +105,7 @@ class Pioneer:
             drafts[2],
             long,
             {"id": "silent", "original": silent},
-            {"id": "shown", "original": shown},
+            {"id": "shown", "original": with_image},
         ]
 
     async def change_documents(self, cluster: Cluster) -> None:
@@ -117,57 +117,65 @@ class Pioneer:
             ("PUT", FORGOTTEN_DOCUMENT, forgotten),
             ("DELETE", "/users/pioneer", None),
         ):
-            await _do(cluster, *request, is_too_new=bool(cluster.older))
-        self.document = None if cluster.older else value
+            await _send_to_new_leader(cluster, *request, is_too_new=bool(cluster.old_version_ids))
+        self.document = None if cluster.old_version_ids else value
 
 
-async def _do(cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False) -> None:
+async def _send_to_new_leader(
+    cluster: Cluster, method: str, path: str, body: object = None, *, is_too_new: bool = False
+) -> None:
     """Have a node of the new version do it, which leads, or is made to lead again; with `is_too_new` it must refuse."""
     while True:
         leader = await cluster.find_leader()
-        if leader in cluster.older:
-            newer = min(set(cluster.ports) - cluster.older)
-            await cluster.change("/cluster/transfer-leadership", {"node_id": newer})
+        if leader in cluster.old_version_ids:
+            newer = min(set(cluster.ports) - cluster.old_version_ids)
+            await cluster.post_to_leader("/cluster/transfer-leadership", {"node_id": newer})
             continue
-        answer = await ask(cluster.ports[leader], method, path, body, timeout_s=PATIENT.timeout_s)
-        if answer is not None and (b"nodes_too_old" in answer.body if is_too_new else answer.status in {200, 204}):
+        response = await send_request(
+            cluster.ports[leader], method, path, body, timeout_s=LONG_TIMEOUT_OPTIONS.timeout_s
+        )
+        if response is not None and (
+            b"nodes_too_old" in response.body if is_too_new else response.status in {200, 204}
+        ):
             return
-        if answer is not None and answer.status not in {307, 503, 504}:
-            raise AnswerError(f"node {leader} answered {told(answer)}")
+        if response is not None and response.status not in {307, 503, 504}:
+            raise UnexpectedResponseError(f"node {leader} answered {format_response(response)}")
 
 
-def _draft(session_id: str, place: int) -> dict[str, Any]:
+def _build_draft(session_id: str, number: int) -> dict[str, Any]:
     return {
-        "id": f"m{place}",
+        "id": f"m{number}",
         "role": "user",
-        "content": f"message {place} of {session_id}",
-        "timestamp": f"2026-05-0{place + 1}T09:30:00.000+02:00",
-        "metadata": {"tags": ["a", "b"], "number": place},
-        "data": {"order": [place, session_id]},
+        "content": f"message {number} of {session_id}",
+        "timestamp": f"2026-05-0{number + 1}T09:30:00.000+02:00",
+        "metadata": {"tags": ["a", "b"], "number": number},
+        "data": {"order": [number, session_id]},
     }
 
 
-async def check_left(cluster: Cluster, forgetter: Forgetter, pioneer: Pioneer) -> list[str]:
+async def check_remaining_data(
+    cluster: Cluster, deleting_client: DeletingClient, new_feature_client: NewFeatureClient
+) -> list[str]:
     """Return what any node has otherwise than the two left it."""
     problems: list[str] = []
     for node_id, port in cluster.ports.items():
         async with HttpConnection.connect(port) as connection:
-            for session_id, texts in forgetter.messages.items():
-                found = [message["content"] for message in await _listed(connection, session_id, "messages")]
-                facts = [fact["fact"] for fact in await _listed(connection, session_id, "core-memory", "facts")]
-                if (found, facts) != (texts, forgetter.facts[session_id]):
-                    problems.append(f"node {node_id}: {session_id} has {found} and {facts}, not {texts}")
-            for session_id, drafts in pioneer.sent.items():
-                stored = await _listed(connection, session_id, "messages")
-                problems += [f"node {node_id}: {session_id}: {line}" for line in _changed(drafts, stored)]
-            for path, value in ((DOCUMENT, pioneer.document), (FORGOTTEN_DOCUMENT, None)):
-                answer = await connection.send(build_request("GET", path))
-                if msgspec.json.decode(answer.body).get("value") != value:
-                    problems.append(f"node {node_id}: {path} is not {value}: {told(answer)}")
+            for session_id, texts in deleting_client.messages.items():
+                stored_texts = [message["content"] for message in await _fetch_list(connection, session_id, "messages")]
+                facts = [fact["fact"] for fact in await _fetch_list(connection, session_id, "core-memory", "facts")]
+                if (stored_texts, facts) != (texts, deleting_client.facts[session_id]):
+                    problems.append(f"node {node_id}: {session_id} has {stored_texts} and {facts}, not {texts}")
+            for session_id, drafts in new_feature_client.sent.items():
+                stored = await _fetch_list(connection, session_id, "messages")
+                problems += [f"node {node_id}: {session_id}: {line}" for line in _find_changed_fields(drafts, stored)]
+            for path, value in ((DOCUMENT, new_feature_client.document), (FORGOTTEN_DOCUMENT, None)):
+                response = await connection.send(build_request("GET", path))
+                if msgspec.json.decode(response.body).get("value") != value:
+                    problems.append(f"node {node_id}: {path} is not {value}: {format_response(response)}")
     return problems
 
 
-def _changed(drafts: Sequence[Mapping[str, Any]], stored: Sequence[Mapping[str, Any]]) -> list[str]:
+def _find_changed_fields(drafts: Sequence[Mapping[str, Any]], stored: Sequence[Mapping[str, Any]]) -> list[str]:
     if [draft["id"] for draft in drafts] != [message["id"] for message in stored]:
         return [f"has {[message['id'] for message in stored]}"]
     return [
@@ -178,10 +186,10 @@ def _changed(drafts: Sequence[Mapping[str, Any]], stored: Sequence[Mapping[str, 
     ]
 
 
-async def _listed(connection: HttpConnection, session_id: str, what: str, key: str = "") -> list[dict[str, Any]]:
-    answer: HttpResponse = await connection.send(build_request("GET", session_path(session_id, f"/{what}")))
-    if answer.status == 404:
+async def _fetch_list(connection: HttpConnection, session_id: str, what: str, key: str = "") -> list[dict[str, Any]]:
+    response: HttpResponse = await connection.send(build_request("GET", session_path(session_id, f"/{what}")))
+    if response.status == 404:
         return []
-    assert answer.status == 200, told(answer)
-    items: list[dict[str, Any]] = msgspec.json.decode(answer.body)[key or what]
+    assert response.status == 200, format_response(response)
+    items: list[dict[str, Any]] = msgspec.json.decode(response.body)[key or what]
     return items

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 POLL_S = 0.02
 
 
-class NeverError(AssertionError):
+class WaitTimeoutError(AssertionError):
     """What had to become so did not, in the time that it was given."""
 
 
@@ -21,16 +21,16 @@ async def pause(seconds: float) -> None:
 
 
 async def wait_until(
-    holds: Callable[[], Awaitable[bool]], claim: str, *, within_s: float, every_s: float = POLL_S
+    condition: Callable[[], Awaitable[bool]], claim: str, *, within_s: float, every_s: float = POLL_S
 ) -> None:
-    """Ask again and again until `holds` says yes.
+    """Ask again and again until `condition` says yes.
 
     Raises:
         NeverError: It does not within `within_s`; the message is `claim`.
     """
     try:
         async with asyncio.timeout(within_s):
-            while not await holds():
+            while not await condition():
                 await pause(every_s)
     except TimeoutError:
-        raise NeverError(f"not within {within_s:g} s: {claim}") from None
+        raise WaitTimeoutError(f"not within {within_s:g} s: {claim}") from None

@@ -47,11 +47,11 @@ def test_shellcheck_finds_nothing_in_the_scripts() -> None:
     assert outcome.returncode == 0, outcome.stdout
 
 
-def test_without_docker_it_says_so_and_is_no_failure(tmp_path: Path) -> None:
+def test_script_reports_missing_docker_without_failing(tmp_path: Path) -> None:
     for tool in ("bash", "dirname"):
-        found = shutil.which(tool)
-        assert found is not None
-        (tmp_path / tool).symlink_to(found)
+        tool_path = shutil.which(tool)
+        assert tool_path is not None
+        (tmp_path / tool).symlink_to(tool_path)
 
     outcome = subprocess.run(
         ["bash", PROJECT / "scripts" / "cluster-try.sh"],

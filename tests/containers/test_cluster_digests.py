@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import ask
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.asking import send_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.projections.damage import alter
 
 PROJECT = Path(__file__).parents[2]
@@ -21,23 +21,23 @@ def verify(cluster: Cluster, *criteria: str) -> subprocess.CompletedProcess[str]
     return subprocess.run(["bash", VERIFY, *criteria], env=environ, capture_output=True, text=True, check=False)
 
 
-async def say(cluster: Cluster, message_id: str) -> None:
+async def add_message(cluster: Cluster, message_id: str) -> None:
     leader = await cluster.find_leader()
     body = {"id": message_id, "role": "user", "content": "tea at noon"}
-    answer = await ask(cluster.ports[leader], "POST", "/sessions/s1/messages", body, timeout_s=10)
-    assert answer is not None
-    assert answer.status == 204, answer.body
+    response = await send_request(cluster.ports[leader], "POST", "/sessions/s1/messages", body, timeout_s=10)
+    assert response is not None
+    assert response.status == 204, response.body
 
 
 @pytest.mark.thorough
 @pytest.mark.timeout(400)
 async def test_equal_nodes_pass_and_the_read_model_of_one_that_is_not_is_named(tmp_path: Path) -> None:
-    async with Cluster.running(tmp_path, Plan(heartbeat_ms=50, election_ms=300)) as cluster:
-        await say(cluster, "m1")
+    async with Cluster.running(tmp_path, ClusterOptions(heartbeat_ms=50, election_ms=300)) as cluster:
+        await add_message(cluster, "m1")
         equal = await asyncio.to_thread(verify, cluster, "digests")
         file = cluster.nodes[3].data / "projections.db"
         await asyncio.to_thread(alter, file, "UPDATE contents SET text = 'tea at one'")
-        await say(cluster, "m2")  # digests are taken when something is new
+        await add_message(cluster, "m2")  # digests are taken when something is new
         altered = await asyncio.to_thread(verify, cluster, "digests")
 
     assert (equal.returncode, altered.returncode) == (0, 1), equal.stdout + altered.stdout

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.cluster_process import Cluster, Plan
+from tests.cluster.cluster_process import Cluster, ClusterOptions
 
 SCRIPTS = Path(__file__).parents[2] / "scripts"
 KEY = "k" * 40
@@ -18,10 +18,10 @@ PASSED = ("election", "replication", "redirect", "linearizable", "metrics", "sum
 
 def run(cluster: Cluster, script: str, **environ: str) -> subprocess.CompletedProcess[str]:
     ports = {f"HTTP_PORT_{node_id}": str(port) for node_id, port in cluster.ports.items()}
-    known = {name: value for name, value in os.environ.items() if not name.startswith("ENGRAM_")}
+    base_environ = {name: value for name, value in os.environ.items() if not name.startswith("ENGRAM_")}
     return subprocess.run(
         ["bash", SCRIPTS / script],
-        env={**known, **ports, "COMPOSE": "false", **environ},
+        env={**base_environ, **ports, "COMPOSE": "false", **environ},
         capture_output=True,
         text=True,
         check=False,
@@ -31,7 +31,7 @@ def run(cluster: Cluster, script: str, **environ: str) -> subprocess.CompletedPr
 @pytest.mark.thorough
 @pytest.mark.timeout(400)
 async def test_a_cluster_with_a_key_is_formed_and_verified(tmp_path: Path) -> None:
-    plan = Plan(heartbeat_ms=50, election_ms=300, environ={"ENGRAM_OPERATOR_KEY": KEY})
+    plan = ClusterOptions(heartbeat_ms=50, election_ms=300, environ={"ENGRAM_OPERATOR_KEY": KEY})
     cluster = Cluster(tmp_path, plan, None)
     try:
         for node_id in (1, 2, 3):

@@ -21,14 +21,14 @@ def variables(path: Path) -> dict[str, str]:
     return dict(re.findall(r"\$\{([A-Z0-9_]+):-([^}]*)\}", path.read_text()))
 
 
-def environment(path: Path, service: str, given: Mapping[str, str]) -> dict[str, str]:
-    """Return what a node is told when `given` is set outside: what all share, and what is its own."""
+def environment(path: Path, service: str, overrides: Mapping[str, str]) -> dict[str, str]:
+    """Return what a node is told when `overrides` is set outside: what all share, and what is its own."""
     text = path.read_text()
     shared = text[text.index("x-settings") : text.index("x-redis")] if "x-settings" in text else ""
     own = re.search(rf"^  {service}:\n(.*?)^  \w", text, re.MULTILINE | re.DOTALL)
     assert own is not None
     return {
-        name: re.sub(r"\$\{(\w+):-([^}]*)\}", lambda found: given.get(found[1], found[2]), value).strip('"')
+        name: re.sub(r"\$\{(\w+):-([^}]*)\}", lambda match: overrides.get(match[1], match[2]), value).strip('"')
         for name, value in re.findall(r"^ +([A-Z][A-Z0-9_]+): (.*)$", shared + own[1], re.MULTILINE)
         if name != "PYTHON_IMAGE"
     }
@@ -40,10 +40,12 @@ def examples() -> Iterator[tuple[str, str]]:
 
 
 class TestExample:
-    def test_as_it_is_it_changes_nothing(self) -> None:
+    def test_env_example_changes_no_setting(self) -> None:
         assert Config.from_env({}, EXAMPLE) == Config.from_env({})
 
-    def test_with_every_line_in_force_it_is_right(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_env_example_is_valid_with_every_line_enabled(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(os, "environ", {})  # some of the lines are exported
         file = tmp_path / ".env"
         file.write_text("\n".join(f"{name}={value}" for name, value in examples()))
@@ -53,21 +55,23 @@ class TestExample:
         assert config.peers == {2: "127.0.0.1:9002", 3: "127.0.0.1:9003"}
         assert config.warnings == ()
 
-    def test_it_says_each_name_once(self) -> None:
+    def test_env_example_lists_each_name_once(self) -> None:
         names = [name for name, _ in examples()]
 
         assert len(set(names)) == len(names)
 
-    def test_what_is_no_setting_is_for_the_compose_files(self) -> None:
-        known = {setting.name for setting in SETTINGS}
+    def test_other_env_example_names_are_compose_variables(self) -> None:
+        setting_names = {setting.name for setting in SETTINGS}
 
-        assert {name for name, _ in examples()} - known == (variables(ONE) | variables(CLUSTER)).keys() - known
+        assert {name for name, _ in examples()} - setting_names == (
+            variables(ONE) | variables(CLUSTER)
+        ).keys() - setting_names
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
-    def test_it_has_the_defaults_of_the_compose_files(self, path: Path) -> None:
-        told = dict(examples())
+    def test_env_example_has_the_compose_defaults(self, path: Path) -> None:
+        example_values = dict(examples())
 
-        assert {name: told[name] for name, default in variables(path).items() if default} == {
+        assert {name: example_values[name] for name, default in variables(path).items() if default} == {
             name: default for name, default in variables(path).items() if default
         }
 
@@ -85,21 +89,21 @@ class TestCompose:
     @pytest.mark.parametrize(("path", "service", "others"), [(ONE, "engram", OF_A_CLUSTER), (CLUSTER, "node-1", set())])
     def test_every_setting_reaches_the_node(self, path: Path, service: str, others: set[str]) -> None:
         """Compose reads `.env` for the file's own `${...}` alone: a container gets what its environment names."""
-        wanted = {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others
-        given = {name: f"said of {name}" for name in wanted}
+        setting_names = {setting.name for setting in SETTINGS if setting.used} - OF_THE_FILES - others
+        overrides = {name: f"said of {name}" for name in setting_names}
 
-        reached = environment(path, service, given)
+        reached = environment(path, service, overrides)
 
-        assert {name: reached.get(name) for name in wanted} == given
+        assert {name: reached.get(name) for name in setting_names} == overrides
 
     @pytest.mark.parametrize(("path", "service"), [(ONE, "engram"), (CLUSTER, "node-1")])
     def test_credentials_of_buckets_and_the_hub_reach_the_node(self, path: Path, service: str) -> None:
-        given = dict.fromkeys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "HF_TOKEN", "HF_ENDPOINT"], "given")
+        overrides = dict.fromkeys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "HF_TOKEN", "HF_ENDPOINT"], "given")
 
-        assert given.items() <= environment(path, service, given).items()
+        assert overrides.items() <= environment(path, service, overrides).items()
 
     @pytest.mark.parametrize("path", COMPOSE_FILES)
-    def test_no_name_of_its_own_is_taken_for_a_setting(self, path: Path) -> None:
+    def test_compose_variables_are_not_mistaken_for_settings(self, path: Path) -> None:
         """A server that is started in the same folder reads the same `.env`."""
         own = variables(path).keys() - {setting.name for setting in SETTINGS}
 
@@ -121,8 +125,8 @@ class TestCompose:
             assert node.warnings == ()
 
     def test_redirects_lead_to_the_ports_that_are_published(self) -> None:
-        given = {"HTTP_PORT_2": "8081", "ADVERTISE_HOST": "memory.example"}
-        nodes = [Config.from_env(environment(CLUSTER, f"node-{number}", given)) for number in (1, 2, 3)]
+        overrides = {"HTTP_PORT_2": "8081", "ADVERTISE_HOST": "memory.example"}
+        nodes = [Config.from_env(environment(CLUSTER, f"node-{number}", overrides)) for number in (1, 2, 3)]
 
         assert [node.http_address for node in nodes] == [
             "memory.example:3000",
@@ -140,13 +144,13 @@ class TestCompose:
         "newer",
         [r"^version:", r"^name:", r"^include:", "start_interval", "host_ip", r"\$\{[^}]*\$\{", r"^ +develop:"],
     )
-    def test_it_has_nothing_that_one_of_the_compose_versions_refuses(self, path: Path, newer: str) -> None:
+    def test_compose_files_work_with_all_compose_versions(self, path: Path, newer: str) -> None:
         assert re.search(newer, path.read_text(), re.MULTILINE) is None
 
 
 class TestDockerfile:
     @pytest.mark.parametrize("newer", ["# syntax", "--mount", "--chmod", "--link", "<<", "--start-interval"])
-    def test_it_has_nothing_that_only_one_builder_takes(self, newer: str) -> None:
+    def test_dockerfile_works_with_all_builders(self, newer: str) -> None:
         assert newer not in (PROJECT / "Dockerfile").read_text()
 
     def test_the_node_is_not_root_and_owns_its_data(self) -> None:

@@ -29,28 +29,28 @@ def lengths(vectors: Matrix) -> list[float]:
 
 
 class EmbedderContract:
-    """Subclasses give a fixture `embedder`; one that answers at once is asked for queries as `asked`."""
+    """Subclasses give a fixture `embedder`; one that answers at once is asked for queries as `query_embedder`."""
 
     @pytest.fixture
-    def asked(self, embedder: RemoteEmbedder) -> Embedder:
+    def query_embedder(self, embedder: RemoteEmbedder) -> Embedder:
         return embedder
 
-    def test_it_has_a_name_and_a_width_that_fit_an_event(self, embedder: RemoteEmbedder) -> None:
+    def test_model_name_and_dimension_fit_an_event(self, embedder: RemoteEmbedder) -> None:
         assert 0 < len(embedder.model) <= 200
         assert 0 < embedder.dimension <= 65_536
         assert embedder.chunk_bytes_max is None or embedder.chunk_bytes_max >= 100
 
-    async def test_no_text_has_no_rows(self, embedder: RemoteEmbedder) -> None:
+    async def test_empty_input_gives_no_rows(self, embedder: RemoteEmbedder) -> None:
         assert (await embedder.embed([])).shape == (0, embedder.dimension)
 
-    async def test_every_text_has_a_row_of_length_one(self, embedder: RemoteEmbedder) -> None:
+    async def test_vectors_have_unit_length(self, embedder: RemoteEmbedder) -> None:
         vectors = await embedder.embed(TEXTS)
 
         assert vectors.shape == (len(TEXTS), embedder.dimension)
         assert vectors.dtype == np.float32
         assert lengths(vectors) == pytest.approx([1.0] * len(TEXTS), abs=1e-5)
 
-    async def test_a_text_has_the_same_row_alone_and_in_any_company(self, embedder: RemoteEmbedder) -> None:
+    async def test_vector_does_not_depend_on_the_batch(self, embedder: RemoteEmbedder) -> None:
         together, backwards = await embedder.embed(TEXTS), await embedder.embed(TEXTS[::-1])
         alone = np.concatenate([await embedder.embed([text]) for text in TEXTS])
 
@@ -63,14 +63,14 @@ class EmbedderContract:
         assert max(float(first @ second), float(first @ third), float(second @ third)) < 0.99
 
     async def test_calls_at_the_same_time_do_not_mix(self, embedder: RemoteEmbedder) -> None:
-        parts: Sequence[Sequence[str]] = [TEXTS[place : place + 2] for place in range(len(TEXTS) - 1)]
+        parts: Sequence[Sequence[str]] = [TEXTS[start : start + 2] for start in range(len(TEXTS) - 1)]
 
-        answers = await asyncio.gather(*map(embedder.embed, parts))
+        results = await asyncio.gather(*map(embedder.embed, parts))
 
-        for part, answer in zip(parts, answers, strict=True):
-            np.testing.assert_allclose(answer, await embedder.embed(part), atol=1e-5)
+        for part, rows in zip(parts, results, strict=True):
+            np.testing.assert_allclose(rows, await embedder.embed(part), atol=1e-5)
 
-    async def test_a_row_is_still_one_in_the_half_floats_of_an_event(self, embedder: RemoteEmbedder) -> None:
+    async def test_vectors_keep_unit_length_in_float16(self, embedder: RemoteEmbedder) -> None:
         halves = (await embedder.embed(TEXTS)).astype("<f2")
 
         assert np.isfinite(halves).all()
@@ -86,11 +86,11 @@ class EmbedderContract:
         queries = QueryEmbedder([asked])
         vectors = queries.build_vector_function(query, await queries.embed_remotely(query, "default"))
         space = EmbeddingSpace(embedder.model, embedder.dimension)
-        first, again, plain = (vectors(weights)[space] for weights in ({"lake": 3.0, "sunset": 1.0},) * 2 + ({},))
+        first, second, plain = (vectors(weights)[space] for weights in ({"lake": 3.0, "sunset": 1.0},) * 2 + ({},))
 
         assert first.shape == plain.shape == (embedder.dimension,)
         assert lengths(np.stack([first, plain])) == pytest.approx([1.0, 1.0], abs=1e-4)
-        np.testing.assert_array_equal(first, again)
+        np.testing.assert_array_equal(first, second)
         near, far = await embedder.embed([query, "quarterly tax report"])
         assert float(first @ near) > float(first @ far)
         assert float(plain @ near) > float(plain @ far)

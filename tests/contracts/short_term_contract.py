@@ -26,23 +26,27 @@ class ShortTermContract:
     """Tests of a `ShortTerm`; a class that inherits it says which, with a fixture `memory`."""
 
     async def ids(self, memory: ShortTerm, session_id: str = "s", limit: int = 20) -> list[str]:
-        known = await memory.conversation(session_id, TENANT_DEFAULT, limit)
-        return [] if known is None else [message.message_id for message in known.recent]
+        conversation = await memory.conversation(session_id, TENANT_DEFAULT, limit)
+        return [] if conversation is None else [message.message_id for message in conversation.recent]
 
     async def facts(self, memory: ShortTerm, session_id: str = "s") -> list[str]:
         return [fact.fact_id for fact in await memory.core_memory(session_id, TENANT_DEFAULT) or ()]
 
-    async def test_what_nobody_wrote_is_unknown(self, memory: ShortTerm) -> None:
+    async def test_unwritten_session_is_unknown(self, memory: ShortTerm) -> None:
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
         assert await memory.core_memory("s", TENANT_DEFAULT) is None
 
     async def test_a_session_can_be_empty(self, memory: ShortTerm) -> None:
         await memory.write(created(agent_id="a", user_id="u"))
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        assert (known.session.agent_id, known.session.user_id, known.session.session_key) == ("a", "u", 1)
-        assert (list(known.recent), list(known.facts)) == ([], [])
+        assert conversation is not None
+        assert (conversation.session.agent_id, conversation.session.user_id, conversation.session.session_key) == (
+            "a",
+            "u",
+            1,
+        )
+        assert (list(conversation.recent), list(conversation.facts)) == ([], [])
         assert await memory.core_memory("s", TENANT_DEFAULT) == []
 
     async def test_messages_come_oldest_first_and_the_latest_of_them(self, memory: ShortTerm) -> None:
@@ -53,20 +57,22 @@ class ShortTermContract:
         assert await self.ids(memory, limit=7) == [f"m{number}" for number in range(7)]
         assert await self.ids(memory, limit=0) == []
 
-    async def test_what_a_user_said_last_is_told_however_long_ago(self, memory: ShortTerm) -> None:
+    async def test_last_user_message_is_returned_however_old(self, memory: ShortTerm) -> None:
         for number in range(9):
             await memory.write(appended(f"m{number}", role="user" if number in {0, 2, 3} else "tool"))
-        known = [await memory.conversation("s", TENANT_DEFAULT, limit) for limit in (0, 2, 5, 6)]
+        conversations = [await memory.conversation("s", TENANT_DEFAULT, limit) for limit in (0, 2, 5, 6)]
 
-        told = [[] if each is None else [message.message_id for message in each.earlier_question] for each in known]
-        assert told == [[], ["m0", "m1", "m2", "m3"], ["m0", "m1", "m2", "m3"], []]
+        question_ids = [
+            [] if each is None else [message.message_id for message in each.earlier_question] for each in conversations
+        ]
+        assert question_ids == [[], ["m0", "m1", "m2", "m3"], ["m0", "m1", "m2", "m3"], []]
 
-    async def test_a_message_is_told_in_every_field(self, memory: ShortTerm) -> None:
+    async def test_every_message_field_is_returned(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1", "Grüße\n\x7f\N{GRINNING FACE}", role="assistant", at_ms=9), embedded("m1"))
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        (message,) = known.recent
+        assert conversation is not None
+        (message,) = conversation.recent
         assert (message.text, message.role, message.at_ms, message.log_index, message.embedding) == (
             "Grüße\n\x7f\N{GRINNING FACE}",
             "assistant",
@@ -75,18 +81,18 @@ class ShortTermContract:
             "done",
         )
 
-    async def test_where_an_embedding_stands_is_told(self, memory: ShortTerm) -> None:
+    async def test_embedding_status_is_returned(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1"))
         await memory.write(appended("m2"))
         await memory.write(embedded("m1", 1))
         await memory.write(
             WorkAbandoned(session_id="s", at_ms=2, work="embedding", message_id="m2", error="no", attempts=1)
         )
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        assert [message.embedding for message in known.recent] == ["done", "abandoned"]
-        assert (known.session.pending_embeddings, known.session.abandoned_embeddings) == (0, 1)
+        assert conversation is not None
+        assert [message.embedding for message in conversation.recent] == ["done", "abandoned"]
+        assert (conversation.session.pending_embeddings, conversation.session.abandoned_embeddings) == (0, 1)
 
     async def test_facts_come_in_the_order_of_pinning(self, memory: ShortTerm) -> None:
         for fact_id in ("f3", "f1", "f2"):
@@ -118,22 +124,22 @@ class ShortTermContract:
         assert await self.ids(memory) == ["m0", "m2", "m3"]
         assert await self.ids(memory, limit=2) == ["m2", "m3"]
 
-    async def test_the_visibility_is_told(self, memory: ShortTerm) -> None:
+    async def test_visibility_is_returned(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1"))
         await memory.write(VisibilityChanged(session_id="s", at_ms=2, visibility="shared"))
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        assert known.session.visibility == "shared"
+        assert conversation is not None
+        assert conversation.session.visibility == "shared"
 
-    async def test_what_is_older_does_not_take_the_last_change_back(self, memory: ShortTerm) -> None:
+    async def test_older_timestamp_does_not_move_updated_at_back(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1", at_ms=50))
         await memory.write(appended("m2", at_ms=9))
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        assert (known.session.updated_at_ms, known.session.updated_index) == (50, 2)
-        assert [message.at_ms for message in known.recent] == [50, 9]
+        assert conversation is not None
+        assert (conversation.session.updated_at_ms, conversation.session.updated_index) == (50, 2)
+        assert [message.at_ms for message in conversation.recent] == [50, 9]
 
     async def test_a_session_that_ended_is_unknown(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1"), pinned("f1"))
@@ -142,28 +148,28 @@ class ShortTermContract:
         assert await memory.conversation("s", TENANT_DEFAULT, 5) is None
         assert await memory.core_memory("s", TENANT_DEFAULT) is None
 
-    async def test_a_session_that_begins_again_has_nothing_of_its_earlier_life(self, memory: ShortTerm) -> None:
+    async def test_recreated_session_starts_empty(self, memory: ShortTerm) -> None:
         await memory.write(appended("m1"), pinned("f1"))
         await memory.write(session_deleted())
         await memory.write(appended("m2"))
-        known = await memory.conversation("s", TENANT_DEFAULT, 5)
+        conversation = await memory.conversation("s", TENANT_DEFAULT, 5)
 
-        assert known is not None
-        assert known.session.session_key == 3
-        assert [message.message_id for message in known.recent] == ["m2"]
-        assert list(known.facts) == []
+        assert conversation is not None
+        assert conversation.session.session_key == 3
+        assert [message.message_id for message in conversation.recent] == ["m2"]
+        assert list(conversation.facts) == []
 
-    async def test_sessions_are_apart_whatever_they_are_called(self, memory: ShortTerm) -> None:
+    async def test_sessions_are_isolated_whatever_their_ids(self, memory: ShortTerm) -> None:
         names = ["a", "a:b", "a%3Ab", "a:messages", "%", ":", "*", "a b", "é", "{a}"]
         for name in names:
             await memory.write(appended(f"of {name}", session_id=name))
 
         assert [await self.ids(memory, name) for name in names] == [[f"of {name}"] for name in names]
 
-    async def test_readers_at_the_same_time_are_told_the_same(self, memory: ShortTerm) -> None:
+    async def test_concurrent_readers_get_the_same_result(self, memory: ShortTerm) -> None:
         for number in range(5):
             await memory.write(appended(f"m{number}"))
 
-        told = await asyncio.gather(*(self.ids(memory) for _ in range(50)))
+        results = await asyncio.gather(*(self.ids(memory) for _ in range(50)))
 
-        assert told == [[f"m{number}" for number in range(5)]] * 50
+        assert results == [[f"m{number}" for number in range(5)]] * 50

@@ -68,7 +68,7 @@ class StorageContract:
         with pytest.raises(EntryUnavailableError):
             storage.term(6)
 
-    async def test_entries_outside_of_the_log_are_named_as_such(self, written: Written) -> None:
+    async def test_reading_entries_outside_the_log_raises(self, written: Written) -> None:
         await written.append([entry(index, 1) for index in range(1, 7)])
         await written.set_hard_state(HardState(term=1, vote=1, commit=6))
         await written.compact(3, MEMBERS)
@@ -112,7 +112,7 @@ class StorageContract:
         assert [one.term for one in storage.entries(1, storage.last_index() + 1)] == expected_terms
         assert [storage.term(index) for index in range(1, storage.last_index() + 1)] == expected_terms
 
-    async def test_a_log_whose_last_entry_is_compacted_goes_on_behind_it(self, written: Written) -> None:
+    async def test_log_continues_after_its_last_entry_is_compacted(self, written: Written) -> None:
         await written.append([entry(1, 1), entry(2, 2)])
         await written.set_hard_state(HardState(term=2, vote=1, commit=2))
         await written.compact(2, MEMBERS)

@@ -28,7 +28,7 @@ class TestBuiltin(EmbedderContract):
         return ThreadedEmbedder(local)
 
     @pytest.fixture
-    def asked(self, local: BuiltinEmbedder) -> Embedder:
+    def query_embedder(self, local: BuiltinEmbedder) -> Embedder:
         return local
 
 
@@ -36,18 +36,18 @@ class TestBuiltin(EmbedderContract):
 class TestMiniLm(EmbedderContract):
     @pytest.fixture
     async def embedder(self) -> AsyncIterator[RemoteEmbedder]:
-        made = PretrainedEmbedder(await asyncio.to_thread(minilm))
-        yield made
-        await made.close()
+        embedder = PretrainedEmbedder(await asyncio.to_thread(minilm))
+        yield embedder
+        await embedder.close()
 
 
 class TestServer(EmbedderContract):
     @pytest.fixture
     async def embedder(self) -> AsyncIterator[RemoteEmbedder]:
         async with FakeOpenAI(64) as server:
-            made = OpenAIEmbedder(
+            embedder = OpenAIEmbedder(
                 model="fake-model", dimension=64, sends_dimension=True, base_url=server.url, api_key=None,
                 clock=Clock(), rng=random.Random(1), tries_max=1,
             )  # fmt: skip
-            yield made
-            await made.close()
+            yield embedder
+            await embedder.close()

@@ -16,12 +16,12 @@ from tests.server_process import find_free_port
 class Embedded:
     """The primary store itself."""
 
-    def __init__(self, primary: PrimaryStore, scene: RedisHarness) -> None:
+    def __init__(self, primary: PrimaryStore, harness: RedisHarness) -> None:
         self._primary = primary
-        self._scene = scene
+        self._harness = harness
 
     async def write(self, *events: Event) -> None:
-        await self._scene.write(*events)
+        await self._harness.write(*events)
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
         return await self._primary.conversation(session_id, tenant, limit)
@@ -33,32 +33,32 @@ class Embedded:
 class InRedis:
     """Redis alone: where it would not be asked, the test fails."""
 
-    def __init__(self, scene: RedisHarness) -> None:
-        self._scene = scene
+    def __init__(self, harness: RedisHarness) -> None:
+        self._harness = harness
 
     async def write(self, *events: Event) -> None:
-        await self._scene.write(*events)
-        await self._scene.settle()
+        await self._harness.write(*events)
+        await self._harness.settle()
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
-        assert self._scene.is_trusted(session_id)
-        known = await self._scene.memory.conversation(session_id, tenant, limit)
-        assert not self._scene.failures.operations
-        return known
+        assert self._harness.is_trusted(session_id)
+        conversation = await self._harness.memory.conversation(session_id, tenant, limit)
+        assert not self._harness.failures.operations
+        return conversation
 
     async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        assert self._scene.is_trusted(session_id)
-        return await self._scene.memory.core_memory(session_id, tenant)
+        assert self._harness.is_trusted(session_id)
+        return await self._harness.memory.core_memory(session_id, tenant)
 
 
 class WhileRedisIsAway(Embedded):
     """What readers are told when there is no server."""
 
     async def conversation(self, session_id: str, tenant: str, limit: int) -> Conversation | None:
-        return await self._scene.memory.conversation(session_id, tenant, limit)
+        return await self._harness.memory.conversation(session_id, tenant, limit)
 
     async def core_memory(self, session_id: str, tenant: str) -> list[FactRow] | None:
-        return await self._scene.memory.core_memory(session_id, tenant)
+        return await self._harness.memory.core_memory(session_id, tenant)
 
 
 class TestEmbedded(ShortTermContract):
@@ -75,15 +75,15 @@ class TestRedis(ShortTermContract):
         with RedisServer(tmp_path / "redis", find_free_port()) as server:
             async with (
                 primary_in(tmp_path / "primary") as primary,
-                RedisHarness(primary, server.url, window=20).fed() as scene,
+                RedisHarness(primary, server.url, window=20).fed() as harness,
             ):
-                yield InRedis(scene)
+                yield InRedis(harness)
 
 
 class TestRedisAway(ShortTermContract):
     @pytest.fixture
     async def memory(self, tmp_path: Path) -> AsyncIterator[ShortTerm]:
         async with primary_in(tmp_path / "primary") as primary:
-            scene = RedisHarness(primary, f"redis://127.0.0.1:{find_free_port()}")
-            async with scene.running():
-                yield WhileRedisIsAway(primary, scene)
+            harness = RedisHarness(primary, f"redis://127.0.0.1:{find_free_port()}")
+            async with harness.running():
+                yield WhileRedisIsAway(primary, harness)

@@ -44,8 +44,8 @@ class InSqlite(Written):
 
     async def nearest(self, query: npt.NDArray[np.float32], scope: SearchScope, k: int) -> Sequence[Neighbour]:
         rows = await self.primary.chunks_embedded_after(0, EVERY)
-        found = [_neighbour(row, query) for row in rows if row.model == MODEL and _is_in(row, scope)]
-        return sorted(found, key=lambda each: -each.similarity)[:k]
+        neighbours = [_neighbour(row, query) for row in rows if row.model == MODEL and _is_in(row, scope)]
+        return sorted(neighbours, key=lambda each: -each.similarity)[:k]
 
 
 def _neighbour(row: EmbeddedRow, query: npt.NDArray[np.float32]) -> Neighbour:
@@ -80,9 +80,9 @@ class InLanceDB(Written):
         await wait_until(is_fed, "LanceDB has what the primary store has", within_s=20, every_s=0.001)
 
     async def nearest(self, query: npt.NDArray[np.float32], scope: SearchScope, k: int) -> Sequence[Neighbour]:
-        found = await self._feed.search_nearest(query, scope, k)
-        assert found is not None
-        return [Neighbour(*hit) for hit in found.hits]
+        result = await self._feed.search_nearest(query, scope, k)
+        assert result is not None
+        return [Neighbour(*hit) for hit in result.hits]
 
 
 @asynccontextmanager

@@ -41,7 +41,7 @@ def embedded(
     message_id: str, *seeds: int, source_index: int = 0, session_id: str = "s", model: str = MODEL
 ) -> MessageEmbedded:
     """Give a message a vector for each of `seeds`."""
-    chunks = [Chunk(start=place, end=place + 1, vector=vector(seed)) for place, seed in enumerate(seeds)]
+    chunks = [Chunk(start=position, end=position + 1, vector=vector(seed)) for position, seed in enumerate(seeds)]
     return MessageEmbedded(
         session_id=session_id,
         at_ms=2,
@@ -57,10 +57,10 @@ class VectorsContract:
     """Tests of `Vectors`; a class that inherits it says which, with a fixture `vectors`."""
 
     async def ids(self, vectors: Vectors, scope: SearchScope = ALL) -> list[tuple[str, str]]:
-        found = await vectors.nearest(as_query(1), scope, 100)
-        return sorted((each.session_id, each.message_id) for each in found)
+        neighbours = await vectors.nearest(as_query(1), scope, 100)
+        return sorted((each.session_id, each.message_id) for each in neighbours)
 
-    async def test_where_nothing_is_nothing_is_near(self, vectors: Vectors) -> None:
+    async def test_empty_store_has_no_neighbours(self, vectors: Vectors) -> None:
         await vectors.write(appended("m1"))
 
         assert list(await vectors.nearest(as_query(1), ALL, 5)) == []
@@ -69,13 +69,13 @@ class VectorsContract:
         for seed in range(1, 30):
             await vectors.write(appended(f"m{seed}"), embedded(f"m{seed}", seed))
 
-        found = await vectors.nearest(as_query(7), ALL, 5)
+        neighbours = await vectors.nearest(as_query(7), ALL, 5)
 
         cosines = {f"m{seed}": float(as_query(seed) @ as_query(7)) for seed in range(1, 30)}
-        wanted = sorted(cosines, key=lambda message_id: -cosines[message_id])[:5]
-        assert [each.message_id for each in found] == wanted
-        assert [each.similarity for each in found] == pytest.approx([cosines[each] for each in wanted], abs=2e-3)
-        assert found[0].log_index == 7
+        expected = sorted(cosines, key=lambda message_id: -cosines[message_id])[:5]
+        assert [each.message_id for each in neighbours] == expected
+        assert [each.similarity for each in neighbours] == pytest.approx([cosines[each] for each in expected], abs=2e-3)
+        assert neighbours[0].log_index == 7
 
     async def test_every_chunk_of_a_message_is_found(self, vectors: Vectors) -> None:
         await vectors.write(appended("m1"), embedded("m1", 3, 9))
@@ -94,7 +94,7 @@ class VectorsContract:
 
         assert (nearest.message_id, nearest.log_index) == ("m1", 3)
 
-    async def test_new_vectors_take_the_place_of_old_ones(self, vectors: Vectors) -> None:
+    async def test_new_vectors_replace_old_ones(self, vectors: Vectors) -> None:
         await vectors.write(appended("m1"), embedded("m1", 3, 4, 5))
         await vectors.write(embedded("m1", 9, source_index=1))
 
@@ -155,7 +155,7 @@ class VectorsContract:
 
         assert await self.ids(vectors) == [("t", "m1")]
 
-    async def test_a_session_that_begins_again_has_nothing_of_its_earlier_life(self, vectors: Vectors) -> None:
+    async def test_recreated_session_has_no_old_vectors(self, vectors: Vectors) -> None:
         await vectors.write(appended("m1"), embedded("m1", 3))
         await vectors.write(session_deleted("s"))
         await vectors.write(appended("m1"), embedded("m1", 4))

@@ -50,7 +50,7 @@ ENVIRON = {"SHORT_TERM_COUNT": "100000", "SUMMARIZER": "off", "LOG_LEVEL": "warn
 """The whole session is its conversation and nothing else quotes it, so a context shows every message once."""
 
 
-class LostError(AssertionError):
+class LostWriteError(AssertionError):
     """A promise was broken; the message names session, message and round."""
 
 
@@ -72,7 +72,7 @@ class Client:
     """One session, and what its only writer knows about it."""
 
     session_id: str
-    said: ConversationGenerator
+    generator: ConversationGenerator
     texts: dict[str, str] = field(default_factory=dict)
     """Text of every message sent so far, by id."""
     acknowledged: list[str] = field(default_factory=list)
@@ -84,7 +84,7 @@ class Client:
         """Make up messages, each with a word that no other has, and return their ids."""
         ids = [f"m{len(self.texts) + number}" for number in range(count)]
         for message_id in ids:
-            self.texts[message_id] = f"{self.said.text()} {self.word(message_id)}"
+            self.texts[message_id] = f"{self.generator.text()} {self.word(message_id)}"
         return ids
 
     def word(self, message_id: str) -> str:
@@ -124,7 +124,7 @@ class Drill:
                 done(self._round(number))
             code = self._server.stop()
             if code != 0:
-                raise LostError(f"exit code {code} after SIGTERM")
+                raise LostWriteError(f"exit code {code} after SIGTERM")
 
     def _round(self, number: int) -> Round:
         before = sum(len(client.acknowledged) for client in self._clients)
@@ -141,7 +141,7 @@ class Drill:
             async with asyncio.TaskGroup() as group:
                 for client in self._clients:
                     group.create_task(self._write(client))
-        except* LostError as broken:
+        except* LostWriteError as broken:
             raise broken.exceptions[0] from None
 
     async def _write(self, client: Client) -> None:
@@ -151,7 +151,7 @@ class Drill:
                 while True:
                     ids = client.next_ids(BATCH_MESSAGES if self._random.random() < BATCH_SHARE else 1)
                     client.unknown = ids
-                    _expect(await connection.send(client.write(ids)), {200, 204})
+                    _expect_status(await connection.send(client.write(ids)), {200, 204})
                     client.settle(ids)
                     self._kill_soon()
 
@@ -182,34 +182,36 @@ class Drill:
 
 async def _check_outcome(connection: HttpConnection, client: Client) -> int:
     """Compare the session's messages with what was acknowledged; send again what is unknown; return what survived."""
-    stored = await _stored(connection, client)
+    stored = await _fetch_stored_ids(connection, client)
     lost = [message_id for message_id in client.acknowledged if message_id not in stored]
     if lost:
-        raise LostError(f"{client.session_id}: acknowledged and gone: {lost[:10]} of {len(client.acknowledged)}")
+        raise LostWriteError(f"{client.session_id}: acknowledged and gone: {lost[:10]} of {len(client.acknowledged)}")
     tail = stored[len(client.acknowledged) :]
     if stored != client.acknowledged + tail or tail not in ([], client.unknown):
-        raise LostError(f"{client.session_id}: order broken, doubled or torn: {stored[-10:]}, sent {client.unknown}")
+        raise LostWriteError(
+            f"{client.session_id}: order broken, doubled or torn: {stored[-10:]}, sent {client.unknown}"
+        )
     if client.unknown:
-        _expect(await connection.send(client.write(client.unknown)), {200, 204})
+        _expect_status(await connection.send(client.write(client.unknown)), {200, 204})
         client.settle(client.unknown)
-        if await _stored(connection, client) != client.acknowledged:
-            raise LostError(f"{client.session_id}: sending {tail} again did not make it stand once")
+        if await _fetch_stored_ids(connection, client) != client.acknowledged:
+            raise LostWriteError(f"{client.session_id}: sending {tail} again did not make it stand once")
     return len(tail)
 
 
-async def _stored(connection: HttpConnection, client: Client) -> list[str]:
+async def _fetch_stored_ids(connection: HttpConnection, client: Client) -> list[str]:
     """Return the ids of the session's messages in order, having compared their texts."""
     ids: list[str] = []
     cursor = ""
     while True:
         path = session_path(client.session_id, f"/messages?order=asc&limit=200{cursor}")
-        answer = await connection.send(build_request("GET", path))
-        if answer.status == 404 and not client.acknowledged:
+        response = await connection.send(build_request("GET", path))
+        if response.status == 404 and not client.acknowledged:
             return []
-        page = msgspec.json.decode(_expect(answer, {200}).body)
+        page = msgspec.json.decode(_expect_status(response, {200}).body)
         for message in page["messages"]:
             if message["content"] != client.texts.get(message["id"]):
-                raise LostError(f"{client.session_id}: {message['id']} holds another text")
+                raise LostWriteError(f"{client.session_id}: {message['id']} holds another text")
             ids.append(message["id"])
         if page["next_cursor"] is None:
             return ids
@@ -218,30 +220,34 @@ async def _stored(connection: HttpConnection, client: Client) -> list[str]:
 
 async def _check_context(connection: HttpConnection, client: Client) -> None:
     path = session_path(client.session_id, "/context?max_tokens=1000000&long_term_top_k=200")
-    context = msgspec.json.decode(_expect(await connection.send(build_request("GET", path)), {200}).body)["context"]
+    context = msgspec.json.decode(_expect_status(await connection.send(build_request("GET", path)), {200}).body)[
+        "context"
+    ]
     words = context.split()
     seen = {word: words.count(word) for word in map(client.word, client.acknowledged[-SEARCHES_MAX:])}
     wrong = {word: count for word, count in seen.items() if count != 1}
     if wrong:
-        raise LostError(f"{client.session_id}: not once in the context: {wrong}")
+        raise LostWriteError(f"{client.session_id}: not once in the context: {wrong}")
     if sum(word.startswith("zq") for word in set(words)) != len(client.acknowledged):
-        raise LostError(f"{client.session_id}: the context does not show all {len(client.acknowledged)} messages")
+        raise LostWriteError(f"{client.session_id}: the context does not show all {len(client.acknowledged)} messages")
 
 
 async def _check_search(connection: HttpConnection, client: Client) -> None:
     path = session_path(client.session_id, "/search")
     for message_id in client.acknowledged[-SEARCHES_MAX:]:
         request = build_request("POST", path, {"query": client.word(message_id), "top_k": 200})
-        hits = msgspec.json.decode(_expect(await connection.send(request), {200}).body)["results"]
-        found = [hit["id"] for hit in hits]
-        if found.count(message_id) != 1:
-            raise LostError(f"{client.session_id}: {message_id} is {found.count(message_id)} times among its hits")
+        hits = msgspec.json.decode(_expect_status(await connection.send(request), {200}).body)["results"]
+        hit_ids = [hit["id"] for hit in hits]
+        if hit_ids.count(message_id) != 1:
+            raise LostWriteError(
+                f"{client.session_id}: {message_id} is {hit_ids.count(message_id)} times among its hits"
+            )
 
 
-def _expect(answer: HttpResponse, statuses: set[int]) -> HttpResponse:
-    if answer.status not in statuses:
-        raise LostError(f"{answer.status}: {answer.body[:500].decode(errors='replace')}")
-    return answer
+def _expect_status(response: HttpResponse, statuses: set[int]) -> HttpResponse:
+    if response.status not in statuses:
+        raise LostWriteError(f"{response.status}: {response.body[:500].decode(errors='replace')}")
+    return response
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -262,7 +268,7 @@ def main(arguments: Sequence[str]) -> int:
 
         try:
             Drill(Path(folder), options.seed).run(options.rounds, note)
-        except (LostError, ServerDiedError) as error:
+        except (LostWriteError, ServerDiedError) as error:
             verdict = f"BROKEN: {error}"
     console.print(table)
     console.print(verdict, markup=False)

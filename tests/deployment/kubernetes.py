@@ -27,8 +27,8 @@ READY_S_MAX = 90.0
 
 def manifests() -> Mapping[tuple[str, str], Any]:
     """Return the objects, by kind and name."""
-    found = yaml.safe_load_all(MANIFESTS.read_text())
-    return {(one["kind"], one["metadata"]["name"]): one for one in found}
+    documents = yaml.safe_load_all(MANIFESTS.read_text())
+    return {(one["kind"], one["metadata"]["name"]): one for one in documents}
 
 
 class Pod:
@@ -65,7 +65,7 @@ class Pod:
                 *self._command, cwd=self._folder, env={**passed, **self._environ}, stdout=log, stderr=log
             )
         async with aiohttp.ClientSession() as http:
-            await wait_until(partial(self._answers, http), f"{self.name} is ready", within_s=READY_S_MAX)
+            await wait_until(partial(self._probe_succeeds, http), f"{self.name} is ready", within_s=READY_S_MAX)
         self.is_ready = True
 
     async def stop(self) -> None:
@@ -76,10 +76,10 @@ class Pod:
             async with asyncio.timeout(self._grace_s):
                 await self._process.wait()
 
-    async def _answers(self, http: aiohttp.ClientSession) -> bool:
+    async def _probe_succeeds(self, http: aiohttp.ClientSession) -> bool:
         with suppress(aiohttp.ClientError):
-            async with http.get(f"http://127.0.0.1:{self.port}{self._probe}") as answer:
-                return answer.status == 200
+            async with http.get(f"http://127.0.0.1:{self.port}{self._probe}") as response:
+                return response.status == 200
         return False
 
 
@@ -115,8 +115,8 @@ class Cluster:
         job = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "engram", *command, cwd=PROJECT, stdout=asyncio.subprocess.PIPE
         )
-        said, _ = await job.communicate()
-        assert job.returncode == 0, said
+        output, _ = await job.communicate()
+        assert job.returncode == 0, output
 
     async def update(self) -> None:
         """Replace every pod, as after a change of the image."""

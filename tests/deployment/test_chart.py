@@ -35,7 +35,7 @@ FULL: Mapping[str, Any] = {
 }
 
 
-def made(values: Mapping[str, Any], name: str = "engram") -> Iterator[Any]:
+def render_chart(values: Mapping[str, Any], name: str = "engram") -> Iterator[Any]:
     """Yield the objects that the chart makes."""
     with helm.Chart.load(str(CHART)) as chart:
         texts = chart.render(dict(values), name=name, namespace="agents")
@@ -44,14 +44,14 @@ def made(values: Mapping[str, Any], name: str = "engram") -> Iterator[Any]:
             yield from filter(None, yaml.safe_load_all(text))
 
 
-def test_the_manifests_are_what_the_chart_makes() -> None:
+def test_manifests_equal_the_rendered_chart() -> None:
     assert MANIFESTS.read_text() == render_manifests(), "run: make charts ARGS=--write"
 
 
 @pytest.mark.parametrize("values", [{}, FULL], ids=["defaults", "everything set"])
 @pytest.mark.parametrize("version", VERSIONS)
-def test_kubernetes_takes_what_it_makes(values: Mapping[str, Any], version: str) -> None:
-    objects = list(made(values))
+def test_rendered_chart_matches_kubernetes_schemas(values: Mapping[str, Any], version: str) -> None:
+    objects = list(render_chart(values))
 
     for one in objects:
         if not one["apiVersion"].startswith("monitoring."):  # of the Prometheus Operator
@@ -59,8 +59,8 @@ def test_kubernetes_takes_what_it_makes(values: Mapping[str, Any], version: str)
     assert len(objects) == (11 if values else 8)
 
 
-def test_what_is_set_reaches_the_nodes() -> None:
-    [nodes] = [one for one in made(FULL, "memory") if one["kind"] == "StatefulSet"]
+def test_chart_values_reach_the_nodes() -> None:
+    [nodes] = [one for one in render_chart(FULL, "memory") if one["kind"] == "StatefulSet"]
     [container] = nodes["spec"]["template"]["spec"]["containers"]
     settings = {one["name"]: one.get("value") for one in container["env"]}
 
@@ -74,13 +74,13 @@ def test_what_is_set_reaches_the_nodes() -> None:
 
 def container_of(kind: str, values: Mapping[str, Any]) -> Any:
     """Return the one container of the only object of this kind."""
-    [one] = [one for one in made(values) if one["kind"] == kind]
+    [one] = [one for one in render_chart(values) if one["kind"] == kind]
     [container] = one["spec"].get("jobTemplate", one)["spec"]["template"]["spec"]["containers"]
     return container
 
 
 @pytest.mark.parametrize("kind", ["Job", "CronJob"])
-def test_jobs_ask_with_the_key_of_the_settings(kind: str) -> None:
+def test_jobs_use_the_configured_key(kind: str) -> None:
     def env(**values: Any) -> Any:
         return container_of(kind, values).get("env")
 
@@ -90,7 +90,7 @@ def test_jobs_ask_with_the_key_of_the_settings(kind: str) -> None:
     assert env(settings={"ENGRAM_OPERATOR_KEY": "k" * 32}) == [{"name": "ENGRAM_KEY", "value": "k" * 32}]
 
 
-def test_the_job_of_each_night_can_have_a_key_of_its_own() -> None:
+def test_nightly_job_can_have_its_own_key() -> None:
     of_secret = {"secretKeyRef": {"name": "backups", "key": "ENGRAM_KEY"}}
 
     assert container_of("CronJob", FULL)["env"] == [{"name": "ENGRAM_KEY", "valueFrom": of_secret}]
@@ -99,14 +99,14 @@ def test_the_job_of_each_night_can_have_a_key_of_its_own() -> None:
 @pytest.mark.parametrize("keys", ["", "own"])
 def test_prometheus_scrapes_each_node_once_and_has_the_key_that_nodes_take(keys: str) -> None:
     values = {"monitoring": {"enabled": True, "keySecret": keys}}
-    objects = list(made(values, "memory"))
+    objects = list(render_chart(values, "memory"))
     [monitor] = [one["spec"] for one in objects if one["kind"] == "ServiceMonitor"]
     [nodes] = [one["spec"]["template"]["spec"] for one in objects if one["kind"] == "StatefulSet"]
     secrets = [one["metadata"]["name"] for one in objects if one["kind"] == "Secret"]
-    wanted = monitor["selector"]["matchLabels"].items()
+    selector = monitor["selector"]["matchLabels"].items()
     services = [one["metadata"] for one in objects if one["kind"] == "Service"]
 
-    assert [each["name"] for each in services if wanted <= each["labels"].items()] == ["memory-engram"]
+    assert [each["name"] for each in services if selector <= each["labels"].items()] == ["memory-engram"]
     assert secrets == ([] if keys else ["memory-engram-metrics"])
     name = keys or "memory-engram-metrics"
     assert monitor["endpoints"][0]["authorization"]["credentials"] == {"name": name, "key": "ENGRAM_METRICS_KEY"}
@@ -114,13 +114,13 @@ def test_prometheus_scrapes_each_node_once_and_has_the_key_that_nodes_take(keys:
 
 
 def test_each_node_finds_its_own_certificate() -> None:
-    [nodes] = [one["spec"]["template"]["spec"] for one in made(FULL) if one["kind"] == "StatefulSet"]
+    [nodes] = [one["spec"]["template"]["spec"] for one in render_chart(FULL) if one["kind"] == "StatefulSet"]
     [items] = [each["secret"]["items"] for each in nodes["volumes"] if each["name"] == "nodes-tls"]
-    places = {item["path"]: item["key"] for item in items}
+    keys_by_path = {item["path"]: item["key"] for item in items}
 
     assert "RAFT_TLS_DIR=/run/engram/nodes/$NODE_ID" in nodes["containers"][0]["command"][-1]
-    assert len(places) == 3 * FULL["replicas"]
-    assert [places[f"5/{name}"] for name in (CA_FILE, CERTIFICATE_FILE, KEY_FILE)] == [
+    assert len(keys_by_path) == 3 * FULL["replicas"]
+    assert [keys_by_path[f"5/{name}"] for name in (CA_FILE, CERTIFICATE_FILE, KEY_FILE)] == [
         "ca.crt",
         "node-5.crt",
         "node-5.key",
@@ -128,13 +128,13 @@ def test_each_node_finds_its_own_certificate() -> None:
 
 
 def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:
-    [job] = [one for one in made(FULL) if one["kind"] == "CronJob"]
+    [job] = [one for one in render_chart(FULL) if one["kind"] == "CronJob"]
     [container] = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
 
-    written, taken, _ = container["command"][-1].splitlines()
+    written, backup_command, _ = container["command"][-1].splitlines()
 
     assert written == r"printf '%s\n' age1office age1home > /tmp/public-keys"
-    assert taken.endswith(" --encrypt-to /tmp/public-keys /backups")
+    assert backup_command.endswith(" --encrypt-to /tmp/public-keys /backups")
 
 
 @pytest.mark.parametrize(
@@ -149,7 +149,7 @@ def test_backups_are_encrypted_to_the_keys_that_are_set() -> None:
 )
 def test_a_wrong_value_is_named(values: Mapping[str, Any], named: str) -> None:
     with pytest.raises(helm.HelmError, match=named):
-        list(made(values))
+        list(render_chart(values))
 
 
 def test_helm_finds_nothing_to_complain_about() -> None:

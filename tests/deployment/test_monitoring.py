@@ -26,7 +26,7 @@ promtool = pytest.mark.skipif(
 )
 
 
-def exposed() -> Mapping[str, Collection[str]]:
+def exposed_metrics() -> Mapping[str, Collection[str]]:
     """Return the labels of each series, by its name."""
     return {
         name: {*collector._labelnames, *OF_PROMETHEUS, *OF_BUILD}  # noqa: SLF001 - nothing public tells them
@@ -51,15 +51,15 @@ def queries() -> Iterator[tuple[str, str]]:
 
 
 def test_each_query_asks_for_a_metric_with_labels_that_it_has() -> None:
-    known = exposed()
+    labels_by_metric = exposed_metrics()
 
-    for place, query in queries():
+    for location, query in queries():
         names = re.findall(r"\bengram_\w+", query)
-        assert names or re.search(r"\b(up|process_\w+)\b", query), place
+        assert names or re.search(r"\b(up|process_\w+)\b", query), location
         for name in names:
-            assert name in known, f"{place}: there is no {name}"
+            assert name in labels_by_metric, f"{location}: there is no {name}"
         labels = {*re.findall(r"(\w+)(?:=~|!=|=)\"", query), *_grouped(query)}
-        assert labels <= set().union(*(known[name] for name in names), OF_PROMETHEUS), place
+        assert labels <= set().union(*(labels_by_metric[name] for name in names), OF_PROMETHEUS), location
 
 
 def _grouped(query: str) -> Iterator[str]:
@@ -78,17 +78,17 @@ def test_no_panel_names_a_source_that_grafana_has_to_be_given() -> None:
     assert "__inputs" not in build_dashboard()
 
 
-def test_no_panel_lies_on_another() -> None:
-    places = [panel["gridPos"] for panel in build_dashboard()["panels"]]
+def test_panels_do_not_overlap() -> None:
+    positions = [panel["gridPos"] for panel in build_dashboard()["panels"]]
     cells = [
-        (x, y) for at in places for x in range(at["x"], at["x"] + at["w"]) for y in range(at["y"], at["y"] + at["h"])
+        (x, y) for at in positions for x in range(at["x"], at["x"] + at["w"]) for y in range(at["y"], at["y"] + at["h"])
     ]
 
     assert len(cells) == len(set(cells))
     assert max(x for x, _ in cells) < 24
 
 
-def test_the_runbook_tells_each_alert() -> None:
+def test_runbook_documents_each_alert() -> None:
     text = (PROJECT / "docs" / "runbook.md").read_text()
 
     assert re.findall(r"^## (\w+)$", text, re.MULTILINE) == list(alerts())
@@ -98,9 +98,9 @@ def test_the_runbook_tells_each_alert() -> None:
 
 @pytest.mark.thorough
 @promtool
-@pytest.mark.parametrize("asked", [("check", RULES), ("test", TESTS)], ids=["form", "meaning"])
-def test_the_alerts_fire_when_something_is_wrong_and_only_then(asked: tuple[str, Path]) -> None:
-    verb, path = asked
+@pytest.mark.parametrize("promtool_arguments", [("check", RULES), ("test", TESTS)], ids=["form", "meaning"])
+def test_the_alerts_fire_when_something_is_wrong_and_only_then(promtool_arguments: tuple[str, Path]) -> None:
+    verb, path = promtool_arguments
 
     done = subprocess.run(["promtool", verb, "rules", path], capture_output=True, text=True, check=False)
 
@@ -109,7 +109,7 @@ def test_the_alerts_fire_when_something_is_wrong_and_only_then(asked: tuple[str,
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="NOT CHECKED: systemd's units; needs systemd")
 @pytest.mark.parametrize("unit", UNITS, ids=lambda path: path.name)
-def test_systemd_takes_the_units(unit: Path) -> None:
+def test_systemd_accepts_the_units(unit: Path) -> None:
     done = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True, check=False)
 
     complaints = [line for line in done.stderr.splitlines() if "is not executable" not in line]

@@ -16,9 +16,9 @@ KEY = "k" * 40
 
 def commands(backups: Path, environ: Mapping[str, str]) -> Sequence[Sequence[str]]:
     """Return what the unit runs; systemd replaces a variable that stands alone by its words."""
-    found = re.findall(r"^ExecStart=(.*)$", UNIT.read_text(), re.MULTILINE)
-    places = {"/var/lib/engram-backups": str(backups), "/opt/engram/bin/engram": f"{sys.executable} -m engram"}
-    texts = [re.sub("|".join(places), lambda place: places[place[0]], line) for line in found]
+    exec_lines = re.findall(r"^ExecStart=(.*)$", UNIT.read_text(), re.MULTILINE)
+    replacements = {"/var/lib/engram-backups": str(backups), "/opt/engram/bin/engram": f"{sys.executable} -m engram"}
+    texts = [re.sub("|".join(replacements), lambda match: replacements[match[0]], line) for line in exec_lines]
     return [shlex.split(re.sub(r"\$(\w+)", lambda name: environ.get(name[1], ""), text)) for text in texts]
 
 
@@ -39,5 +39,5 @@ def test_each_night_a_backup_is_made_and_the_old_ones_go(tmp_path: Path) -> None
             done = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True, check=False)
             assert done.returncode == 0, done.stderr
 
-    [made] = private.iterdir()
-    assert made != old
+    [backup] = private.iterdir()
+    assert backup != old

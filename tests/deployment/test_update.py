@@ -32,8 +32,8 @@ async def test_an_update_loses_no_write_and_refuses_none(tmp_path: Path) -> None
             is_over.set()
         async with AsyncEngram(f"http://{cluster.address}", consistency="linearizable") as engram:
             sessions = [engram.session(f"s{number}") for number in range(CLIENTS)]
-            found = [[message.content async for message in session.messages()] for session in sessions]
+            stored = [[message.content async for message in session.messages()] for session in sessions]
 
     written = [[f"text {at}" for at in range(task.result())] for task in writing]
     assert all(written)
-    assert found == written
+    assert stored == written

@@ -26,7 +26,7 @@ from engram.recorder import Recorder
 from tests.node.test_server import request
 from tests.projections.histories import appended, to_entries
 from tests.server_process import ServerProcess
-from tests.test_recorder import ACCEPTED, EVENT, Applies, OneNodeLog, StoppedClock
+from tests.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
 
 pytestmark = pytest.mark.thorough
 
@@ -110,7 +110,9 @@ async def test_deletions_are_recorded_while_other_writes_are_refused() -> None:
         raise DiskFullError("full")
 
     log = OneNodeLog()
-    recorder = Recorder(log, Applies([ACCEPTED]), StoppedClock(1), last_at_ms=lambda: 0, timeout_s=1, check_room=refuse)
+    recorder = Recorder(
+        log, FixedVerdicts([ACCEPTED]), StoppedClock(1), last_at_ms=lambda: 0, timeout_s=1, check_free_space=refuse
+    )
 
     with pytest.raises(DiskFullError):
         await recorder.record([EVENT])

@@ -19,13 +19,13 @@ class Subject:
         return {"id": f"m{number}", "role": "user", "content": f"{self.marker} said number {number}"}
 
 
-def places(folder: Path, marker: str) -> set[str]:
+def find_marker_locations(folder: Path, marker: str) -> set[str]:
     """Return the folders and files, relative to `folder`'s top, that hold `marker`."""
-    found = set()
+    locations = set()
     for path in folder.rglob("*"):
         try:
             if path.is_file() and marker.encode() in path.read_bytes():
-                found.add(path.relative_to(folder).parts[0])
+                locations.add(path.relative_to(folder).parts[0])
         except FileNotFoundError:  # LanceDB has just removed it
             continue
-    return found
+    return locations

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from engram.cli import main
-from tests.drills.subjects import MESSAGES, Subject, places
+from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 from tests.server_process import ServerProcess
 
 OTHERS = 300
@@ -31,7 +31,7 @@ class Node:
         self.data = data
         self.tenant = tenant
 
-    def ask(self, method: str, path: str, body: object = None) -> Any:
+    def request(self, method: str, path: str, body: object = None) -> Any:
         """Send a request and return the answer's JSON, None without a body.
 
         Raises:
@@ -43,45 +43,47 @@ class Node:
             data=None if body is None else json.dumps(body).encode(),
             headers={"Content-Type": "application/json", "Engram-Tenant": self.tenant},
         )
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            content = answer.read()
+        with urllib.request.urlopen(request, timeout=60) as response:
+            content = response.read()
         return json.loads(content) if content else None
 
     def hear(self, subject: Subject) -> None:
         """Take all that a subject has to say, in every form in which it can be said."""
         messages = f"/sessions/{subject.session_id}/messages"
         for number in range(MESSAGES // 2):
-            self.ask("POST", messages, subject.message(number))
-        self.ask("POST", messages, {"messages": [subject.message(number) for number in range(MESSAGES // 2, MESSAGES)]})
-        self.ask("PUT", f"/sessions/{subject.session_id}/core-memory", {"fact": f"a fact about {subject.marker}"})
+            self.request("POST", messages, subject.message(number))
+        self.request(
+            "POST", messages, {"messages": [subject.message(number) for number in range(MESSAGES // 2, MESSAGES)]}
+        )
+        self.request("PUT", f"/sessions/{subject.session_id}/core-memory", {"fact": f"a fact about {subject.marker}"})
         self.search(subject)
-        self.ask("GET", f"/sessions/{subject.session_id}/context?query=number+7")
+        self.request("GET", f"/sessions/{subject.session_id}/context?query=number+7")
 
     def search(self, subject: Subject) -> list[Any]:
         """Return what a search of the subject's session finds."""
-        found = self.ask("POST", f"/sessions/{subject.session_id}/search", {"query": "said number", "top_k": 5})
-        hits: list[Any] = found["results"]
+        response = self.request("POST", f"/sessions/{subject.session_id}/search", {"query": "said number", "top_k": 5})
+        hits: list[Any] = response["results"]
         return hits
 
-    def places(self, marker: str) -> set[str]:
+    def find_marker_locations(self, marker: str) -> set[str]:
         """Return the folders and files, relative to the data folder's top, that hold `marker`."""
-        return places(self.data, marker)
+        return find_marker_locations(self.data, marker)
 
-    def wait_for_long_term(self, marker: str, *, is_there: bool) -> None:
+    def wait_for_long_term(self, marker: str, *, is_present: bool) -> None:
         """Wait until the long-term store's files hold `marker`, or do not."""
         deadline_s = time.perf_counter() + LONG_TERM_S_MAX
-        while ("lancedb" in self.places(marker)) is not is_there:
-            assert time.perf_counter() < deadline_s, self.ask("GET", "/ready")
+        while ("lancedb" in self.find_marker_locations(marker)) is not is_present:
+            assert time.perf_counter() < deadline_s, self.request("GET", "/ready")
             self.server.leave_alone()
 
     def summarize(self, subject: Subject) -> str:
         """Have the beginning of what the subject said summarized; return the summary."""
-        self.ask("POST", f"/sessions/{subject.session_id}/consolidate")
+        self.request("POST", f"/sessions/{subject.session_id}/consolidate")
         deadline_s = time.perf_counter() + LONG_TERM_S_MAX
-        while not (made := self.ask("GET", f"/sessions/{subject.session_id}/summaries")["summaries"]):
-            assert time.perf_counter() < deadline_s, self.ask("GET", "/ready")
+        while not (summaries := self.request("GET", f"/sessions/{subject.session_id}/summaries")["summaries"]):
+            assert time.perf_counter() < deadline_s, self.request("GET", "/ready")
             self.server.leave_alone()
-        text: str = made[0]["text"]
+        text: str = summaries[0]["text"]
         return text
 
     def finds(self, subject: Subject) -> bool:
@@ -106,75 +108,77 @@ def doomed() -> Subject:
 
 
 @pytest.fixture
-def kept() -> Subject:
+def survivor() -> Subject:
     return Subject("kept", random.Random(2))
 
 
-def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, kept: Subject) -> None:
+def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: Subject) -> None:
     node.hear(doomed)
-    node.hear(kept)
-    node.wait_for_long_term(doomed.marker, is_there=True)
-    before = node.places(doomed.marker)
+    node.hear(survivor)
+    node.wait_for_long_term(doomed.marker, is_present=True)
+    before = node.find_marker_locations(doomed.marker)
 
-    node.ask("DELETE", f"/sessions/{doomed.session_id}")
-    right_after = node.places(doomed.marker)
-    node.wait_for_long_term(doomed.marker, is_there=False)
+    node.request("DELETE", f"/sessions/{doomed.session_id}")
+    right_after = node.find_marker_locations(doomed.marker)
+    node.wait_for_long_term(doomed.marker, is_present=False)
 
     assert {"raft", "lancedb"} <= before
     assert right_after <= {"lancedb"}
     assert not node.finds(doomed)
-    assert node.finds(kept)
+    assert node.finds(survivor)
     assert doomed.marker not in node.server.log
     assert node.server.stop() == 0
-    assert node.places(doomed.marker) == set()
-    assert node.places(kept.marker) >= {"raft", "projections.db", "lancedb"}
+    assert node.find_marker_locations(doomed.marker) == set()
+    assert node.find_marker_locations(survivor.marker) >= {"raft", "projections.db", "lancedb"}
 
 
 @pytest.mark.thorough
-def test_it_stays_forgotten_when_an_older_backup_is_restored(
-    node: Node, tmp_path: Path, doomed: Subject, kept: Subject
+def test_deleted_session_stays_erased_after_restoring_an_older_backup(
+    node: Node, tmp_path: Path, doomed: Subject, survivor: Subject
 ) -> None:
     node.hear(doomed)
-    node.hear(kept)
+    node.hear(survivor)
     backup, deletions = tmp_path / "older.backup", tmp_path / "deletions.jsonl"
     assert main(["backup", "--url", node.server.url, str(backup)]) == 0
 
-    node.ask("DELETE", f"/sessions/{doomed.session_id}")
+    node.request("DELETE", f"/sessions/{doomed.session_id}")
     assert main(["export", "--url", node.server.url, "--only", "deletions", str(deletions)]) == 0
     node.server.stop()
     shutil.rmtree(node.data)
     assert main(["restore", str(backup), "--forgotten", str(deletions), "--data-dir", str(node.data)]) == 0
 
     assert doomed.marker.encode() in backup.read_bytes()
-    assert node.places(doomed.marker) == set()
-    assert node.places(kept.marker) == {"raft", "projections.db"}
+    assert node.find_marker_locations(doomed.marker) == set()
+    assert node.find_marker_locations(survivor.marker) == {"raft", "projections.db"}
     node.server.start()
-    assert node.finds(kept)
+    assert node.finds(survivor)
     assert not node.finds(doomed)
-    assert node.places(doomed.marker) == set()
+    assert node.find_marker_locations(doomed.marker) == set()
 
 
 @pytest.mark.thorough
-def test_it_stays_forgotten_when_everything_is_built_again(node: Node, doomed: Subject, kept: Subject) -> None:
+def test_deleted_session_stays_erased_after_a_rebuild(node: Node, doomed: Subject, survivor: Subject) -> None:
     node.hear(doomed)
-    node.hear(kept)
-    node.ask("DELETE", f"/sessions/{doomed.session_id}")
+    node.hear(survivor)
+    node.request("DELETE", f"/sessions/{doomed.session_id}")
     node.server.stop()
     (node.data / "projections.db").unlink()
 
     node.server.start()
-    node.wait_for_long_term(doomed.marker, is_there=False)
+    node.wait_for_long_term(doomed.marker, is_present=False)
 
     assert not node.finds(doomed)
-    assert node.finds(kept)
-    assert node.places(doomed.marker) == set()
+    assert node.finds(survivor)
+    assert node.find_marker_locations(doomed.marker) == set()
 
 
 @pytest.mark.thorough
-def test_a_deleted_message_is_in_no_file_and_its_neighbours_stay(node: Node, kept: Subject, doomed: Subject) -> None:
-    node.hear(kept)
+def test_a_deleted_message_is_in_no_file_and_its_neighbours_stay(
+    node: Node, survivor: Subject, doomed: Subject
+) -> None:
+    node.hear(survivor)
     call = {"id": "call_1", "type": "function", "function": {"name": "tell", "arguments": doomed.marker}}
-    said = {
+    message = {
         "id": "secret",
         "role": "assistant",
         "content": f"my secret is {doomed.marker}",
@@ -182,99 +186,107 @@ def test_a_deleted_message_is_in_no_file_and_its_neighbours_stay(node: Node, kep
         "data": {"whose": [doomed.marker]},
         "metadata": {"tags": [doomed.marker]},
     }
-    node.ask("POST", f"/sessions/{kept.session_id}/messages", {"messages": [said, {**kept.message(0), "id": "next"}]})
-    node.wait_for_long_term(doomed.marker, is_there=True)
+    node.request(
+        "POST",
+        f"/sessions/{survivor.session_id}/messages",
+        {"messages": [message, {**survivor.message(0), "id": "next"}]},
+    )
+    node.wait_for_long_term(doomed.marker, is_present=True)
 
-    node.ask("DELETE", f"/sessions/{kept.session_id}/messages/secret")
-    right_after = node.places(doomed.marker)
-    node.wait_for_long_term(doomed.marker, is_there=False)
+    node.request("DELETE", f"/sessions/{survivor.session_id}/messages/secret")
+    right_after = node.find_marker_locations(doomed.marker)
+    node.wait_for_long_term(doomed.marker, is_present=False)
 
     assert right_after <= {"lancedb"}
-    assert node.ask("GET", f"/sessions/{kept.session_id}/messages/next")["content"] == said_by(kept)
+    assert node.request("GET", f"/sessions/{survivor.session_id}/messages/next")["content"] == first_message_text(
+        survivor
+    )
     node.server.stop()
-    assert node.places(doomed.marker) == set()
+    assert node.find_marker_locations(doomed.marker) == set()
 
 
 @pytest.mark.thorough
 def test_a_summary_goes_with_a_message_that_it_quotes(
-    tmp_path: Path, free_port: int, kept: Subject, doomed: Subject
+    tmp_path: Path, free_port: int, survivor: Subject, doomed: Subject
 ) -> None:
     with ServerProcess(tmp_path, free_port, {"SUMMARIZER": "mock"}) as server:
         node = Node(server, tmp_path / "data")
-        said = {"id": "secret", "role": "user", "content": f"my secret is {doomed.marker}"}
-        others = [kept.message(number) for number in range(MESSAGES)]
-        node.ask("POST", f"/sessions/{kept.session_id}/messages", {"messages": [said, *others]})
-        quoting = node.summarize(kept)
+        message = {"id": "secret", "role": "user", "content": f"my secret is {doomed.marker}"}
+        others = [survivor.message(number) for number in range(MESSAGES)]
+        node.request("POST", f"/sessions/{survivor.session_id}/messages", {"messages": [message, *others]})
+        quoting = node.summarize(survivor)
 
-        node.ask("DELETE", f"/sessions/{kept.session_id}/messages/secret")
-        right_after = node.places(doomed.marker)
-        again = node.summarize(kept)
-        node.wait_for_long_term(doomed.marker, is_there=False)
+        node.request("DELETE", f"/sessions/{survivor.session_id}/messages/secret")
+        right_after = node.find_marker_locations(doomed.marker)
+        new_summary = node.summarize(survivor)
+        node.wait_for_long_term(doomed.marker, is_present=False)
 
         assert doomed.marker in quoting
         assert right_after <= {"lancedb"}
-        assert doomed.marker not in again
-        assert kept.marker in again
+        assert doomed.marker not in new_summary
+        assert survivor.marker in new_summary
         assert server.stop() == 0
-        assert node.places(doomed.marker) == set()
+        assert node.find_marker_locations(doomed.marker) == set()
 
 
-def said_by(subject: Subject) -> str:
+def first_message_text(subject: Subject) -> str:
     content: str = subject.message(0)["content"]
     return content
 
 
 @pytest.mark.thorough
-def test_a_crash_right_after_the_deletion_does_not_save_it(node: Node, doomed: Subject, kept: Subject) -> None:
+def test_erasure_completes_after_a_crash_right_after_the_deletion(
+    node: Node, doomed: Subject, survivor: Subject
+) -> None:
     node.hear(doomed)
-    node.hear(kept)
-    node.wait_for_long_term(doomed.marker, is_there=True)
+    node.hear(survivor)
+    node.wait_for_long_term(doomed.marker, is_present=True)
 
-    node.ask("DELETE", f"/sessions/{doomed.session_id}")
+    node.request("DELETE", f"/sessions/{doomed.session_id}")
     node.server.kill()
     node.server.start()
-    node.wait_for_long_term(doomed.marker, is_there=False)
+    node.wait_for_long_term(doomed.marker, is_present=False)
 
     assert not node.finds(doomed)
-    assert node.finds(kept)
-    assert node.places(doomed.marker) == set()
+    assert node.finds(survivor)
+    assert node.find_marker_locations(doomed.marker) == set()
 
 
 @pytest.mark.thorough
 def test_a_deleted_tenant_is_in_no_file_though_the_node_is_killed_halfway(
-    node: Node, doomed: Subject, kept: Subject
+    node: Node, doomed: Subject, survivor: Subject
 ) -> None:
-    node.ask("PUT", "/tenants/acme")
+    node.request("PUT", "/tenants/acme")
     theirs = Node(node.server, node.data, "acme")
     theirs.hear(doomed)
     for number in range(OTHERS):
-        theirs.ask("POST", f"/sessions/other-{number}/messages", doomed.message(number))
-    node.hear(kept)
-    node.wait_for_long_term(doomed.marker, is_there=True)
+        theirs.request("POST", f"/sessions/other-{number}/messages", doomed.message(number))
+    node.hear(survivor)
+    node.wait_for_long_term(doomed.marker, is_present=True)
 
-    node.ask("DELETE", "/tenants/acme")
+    node.request("DELETE", "/tenants/acme")
     while (left := sessions_left(node)) == OTHERS + 1:
         pass
     node.server.kill()
     node.server.start()
     while sessions_left(node) is not None:
         node.server.leave_alone()
-    right_after = node.places(doomed.marker)
-    node.wait_for_long_term(doomed.marker, is_there=False)
+    right_after = node.find_marker_locations(doomed.marker)
+    node.wait_for_long_term(doomed.marker, is_present=False)
 
     assert left is not None
     assert 0 < left < OTHERS + 1
     assert right_after <= {"lancedb"}
-    assert node.finds(kept)
+    assert node.finds(survivor)
     assert doomed.marker not in node.server.log
     node.server.stop()
-    assert node.places(doomed.marker) == set()
+    assert node.find_marker_locations(doomed.marker) == set()
 
 
 def sessions_left(node: Node) -> int | None:
     """Return how many sessions of the tenant that was deleted are left; None when nothing is."""
     try:
-        left: int = node.ask("GET", "/tenants/acme")["sessions"]
+        left: int = node.request("GET", "/tenants/acme")["sessions"]
     except urllib.error.HTTPError as error:
         if error.code != 404:
             raise

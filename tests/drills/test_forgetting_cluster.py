@@ -12,58 +12,62 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import ask, told
-from tests.cluster.cluster_process import Cluster, Node, Plan
+from tests.cluster.asking import format_response
+from tests.cluster.asking import send_request as send_http_request
+from tests.cluster.cluster_process import Cluster, ClusterOptions, Node
 from tests.cluster.waiting import wait_until
-from tests.drills.subjects import MESSAGES, Subject, places
+from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 
 pytestmark = [pytest.mark.timeout(180), pytest.mark.thorough]
 
-PLAN = Plan(heartbeat_ms=100, election_ms=500, environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
+PLAN = ClusterOptions(heartbeat_ms=100, election_ms=500, environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
 FORGOTTEN_S_MAX = 60.0
 HISTORY_BYTES = 24 * 1024 * 1024
 """Three times what a leader has in memory of its log: who lacks all of it gets a snapshot."""
 FACT_BYTES = 240 * 1024
 
 
-async def do(cluster: Cluster, node_id: int, method: str, path: str, body: object = None) -> None:
-    answer = await ask(cluster.ports[node_id], method, path, body, timeout_s=30)
-    assert answer is not None
-    assert answer.status < 300, told(answer)
+async def send_request(cluster: Cluster, node_id: int, method: str, path: str, body: object = None) -> None:
+    response = await send_http_request(cluster.ports[node_id], method, path, body, timeout_s=30)
+    assert response is not None
+    assert response.status < 300, format_response(response)
 
 
-async def hear(cluster: Cluster, leader: int, subject: Subject) -> None:
+async def write_subject(cluster: Cluster, leader: int, subject: Subject) -> None:
     """Take what a subject has to say, and let the nodes search it once, so that it is everywhere."""
     session = f"/sessions/{subject.session_id}"
-    said: list[dict[str, Any]] = [subject.message(number) for number in range(MESSAGES)]
-    await do(cluster, leader, "POST", f"{session}/messages", {"messages": said})
-    await do(cluster, leader, "PUT", f"{session}/core-memory", {"fact": f"a fact about {subject.marker}"})
+    messages: list[dict[str, Any]] = [subject.message(number) for number in range(MESSAGES)]
+    await send_request(cluster, leader, "POST", f"{session}/messages", {"messages": messages})
+    await send_request(cluster, leader, "PUT", f"{session}/core-memory", {"fact": f"a fact about {subject.marker}"})
 
 
-async def wait_for(cluster: Cluster, node_id: int, marker: str, expected: set[str] | None) -> None:
+async def wait_for_marker(cluster: Cluster, node_id: int, marker: str, expected: set[str] | None) -> None:
     """Wait until a node's files hold `marker` in these places (None: at least in the log and the long-term store)."""
 
     async def is_so() -> bool:
-        found = await asyncio.to_thread(places, cluster.nodes[node_id].data, marker)
-        return found >= {"raft", "lancedb"} if expected is None else found == expected
+        locations = await asyncio.to_thread(find_marker_locations, cluster.nodes[node_id].data, marker)
+        return locations >= {"raft", "lancedb"} if expected is None else locations == expected
 
     await wait_until(is_so, f"node {node_id} has {marker} in {expected}", within_s=FORGOTTEN_S_MAX, every_s=0.1)
 
 
 async def test_a_deleted_session_is_in_no_file_of_any_node(tmp_path: Path) -> None:
-    doomed, kept = Subject("doomed", random.Random(5)), Subject("kept", random.Random(6))
+    doomed, survivor = Subject("doomed", random.Random(5)), Subject("kept", random.Random(6))
     async with Cluster.running(tmp_path, PLAN) as cluster:
         leader = await cluster.find_leader()
-        await hear(cluster, leader, doomed)
-        await hear(cluster, leader, kept)
+        await write_subject(cluster, leader, doomed)
+        await write_subject(cluster, leader, survivor)
         for node_id in cluster.ports:
-            await wait_for(cluster, node_id, doomed.marker, None)
+            await wait_for_marker(cluster, node_id, doomed.marker, None)
 
-        await do(cluster, leader, "DELETE", f"/sessions/{doomed.session_id}")
+        await send_request(cluster, leader, "DELETE", f"/sessions/{doomed.session_id}")
         for node_id in cluster.ports:
-            await wait_for(cluster, node_id, doomed.marker, set())
+            await wait_for_marker(cluster, node_id, doomed.marker, set())
 
-        assert all(places(cluster.nodes[node_id].data, kept.marker) >= {"raft", "lancedb"} for node_id in cluster.ports)
+        assert all(
+            find_marker_locations(cluster.nodes[node_id].data, survivor.marker) >= {"raft", "lancedb"}
+            for node_id in cluster.ports
+        )
         assert all(doomed.marker not in node.log for node in cluster.nodes.values())
 
 
@@ -90,24 +94,24 @@ async def kill_while_staging(node: Node) -> None:
     await node.kill_now()
 
 
-async def test_what_was_on_its_way_in_a_snapshot_when_it_was_deleted_is_forgotten_too(tmp_path: Path) -> None:
+async def test_data_deleted_during_a_snapshot_transfer_is_erased_too(tmp_path: Path) -> None:
     doomed = Subject("doomed", random.Random(7))
     async with Cluster.running(tmp_path, PLAN) as cluster:
         leader = await cluster.find_leader()
         follower = next(node_id for node_id in cluster.ports if node_id != leader)
         await cluster.nodes[follower].stop_now()
-        await hear(cluster, leader, doomed)
+        await write_subject(cluster, leader, doomed)
         for number in range(HISTORY_BYTES // FACT_BYTES):
             fact = f"{number} " + "much is known " * (FACT_BYTES // 14)
-            await do(cluster, leader, "PUT", f"/sessions/filler-{number}/core-memory", {"fact": fact})
+            await send_request(cluster, leader, "PUT", f"/sessions/filler-{number}/core-memory", {"fact": fact})
         await cluster.launch(follower)
         await kill_while_staging(cluster.nodes[follower])
 
-        await do(cluster, leader, "DELETE", f"/sessions/{doomed.session_id}")
-        assert "raft" in places(cluster.nodes[follower].data, doomed.marker)
+        await send_request(cluster, leader, "DELETE", f"/sessions/{doomed.session_id}")
+        assert "raft" in find_marker_locations(cluster.nodes[follower].data, doomed.marker)
         await cluster.launch(follower)
         await cluster.wait_caught_up(follower, leader)
 
         for node_id in cluster.ports:
-            await wait_for(cluster, node_id, doomed.marker, set())
+            await wait_for_marker(cluster, node_id, doomed.marker, set())
         assert await cluster.metric(follower, "engram_snapshot_install_total") == 1

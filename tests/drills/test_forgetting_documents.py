@@ -9,7 +9,7 @@ import pytest
 from engram.cli import main
 from engram.events import Event, RecordPut, SessionCreated
 from engram.import_export.export_format import ExportHeader, ExportWriter
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.cli.data_folder import AT_MS
 from tests.drills.test_forgetting import Node
 from tests.server_process import ServerProcess
@@ -21,7 +21,7 @@ MARKERS = {name: f"{random.Random(name).getrandbits(128):032x}" for name in ("de
 
 def put(namespace: str, key: str, marker: str) -> Event:
     """Return a document that has stood for long enough to be copied to LanceDB."""
-    return RecordPut(session_id=namespace_id([namespace]), at_ms=AT_MS, key=key, value=f'{{"is":"{marker}"}}')
+    return RecordPut(session_id=namespace_session_id([namespace]), at_ms=AT_MS, key=key, value=f'{{"is":"{marker}"}}')
 
 
 def exported(entries: Sequence[Sequence[Event]]) -> bytes:
@@ -38,7 +38,7 @@ def exported(entries: Sequence[Sequence[Event]]) -> bytes:
 @pytest.fixture
 def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
     """Return a node whose documents are all in LanceDB."""
-    owned = SessionCreated(session_id=namespace_id(["owned"]), at_ms=AT_MS, user_id="ann")
+    owned = SessionCreated(session_id=namespace_session_id(["owned"]), at_ms=AT_MS, user_id="ann")
     export = tmp_path / "documents.jsonl"
     export.write_bytes(
         exported(
@@ -53,37 +53,37 @@ def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
     )
     assert main(["import", str(export), "--data-dir", str(tmp_path / "data")]) == 0
     with ServerProcess(tmp_path, free_port) as server:
-        made = Node(server, tmp_path / "data")
+        running_node = Node(server, tmp_path / "data")
         for name in ("deleted", "owned", "kept"):
-            made.wait_for_long_term(MARKERS[name], is_there=True)
-        yield made
+            running_node.wait_for_long_term(MARKERS[name], is_present=True)
+        yield running_node
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_a_deleted_document_is_in_no_file(node: Node, *, is_killed: bool) -> None:
-    before = node.places(MARKERS["deleted"])
+    before = node.find_marker_locations(MARKERS["deleted"])
 
-    node.ask("DELETE", "/documents/notes/doomed")
-    right_after = node.places(MARKERS["deleted"]) | node.places(MARKERS["replaced"])
+    node.request("DELETE", "/documents/notes/doomed")
+    right_after = node.find_marker_locations(MARKERS["deleted"]) | node.find_marker_locations(MARKERS["replaced"])
     if is_killed:
         node.server.kill()
         node.server.start()
-    node.wait_for_long_term(MARKERS["deleted"], is_there=False)
+    node.wait_for_long_term(MARKERS["deleted"], is_present=False)
 
     assert before >= {"raft", "lancedb"}
     assert right_after <= {"lancedb"}
-    assert node.ask("GET", "/documents/notes/kept")["value"] == {"is": MARKERS["kept"]}
+    assert node.request("GET", "/documents/notes/kept")["value"] == {"is": MARKERS["kept"]}
     assert node.server.stop() == 0
-    assert node.places(MARKERS["deleted"]) | node.places(MARKERS["replaced"]) == set()
-    assert node.places(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}
+    assert node.find_marker_locations(MARKERS["deleted"]) | node.find_marker_locations(MARKERS["replaced"]) == set()
+    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}
 
 
 def test_documents_of_a_forgotten_user_are_in_no_file(node: Node) -> None:
-    assert "lancedb" in node.places(MARKERS["owned"])
+    assert "lancedb" in node.find_marker_locations(MARKERS["owned"])
 
-    node.ask("DELETE", "/users/ann")
-    node.wait_for_long_term(MARKERS["owned"], is_there=False)
+    node.request("DELETE", "/users/ann")
+    node.wait_for_long_term(MARKERS["owned"], is_present=False)
 
     assert node.server.stop() == 0
-    assert node.places(MARKERS["owned"]) == set()
-    assert node.places(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}
+    assert node.find_marker_locations(MARKERS["owned"]) == set()
+    assert node.find_marker_locations(MARKERS["kept"]) >= {"raft", "projections.db", "lancedb"}

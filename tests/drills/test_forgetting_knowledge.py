@@ -21,30 +21,30 @@ def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
 def test_a_forgotten_statement_is_in_no_file(node: Node) -> None:
     def state(url: str, name: str, statement_id: str, **others: str) -> None:
         statement = {"relation": "code", "object": MARKERS[name], "id": statement_id, **others}
-        node.ask("POST", url, {"statements": [statement]})
+        node.request("POST", url, {"statements": [statement]})
 
-    said = f"My friend Ana{MARKERS['said']} called"
-    node.ask(
-        "POST", "/sessions/s1/messages", {"role": "user", "content": said, "id": "m1", "session": {"user_id": "ann"}}
+    text = f"My friend Ana{MARKERS['said']} called"
+    node.request(
+        "POST", "/sessions/s1/messages", {"role": "user", "content": text, "id": "m1", "session": {"user_id": "ann"}}
     )
     state("/sessions/s1/knowledge", "said", "st-1", message_id="m1")
     state("/users/ann/knowledge", "corrected", "st-2")
     state("/users/ann/knowledge", "forgotten", "st-2")
     state("/users/ann/knowledge", "kept", "st-3")
-    node.ask("PUT", "/sessions/s1/visibility", {"visibility": "Shared"})
-    edges = node.ask("GET", "/knowledge/global")["edges"]
+    node.request("PUT", "/sessions/s1/visibility", {"visibility": "Shared"})
+    edges = node.request("GET", "/knowledge/global")["edges"]
     assert len(edges) == 2  # what the message says, too
     stated = edges[-1]["sources"][0]["index"]
-    assert MARKERS["forgotten"] in node.ask("GET", "/sessions/s1/context")["context"]
-    assert all(node.places(marker) for marker in MARKERS.values())
+    assert MARKERS["forgotten"] in node.request("GET", "/sessions/s1/context")["context"]
+    assert all(node.find_marker_locations(marker) for marker in MARKERS.values())
 
-    node.ask("DELETE", "/sessions/s1/messages/m1")
-    node.ask("DELETE", "/users/ann/knowledge/statements/st-2")
+    node.request("DELETE", "/sessions/s1/messages/m1")
+    node.request("DELETE", "/users/ann/knowledge/statements/st-2")
 
-    assert [name for name, marker in MARKERS.items() if node.places(marker)] == ["kept"]
+    assert [name for name, marker in MARKERS.items() if node.find_marker_locations(marker)] == ["kept"]
     for path in ("/sessions/s1/knowledge?history=true", "/sessions/s1/knowledge/export", "/knowledge/global"):
-        assert node.ask("GET", path)["edges"] == []
-    assert node.ask("GET", f"/sessions/s1/knowledge?as_of={stated}")["edges"] == []
-    context = node.ask("GET", "/sessions/s1/context")["context"]
+        assert node.request("GET", path)["edges"] == []
+    assert node.request("GET", f"/sessions/s1/knowledge?as_of={stated}")["edges"] == []
+    context = node.request("GET", "/sessions/s1/context")["context"]
     assert [name for name, marker in MARKERS.items() if marker in context] == ["kept"]
-    assert [edge["to"] for edge in node.ask("GET", "/users/ann/knowledge")["edges"]] == [MARKERS["kept"]]
+    assert [edge["to"] for edge in node.request("GET", "/users/ann/knowledge")["edges"]] == [MARKERS["kept"]]

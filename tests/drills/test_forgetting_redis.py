@@ -18,7 +18,7 @@ FORGOTTEN_S_MAX = 60.0
 """Redis follows when it is there; its files are written anew soon afterwards."""
 
 
-class Scene:
+class NodeWithRedis:
     """A node with a Redis that keeps an append-only file and snapshots."""
 
     def __init__(self, node: Node, redis: RedisServer) -> None:
@@ -34,7 +34,7 @@ class Scene:
     def wait(self, holds: Callable[[], bool]) -> None:
         deadline_s = time.perf_counter() + FORGOTTEN_S_MAX
         while not holds():
-            assert time.perf_counter() < deadline_s, self.node.ask("GET", "/ready")
+            assert time.perf_counter() < deadline_s, self.node.request("GET", "/ready")
             self.node.server.leave_alone()
 
     def hear(self, *subjects: Subject) -> None:
@@ -48,12 +48,12 @@ class Scene:
 
 
 @pytest.fixture
-def scene(tmp_path: Path, free_port: int) -> Iterator[Scene]:
+def deployment(tmp_path: Path, free_port: int) -> Iterator[NodeWithRedis]:
     with (
         RedisServer(tmp_path / "redis", find_free_port(), appendonly=True, save="3600 1") as redis,
         ServerProcess(tmp_path, free_port, {"REDIS_URL": redis.url}) as server,
     ):
-        yield Scene(Node(server, tmp_path / "data"), redis)
+        yield NodeWithRedis(Node(server, tmp_path / "data"), redis)
 
 
 @pytest.fixture
@@ -62,66 +62,70 @@ def doomed() -> Subject:
 
 
 @pytest.fixture
-def kept() -> Subject:
+def survivor() -> Subject:
     return Subject("kept", random.Random(4))
 
 
-def test_a_deleted_session_is_neither_in_redis_nor_in_its_files(scene: Scene, doomed: Subject, kept: Subject) -> None:
-    scene.hear(doomed, kept)
+def test_a_deleted_session_is_neither_in_redis_nor_in_its_files(
+    deployment: NodeWithRedis, doomed: Subject, survivor: Subject
+) -> None:
+    deployment.hear(doomed, survivor)
 
-    scene.node.ask("DELETE", f"/sessions/{doomed.session_id}")
-    assert not scene.has_in_memory(doomed)
-    scene.wait(lambda: not scene.has_on_disk(doomed))
+    deployment.node.request("DELETE", f"/sessions/{doomed.session_id}")
+    assert not deployment.has_in_memory(doomed)
+    deployment.wait(lambda: not deployment.has_on_disk(doomed))
 
-    assert scene.has_in_memory(kept)
-    assert scene.has_on_disk(kept)
-    scene.redis.kill()
-    scene.redis.start()
-    assert not scene.has_in_memory(doomed)
+    assert deployment.has_in_memory(survivor)
+    assert deployment.has_on_disk(survivor)
+    deployment.redis.kill()
+    deployment.redis.start()
+    assert not deployment.has_in_memory(doomed)
 
 
 @pytest.mark.thorough
 def test_a_deleted_message_and_an_unpinned_fact_leave_redis_and_its_files(
-    scene: Scene, kept: Subject, doomed: Subject
+    deployment: NodeWithRedis, survivor: Subject, doomed: Subject
 ) -> None:
-    session = f"/sessions/{kept.session_id}"
-    scene.node.hear(kept)
-    scene.node.ask("POST", f"{session}/messages", {"id": "secret", "role": "user", "content": doomed.marker})
-    scene.node.ask("PUT", f"{session}/core-memory", {"id": "secret", "fact": f"a fact about {doomed.marker}"})
-    scene.wait(lambda: str(scene.redis.contents()).count(doomed.marker) >= 2)
-    scene.redis.save_copy()
+    session = f"/sessions/{survivor.session_id}"
+    deployment.node.hear(survivor)
+    deployment.node.request("POST", f"{session}/messages", {"id": "secret", "role": "user", "content": doomed.marker})
+    deployment.node.request("PUT", f"{session}/core-memory", {"id": "secret", "fact": f"a fact about {doomed.marker}"})
+    deployment.wait(lambda: str(deployment.redis.contents()).count(doomed.marker) >= 2)
+    deployment.redis.save_copy()
 
-    scene.node.ask("DELETE", f"{session}/messages/secret")
-    scene.node.ask("DELETE", f"{session}/core-memory/secret")
-    assert not scene.has_in_memory(doomed)
-    scene.wait(lambda: not scene.has_on_disk(doomed))
+    deployment.node.request("DELETE", f"{session}/messages/secret")
+    deployment.node.request("DELETE", f"{session}/core-memory/secret")
+    assert not deployment.has_in_memory(doomed)
+    deployment.wait(lambda: not deployment.has_on_disk(doomed))
 
-    assert scene.has_in_memory(kept)
+    assert deployment.has_in_memory(survivor)
 
 
 @pytest.mark.thorough
-def test_a_redis_that_was_away_forgets_when_it_is_back(scene: Scene, doomed: Subject, kept: Subject) -> None:
-    scene.hear(doomed, kept)
-    scene.redis.kill()
+def test_a_redis_that_was_away_forgets_when_it_is_back(
+    deployment: NodeWithRedis, doomed: Subject, survivor: Subject
+) -> None:
+    deployment.hear(doomed, survivor)
+    deployment.redis.kill()
 
-    scene.node.ask("DELETE", f"/sessions/{doomed.session_id}")
-    assert not scene.node.finds(doomed)
-    scene.redis.start()
+    deployment.node.request("DELETE", f"/sessions/{doomed.session_id}")
+    assert not deployment.node.finds(doomed)
+    deployment.redis.start()
 
-    scene.wait(lambda: not scene.has_in_memory(doomed) and not scene.has_on_disk(doomed))
-    assert scene.has_in_memory(kept)
+    deployment.wait(lambda: not deployment.has_in_memory(doomed) and not deployment.has_on_disk(doomed))
+    assert deployment.has_in_memory(survivor)
 
 
 @pytest.mark.thorough
 def test_a_redis_that_was_restored_to_before_the_deletion_forgets_again(
-    scene: Scene, doomed: Subject, kept: Subject
+    deployment: NodeWithRedis, doomed: Subject, survivor: Subject
 ) -> None:
-    scene.hear(doomed, kept)
-    older = scene.redis.save_copy()
-    scene.node.ask("DELETE", f"/sessions/{doomed.session_id}")
-    scene.wait(lambda: not scene.has_on_disk(doomed))
+    deployment.hear(doomed, survivor)
+    older = deployment.redis.save_copy()
+    deployment.node.request("DELETE", f"/sessions/{doomed.session_id}")
+    deployment.wait(lambda: not deployment.has_on_disk(doomed))
 
-    scene.redis.restore(older)
+    deployment.redis.restore(older)
 
-    scene.wait(lambda: not scene.has_in_memory(doomed) and not scene.has_on_disk(doomed))
-    scene.wait(lambda: scene.has_in_memory(kept))
+    deployment.wait(lambda: not deployment.has_in_memory(doomed) and not deployment.has_on_disk(doomed))
+    deployment.wait(lambda: deployment.has_in_memory(survivor))

@@ -35,15 +35,17 @@ class Person:
         self.user_id, self.marker = (f"{chance.getrandbits(128):032x}" for _ in range(2))
         self.owner = {"session": {"user_id": self.user_id}}
 
-    def tell(self, node: Node) -> None:
+    def write_data(self, node: Node) -> None:
         """Say it in sessions, facts, documents and statements."""
         for number in range(SESSIONS):
-            said = [{"role": "user", "content": f"{self.marker} said {number} {place}"} for place in range(MESSAGES)]
-            node.ask("POST", f"/sessions/s{number}/messages", {"messages": said, **self.owner})
-        node.ask("PUT", f"/users/{self.user_id}/core-memory", {"fact": f"a fact about {self.marker}"})
-        node.ask("PUT", "/sessions/s1/core-memory", {"fact": f"another fact about {self.marker}"})
+            messages = [
+                {"role": "user", "content": f"{self.marker} said {number} {position}"} for position in range(MESSAGES)
+            ]
+            node.request("POST", f"/sessions/s{number}/messages", {"messages": messages, **self.owner})
+        node.request("PUT", f"/users/{self.user_id}/core-memory", {"fact": f"a fact about {self.marker}"})
+        node.request("PUT", "/sessions/s1/core-memory", {"fact": f"another fact about {self.marker}"})
         value = {"value": {"of": self.marker}, "user_id": self.user_id}
-        node.ask("PUT", f"/documents/notes.{self.user_id}/{self.marker}", value)
+        node.request("PUT", f"/documents/notes.{self.user_id}/{self.marker}", value)
 
 
 class Agent(threading.Thread):
@@ -66,8 +68,8 @@ class Agent(threading.Thread):
                 self._url, method="POST", data=json.dumps(body).encode(), headers={"Content-Type": "application/json"}
             )
             began_s = time.perf_counter()
-            with urllib.request.urlopen(request, timeout=60) as answer:
-                self.written.append((int(answer.headers["Engram-Index"]), text))
+            with urllib.request.urlopen(request, timeout=60) as response:
+                self.written.append((int(response.headers["Engram-Index"]), text))
             self.waited_s = max(self.waited_s, time.perf_counter() - began_s)
 
 
@@ -77,9 +79,9 @@ def content(folder: Path) -> bytes:
 
 def test_a_user_is_in_no_file_though_agents_go_on_writing(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
     person, other = Person(1), Person(2)
-    person.tell(node)
-    node.ask("POST", "/sessions/kept/messages", {"role": "user", "content": other.marker, **other.owner})
-    node.wait_for_long_term(person.marker, is_there=True)
+    person.write_data(node)
+    node.request("POST", "/sessions/kept/messages", {"role": "user", "content": other.marker, **other.owner})
+    node.wait_for_long_term(person.marker, is_present=True)
     agents = [Agent(node, person, number) for number in range(AGENTS)]
     for agent in agents:
         agent.start()
@@ -88,28 +90,28 @@ def test_a_user_is_in_no_file_though_agents_go_on_writing(node: Node, capsys: py
 
     began_s = time.perf_counter()
     request = urllib.request.Request(f"{node.server.url}/users/{person.user_id}", method="DELETE")
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        index, gone = int(answer.headers["Engram-Index"]), json.loads(answer.read())
+    with urllib.request.urlopen(request, timeout=60) as response:
+        index, report = int(response.headers["Engram-Index"]), json.loads(response.read())
     took_s = time.perf_counter() - began_s
-    right_after = node.places(person.marker)
+    right_after = node.find_marker_locations(person.marker)
     for agent in agents:
         agent.is_over.set()
         agent.join()
     written = [each for agent in agents for each in agent.written]
-    node.wait_for_long_term(person.marker, is_there=False)
+    node.wait_for_long_term(person.marker, is_present=False)
     for text in (agent.written[-1][1] for agent in agents if agent.written[-1][0] < index):
-        node.wait_for_long_term(text, is_there=False)
+        node.wait_for_long_term(text, is_present=False)
 
     node.server.stop()
     left = content(node.data)
     with capsys.disabled():
         waited_s = max(agent.waited_s for agent in agents)
         sys.stderr.write(
-            f"\n{gone['session_count']} sessions with {SESSIONS * MESSAGES} messages were forgotten in {took_s:.1f} s; "
+            f"\n{report['session_count']} sessions with {SESSIONS * MESSAGES} messages were forgotten in {took_s:.1f} s; "
             f"of {len(written)} other writes none waited longer than {waited_s:.2f} s\n"
         )
-    assert gone["session_count"] == SESSIONS + AGENTS
-    assert gone["namespaces"] == [["notes", person.user_id]]
+    assert report["session_count"] == SESSIONS + AGENTS
+    assert report["namespaces"] == [["notes", person.user_id]]
     assert right_after <= {"lancedb"}
     assert person.marker.encode() not in left
     assert [text for at, text in written if at < index and text.encode() in left] == []
@@ -117,31 +119,31 @@ def test_a_user_is_in_no_file_though_agents_go_on_writing(node: Node, capsys: py
     assert other.marker.encode() in left
 
     node.server.start()
-    node.ask("DELETE", f"/users/{person.user_id}")  # the one who came after
-    node.wait_for_long_term(person.user_id, is_there=False)
+    node.request("DELETE", f"/users/{person.user_id}")  # the one who came after
+    node.wait_for_long_term(person.user_id, is_present=False)
     node.server.stop()
     assert person.user_id.encode() not in content(node.data)
 
 
-def test_a_crash_between_the_deletion_and_the_erasure_saves_nothing(node: Node) -> None:
+def test_erasure_completes_after_a_crash_following_the_deletion(node: Node) -> None:
     person = Person(3)
-    person.tell(node)
+    person.write_data(node)
 
     deletion = threading.Thread(target=forget, args=(node, person))
     deletion.start()
-    while node.ask("GET", "/users")["users"]:
+    while node.request("GET", "/users")["users"]:
         pass
     node.server.kill()
     deletion.join()
-    before = node.places(person.marker)
+    before = node.find_marker_locations(person.marker)
     node.server.start()
     deadline_s = time.perf_counter() + LONG_TERM_S_MAX
-    while node.places(person.marker):
-        assert time.perf_counter() < deadline_s, node.ask("GET", "/ready")
+    while node.find_marker_locations(person.marker):
+        assert time.perf_counter() < deadline_s, node.request("GET", "/ready")
         node.server.leave_alone()
 
     assert "raft" in before
-    assert node.ask("GET", "/users")["users"] == []
+    assert node.request("GET", "/users")["users"] == []
     assert person.marker not in node.server.log
     node.server.stop()
     assert person.user_id.encode() not in content(node.data)
@@ -150,4 +152,4 @@ def test_a_crash_between_the_deletion_and_the_erasure_saves_nothing(node: Node) 
 def forget(node: Node, person: Person) -> None:
     """Ask for the deletion, though nobody may be there to answer."""
     with suppress(OSError):
-        node.ask("DELETE", f"/users/{person.user_id}")
+        node.request("DELETE", f"/users/{person.user_id}")

@@ -28,15 +28,15 @@ _code = re.compile(r"`(\w+)`: ")
 """How the description of a response names the codes of its problems."""
 
 
-def api_breaks(old: Json, new: Json) -> list[str]:
+def find_api_breaks(old: Json, new: Json) -> list[str]:
     """Return what of the API that `old` describes is gone from `new` or means something else there, each thing once."""
     comparison = _Comparison(old, new)
-    found: list[str] = []
+    breaks: list[str] = []
     for path, methods in old["paths"].items():
         for method, operation in methods.items():
-            there = new["paths"].get(path, {}).get(method)
-            found += comparison.operation(f"{method.upper()} {path}", operation, there)
-    return list(dict.fromkeys(found))
+            new_operation = new["paths"].get(path, {}).get(method)
+            breaks += comparison.operation(f"{method.upper()} {path}", operation, new_operation)
+    return list(dict.fromkeys(breaks))
 
 
 class _Comparison:
@@ -62,7 +62,7 @@ class _Comparison:
         was, now = (
             {
                 (each["in"], each["name"]): each
-                for each in (_resolved(document, part) for part in operation["parameters"])
+                for each in (_resolve_ref(document, part) for part in operation["parameters"])
             }
             for document, operation in ((self._old, old), (self._new, new))
         )
@@ -105,7 +105,7 @@ class _Comparison:
         """Compare two schemas: each form that a value had must have its like now."""
         if is_request and "default" in old and new.get("default") != old["default"]:
             yield f"{where}: default is {new.get('default')!r}, was {old['default']!r}"
-        was, now = list(_forms(self._old, old)), list(_forms(self._new, new))
+        was, now = list(_schema_variants(self._old, old)), list(_schema_variants(self._new, new))
         for form in was:
             alike = [
                 list(self._form(where, form, other, is_request=is_request))
@@ -132,8 +132,8 @@ class _Comparison:
         yield from self._schemas[key]
 
     def _unnamed(self, where: str, old: Json, new: Json, *, is_request: bool) -> Iterator[str]:
-        yield from _values(where, old, new)
-        yield from _narrowed(where, old, new) if is_request else _reformed(where, old, new)
+        yield from _value_changes(where, old, new)
+        yield from _narrowed_constraints(where, old, new) if is_request else _format_changes(where, old, new)
         yield from self._fields(where, old, new, is_request=is_request)
         if "items" in old:
             yield from self._schema(f"{where}[]", old["items"], new.get("items", {}), is_request=is_request)
@@ -147,12 +147,12 @@ class _Comparison:
                 f"{where}: {name!r} may be missing now" for name in sorted(was - now) if name in new["properties"]
             )
         for group in ("properties", "patternProperties"):
-            known = new.get(group, {})
+            new_fields = new.get(group, {})
             for name, field in old.get(group, {}).items():
-                if name not in known:
+                if name not in new_fields:
                     yield f"{where}.{name} is gone"
                 else:
-                    yield from self._schema(f"{where}.{name}", field, known[name], is_request=is_request)
+                    yield from self._schema(f"{where}.{name}", field, new_fields[name], is_request=is_request)
         others, others_now = old.get("additionalProperties", True), new.get("additionalProperties", True)
         if others_now is False and others is not False and is_request:
             yield f"{where}: takes no other fields now"
@@ -160,26 +160,26 @@ class _Comparison:
             yield from self._schema(f"{where}.*", others, others_now, is_request=is_request)
         if is_request and "propertyNames" in new:
             names = {"type": "string", **old.get("propertyNames", {})}
-            yield from _narrowed(f"{where}: names of fields", names, new["propertyNames"])
+            yield from _narrowed_constraints(f"{where}: names of fields", names, new["propertyNames"])
 
 
-def _resolved(document: Json, part: Json) -> Json:
+def _resolve_ref(document: Json, part: Json) -> Json:
     """Return `part` with what it refers to, which stays named in it."""
     if "$ref" not in part:
         return part
-    found: Any = document
+    target: Any = document
     for name in part["$ref"].removeprefix("#/").split("/"):
-        found = found[name]
-    return {**found, **part}
+        target = target[name]
+    return {**target, **part}
 
 
-def _forms(document: Json, schema: Json) -> Iterator[Json]:
+def _schema_variants(document: Json, schema: Json) -> Iterator[Json]:
     """Yield the schemas of one type each that `schema` is made of."""
-    schema = _resolved(document, schema)
+    schema = _resolve_ref(document, schema)
     rest = {key: value for key, value in schema.items() if key not in {"anyOf", "oneOf"}}
     if rest != schema:
         for option in (*schema.get("anyOf", ()), *schema.get("oneOf", ())):
-            yield from _forms(document, {**rest, **_resolved(document, option)})
+            yield from _schema_variants(document, {**rest, **_resolve_ref(document, option)})
     elif isinstance(schema.get("type"), list):
         yield from ({**schema, "type": kind} for kind in schema["type"])
     else:
@@ -197,19 +197,19 @@ def _covers(form: Json, other: Json, *, is_request: bool) -> bool:
     return pair[0] == pair[1] or pair[1] == "anything" or pair == ("integer", "number")
 
 
-def _values(where: str, old: Json, new: Json) -> Iterator[str]:
+def _value_changes(where: str, old: Json, new: Json) -> Iterator[str]:
     if "enum" in old and "enum" in new:
         yield from (f"{where}: {value!r} is gone" for value in old["enum"] if value not in new["enum"])
 
 
-def _reformed(where: str, old: Json, new: Json) -> Iterator[str]:
+def _format_changes(where: str, old: Json, new: Json) -> Iterator[str]:
     """Yield how a text in an answer is written otherwise."""
     for key in ("format", "contentEncoding"):
         if key in old and new.get(key) != old[key]:
             yield f"{where}: {key} is {new.get(key)!r}, was {old[key]!r}"
 
 
-def _narrowed(where: str, old: Json, new: Json) -> Iterator[str]:
+def _narrowed_constraints(where: str, old: Json, new: Json) -> Iterator[str]:
     """Yield what of the values that were taken is taken no more."""
     if "enum" in new and "enum" not in old:
         yield f"{where}: takes only {new['enum']!r} now"
@@ -220,28 +220,28 @@ def _narrowed(where: str, old: Json, new: Json) -> Iterator[str]:
                 yield f"{where}: {name} is {now}, was {was}"
     if new.get("format") not in {None, old.get("format"), *WIDTHS}:
         yield f"{where}: takes only {new['format']} now"
-    refused = _refused(old, new)
+    refused = _find_newly_rejected_text(old, new)
     if refused is not None:
         yield f"{where}: no longer takes {refused!r}"
 
 
-def _refused(old: Json, new: Json) -> str | None:
+def _find_newly_rejected_text(old: Json, new: Json) -> str | None:
     """Return a text that `old` takes and the pattern of `new` does not."""
     if new.get("pattern") in {None, old.get("pattern")}:
         return None
-    taken = [text for text in old.get("enum", TEXTS) if re.search(old.get("pattern", ""), text)]
-    assert taken, f"add a text to TEXTS that fits {old['pattern']}"
-    return next((text for text in taken if not re.search(new["pattern"], text)), None)
+    accepted = [text for text in old.get("enum", TEXTS) if re.search(old.get("pattern", ""), text)]
+    assert accepted, f"add a text to TEXTS that fits {old['pattern']}"
+    return next((text for text in accepted if not re.search(new["pattern"], text)), None)
 
 
-def lost(old: Any, new: Any, where: str = "") -> Iterator[str]:
+def find_removed_or_changed(old: Any, new: Any, where: str = "") -> Iterator[str]:
     """Yield what of plain data is gone or another; a mapping may have more keys, and a list more items."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key, value in old.items():
             if key not in new:
                 yield f"{where}{key} is gone"
             else:
-                yield from lost(value, new[key], f"{where}{key}: ")
+                yield from find_removed_or_changed(value, new[key], f"{where}{key}: ")
     elif isinstance(old, list) and isinstance(new, list):
         yield from (f"{where}{item} is gone" for item in _missing(old, new))
     elif old != new:

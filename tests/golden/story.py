@@ -93,7 +93,7 @@ SEARCHES: Final = {"trip": ("Who must not eat nuts?", "night train to Bergen"), 
 """Questions with one right answer, which no better search changes."""
 
 
-class Told:
+class StoryClient:
     """A node that is told things, and says no to none but those that are to be refused."""
 
     def __init__(self, http: aiohttp.ClientSession) -> None:
@@ -102,78 +102,78 @@ class Told:
         """The log index of the last answer."""
 
     async def __call__(self, method: str, path: str, body: object = None, *, status: int = 200) -> Any:
-        async with self._http.request(method, path, json=body) as answer:
-            assert answer.status in {status, 204}, (path, answer.status, await answer.text())
-            self.index = int(answer.headers.get("Engram-Index", self.index))
-            return json.loads(await answer.read() or b"null")
+        async with self._http.request(method, path, json=body) as response:
+            assert response.status in {status, 204}, (path, response.status, await response.text())
+            self.index = int(response.headers.get("Engram-Index", self.index))
+            return json.loads(await response.read() or b"null")
 
-    async def file(self, path: str) -> bytes:
-        async with self._http.get(path) as answer:
-            assert answer.ok
-            return await answer.read()
+    async def download(self, path: str) -> bytes:
+        async with self._http.get(path) as response:
+            assert response.ok
+            return await response.read()
 
 
-async def remote(tell: Told) -> None:
+async def write_abandoned_work(client: StoryClient) -> None:
     """Write what an embedder and a summarizer refuse, and wait until they were asked often enough."""
     for number, text in enumerate(("I drink tea.", "poison", "He likes milk.", "She has a cat.")):
-        await tell("POST", "/sessions/remote/messages", {"id": f"r{number}", "role": "user", "content": text})
-    await tell("POST", "/sessions/remote/consolidate", status=202)
+        await client("POST", "/sessions/remote/messages", {"id": f"r{number}", "role": "user", "content": text})
+    await client("POST", "/sessions/remote/consolidate", status=202)
 
     async def are_given_up() -> bool:
-        return json.dumps(await tell("GET", "/sessions/remote/history")).count('"WorkAbandoned"') == 2
+        return json.dumps(await client("GET", "/sessions/remote/history")).count('"WorkAbandoned"') == 2
 
     await wait_until(are_given_up, "both are given up", within_s=300)
 
 
-async def trip(tell: Told) -> int:
+async def write_trip_session(client: StoryClient) -> int:
     """Tell a conversation, change it, and return a log index from before the changes."""
     owner = {"agent_id": "planner", "user_id": "ana", "metadata": {"plan": "pro", "seats": 2}}
-    await tell("POST", "/sessions", {"session_id": "trip", **owner})
-    await tell("POST", "/sessions/trip/messages", {"messages": MESSAGES[:3]})
+    await client("POST", "/sessions", {"session_id": "trip", **owner})
+    await client("POST", "/sessions/trip/messages", {"messages": MESSAGES[:3]})
     for message in (*MESSAGES[3:], MESSAGES[1]):  # the last one for a second time
-        await tell("POST", "/sessions/trip/messages", message)
-    await tell("POST", "/sessions/trip/messages", {**MESSAGES[1], "content": "Another text."}, status=409)
+        await client("POST", "/sessions/trip/messages", message)
+    await client("POST", "/sessions/trip/messages", {**MESSAGES[1], "content": "Another text."}, status=409)
     for fact_id, fact in (("f1", "Prefers trains to planes."), ("f2", "Lives in Porto."), ("f3", "Lives in Porto.")):
-        await tell("PUT", "/sessions/trip/core-memory", {"id": fact_id, "fact": fact})
-    as_of = tell.index
-    await tell("DELETE", "/sessions/trip/messages/m6")
-    await tell("DELETE", "/sessions/trip/core-memory/f2")
-    await tell("PUT", "/sessions/trip/visibility", {"visibility": "Shared"})
+        await client("PUT", "/sessions/trip/core-memory", {"id": fact_id, "fact": fact})
+    as_of = client.index
+    await client("DELETE", "/sessions/trip/messages/m6")
+    await client("DELETE", "/sessions/trip/core-memory/f2")
+    await client("PUT", "/sessions/trip/visibility", {"visibility": "Shared"})
     return as_of
 
 
-async def others(tell: Told) -> None:
+async def write_other_sessions(client: StoryClient) -> None:
     """Tell a conversation that is summarized, one that is deleted, and one that begins again."""
-    await tell("POST", "/sessions/hike/messages", {"messages": TALK})
-    await tell("POST", "/sessions/hike/consolidate", status=202)
+    await client("POST", "/sessions/hike/messages", {"messages": TALK})
+    await client("POST", "/sessions/hike/consolidate", status=202)
 
     async def is_summarized() -> bool:
-        return bool((await tell("GET", "/sessions/hike/summaries"))["summaries"])
+        return bool((await client("GET", "/sessions/hike/summaries"))["summaries"])
 
     await wait_until(is_summarized, "there is a summary", within_s=60)
     for session_id in ("gone", "again"):
-        await tell(
+        await client(
             "POST", f"/sessions/{session_id}/messages", {"id": "m1", "role": "user", "content": "Soon forgotten."}
         )
-        await tell("DELETE", f"/sessions/{session_id}")
-    await tell("POST", "/sessions/again/messages", {"id": "m1", "role": "user", "content": "A new beginning."})
+        await client("DELETE", f"/sessions/{session_id}")
+    await client("POST", "/sessions/again/messages", {"id": "m1", "role": "user", "content": "A new beginning."})
 
 
-async def later(tell: Told) -> None:
+async def write_tool_calls(client: StoryClient) -> None:
     """Tell a conversation with calls of tools, whose first message brings its user."""
     owner = {"session": {"user_id": "ana"}}
-    for place, message in enumerate(CALLS):
-        await tell("POST", "/sessions/calls/messages", message if place else {**message, **owner})
+    for position, message in enumerate(CALLS):
+        await client("POST", "/sessions/calls/messages", message if position else {**message, **owner})
 
 
-async def newest(tell: Told) -> None:
+async def write_records_and_users(client: StoryClient) -> None:
     """Write documents, statements and facts of a user, change some, and forget another user."""
     for key, value in (("packing", {"items": ["boots"]}), ("packing", {"items": ["boots", "map"], "kg": 7.5})):
-        await tell("PUT", f"/documents/notes.ana/{key}", {"value": value, "user_id": "ana"})
+        await client("PUT", f"/documents/notes.ana/{key}", {"value": value, "user_id": "ana"})
     for path in ("notes.ana/route", "notes.ana/draft"):
-        await tell("PUT", f"/documents/{path}", {"value": {"text": "Over the Hardanger plateau."}, "user_id": "ana"})
-    await tell("DELETE", "/documents/notes.ana/draft")
-    await tell("PUT", "/documents/settings/theme", {"value": {"dark": True}, "index": False})
+        await client("PUT", f"/documents/{path}", {"value": {"text": "Over the Hardanger plateau."}, "user_id": "ana"})
+    await client("DELETE", "/documents/notes.ana/draft")
+    await client("PUT", "/documents/settings/theme", {"value": {"dark": True}, "index": False})
     for statement_id, city, since in (("s1", "Porto", "2020"), ("s2", "Oslo", "2024"), ("s3", "Rome", "2025")):
         statement = {
             "id": statement_id,
@@ -181,32 +181,34 @@ async def newest(tell: Told) -> None:
             "object": city,
             "valid_from": f"{since}-01-01T00:00:00Z",
         }
-        await tell("POST", "/users/ana/knowledge", {"statements": [statement]})
-    await tell("DELETE", "/users/ana/knowledge/statements/s3")
+        await client("POST", "/users/ana/knowledge", {"statements": [statement]})
+    await client("DELETE", "/users/ana/knowledge/statements/s3")
     cited = {"id": "s4", "relation": "travels_to", "object": "Bergen", "message_id": "c1"}
-    await tell("POST", "/sessions/calls/knowledge", {"statements": [cited]})
+    await client("POST", "/sessions/calls/knowledge", {"statements": [cited]})
     for fact_id, fact in (("u1", "Speaks Portuguese."), ("u2", "Sleeps badly on trains.")):
-        await tell("PUT", "/users/ana/core-memory", {"id": fact_id, "fact": fact})
-    await tell("DELETE", "/users/ana/core-memory/u2")
-    await tell("POST", "/sessions/bens/messages", {"role": "user", "content": "Bye.", "session": {"user_id": "ben"}})
-    await tell("PUT", "/users/ben/core-memory", {"id": "u1", "fact": "Leaves soon."})
-    await tell("DELETE", "/users/ben")
+        await client("PUT", "/users/ana/core-memory", {"id": fact_id, "fact": fact})
+    await client("DELETE", "/users/ana/core-memory/u2")
+    await client("POST", "/sessions/bens/messages", {"role": "user", "content": "Bye.", "session": {"user_id": "ben"}})
+    await client("PUT", "/users/ben/core-memory", {"id": "u1", "fact": "Leaves soon."})
+    await client("DELETE", "/users/ben")
 
 
-async def answers(tell: Told, as_of: int, release: int) -> Json:
+async def collect_responses(client: StoryClient, as_of: int, release: int) -> Json:
     """Return what the node says to reads, and which messages it finds first."""
     paths = [
         path.format(as_of=as_of) for path in (*READS, *(LATER if release else ()), *(NEWEST if release > 1 else ()))
     ]
-    found = {
-        query: (await tell("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0]["id"]
+    top_hits = {
+        query: (await client("POST", f"/sessions/{session_id}/search", {"query": query, "top_k": 1}))["results"][0][
+            "id"
+        ]
         for session_id, queries in SEARCHES.items()
         for query in queries
     }
-    return {"index": tell.index, "reads": {path: await tell("GET", path) for path in paths}, "found": found}
+    return {"index": client.index, "reads": {path: await client("GET", path) for path in paths}, "found": top_hits}
 
 
-async def engram(folder: Path, *argv: str) -> str:
+async def run_command(folder: Path, *argv: str) -> str:
     """Run a command on the node of `folder`, which is stopped, and return what it prints."""
     environ = {"ENGRAM_DATA_DIR": str(folder / "data"), "HOME": str(folder)}
     process = await asyncio.create_subprocess_exec(
@@ -217,13 +219,13 @@ async def engram(folder: Path, *argv: str) -> str:
     return printed.decode()
 
 
-async def on_node(folder: Path, settings: Mapping[str, str], story: Any) -> Any:
+async def run_on_node(folder: Path, settings: Mapping[str, str], story: Any) -> Any:
     """Start a node on `folder`, and stop it when `story` is told."""
     server = ServerProcess(folder, find_free_port(), settings)
     await asyncio.to_thread(server.start)
     try:
         async with aiohttp.ClientSession(server.url) as http:
-            return await story(Told(http))
+            return await story(StoryClient(http))
     finally:
         await asyncio.to_thread(server.stop)
 
@@ -234,77 +236,79 @@ def pack(data: Path, target: Path) -> None:
         archive.add(data, "data")
 
 
-async def standalone(folder: Path, target: Path, release: int) -> None:
+async def write_standalone_files(folder: Path, target: Path, release: int) -> None:
     """Write the files of a node that was always alone."""
     async with FakeOpenAI() as openai:
         openai.poison = "poison"
         model = {"OPENAI_BASE_URL": f"{openai.url}/v1", "EMBEDDING_MODEL": "far", "EMBEDDING_DIMENSION": "8"}
-        await on_node(folder, {**model, **SHORT, "SUMMARIZER": "openai"}, remote)
-    await engram(folder, "reembed")
-    said: Json = {}
+        await run_on_node(folder, {**model, **SHORT, "SUMMARIZER": "openai"}, write_abandoned_work)
+    await run_command(folder, "reembed")
+    responses: Json = {}
 
-    async def told(tell: Told) -> None:
-        as_of = await trip(tell)
-        await others(tell)
-        for addition in (later, newest)[:release]:
-            await addition(tell)
-        said.update(await answers(tell, as_of, release))
-        (target / "node.backup").write_bytes(await tell.file("/backup"))
-        (target / "export.jsonl").write_bytes(await tell.file("/export"))
+    async def write_story(client: StoryClient) -> None:
+        as_of = await write_trip_session(client)
+        await write_other_sessions(client)
+        for addition in (write_tool_calls, write_records_and_users)[:release]:
+            await addition(client)
+        responses.update(await collect_responses(client, as_of, release))
+        (target / "node.backup").write_bytes(await client.download("/backup"))
+        (target / "export.jsonl").write_bytes(await client.download("/export"))
 
-    await on_node(folder, SHORT, told)
-    now = json.loads(await engram(folder, "replay", "--to", str(said["index"]), "--json"))
-    said["digests"] = now["digests"]
-    (target / "answers.json").write_text(json.dumps(said, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+    await run_on_node(folder, SHORT, write_story)
+    now = json.loads(await run_command(folder, "replay", "--to", str(responses["index"]), "--json"))
+    responses["digests"] = now["digests"]
+    (target / "answers.json").write_text(json.dumps(responses, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
     pack(folder / "data", target / "standalone.tar.xz")
 
 
-async def of_a_cluster(folder: Path, target: Path) -> None:
+async def write_cluster_files(folder: Path, target: Path) -> None:
     """Write the files of a node that was alone, then formed a cluster, and was killed."""
 
-    async def alone(tell: Told) -> None:
-        await tell("POST", "/sessions/before/messages", {"id": "m1", "role": "user", "content": "Alone."})
+    async def alone(client: StoryClient) -> None:
+        await client("POST", "/sessions/before/messages", {"id": "m1", "role": "user", "content": "Alone."})
 
-    await on_node(folder, {"SUMMARIZER": "off"}, alone)
+    await run_on_node(folder, {"SUMMARIZER": "off"}, alone)
     member = {"NODE_ID": "1", "RAFT_ADDR": f"127.0.0.1:{find_free_port()}", "SUMMARIZER": "off"}
     server = ServerProcess(folder, find_free_port(), member)
     async with asyncio.TaskGroup() as group, aiohttp.ClientSession(server.url) as http:
         ready = group.create_task(asyncio.to_thread(server.start))
-        await wait_until(partial(formed, http), "the cluster is formed", within_s=60)
+        await wait_until(partial(try_form_cluster, http), "the cluster is formed", within_s=60)
         await ready
-        await Told(http)("POST", "/sessions/after/messages", {"id": "m1", "role": "user", "content": "A cluster."})
+        await StoryClient(http)(
+            "POST", "/sessions/after/messages", {"id": "m1", "role": "user", "content": "A cluster."}
+        )
     await asyncio.to_thread(server.kill)
     pack(folder / "data", target / "cluster.tar.xz")
 
 
-async def with_keys(folder: Path, target: Path) -> None:
+async def write_files_with_keys(folder: Path, target: Path) -> None:
     """Write the files of a node with two tenants and keys; the keys open nothing but these files."""
     keys: dict[str, str] = {}
     with ServerProcess(folder, find_free_port(), {"SUMMARIZER": "off"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
-            tell = Told(http)
-            keys["operator"] = (await tell("POST", "/keys", {"name": "operator", "rights": ["operator"]}))["key"]
+            client = StoryClient(http)
+            keys["operator"] = (await client("POST", "/keys", {"name": "operator", "rights": ["operator"]}))["key"]
             http.headers["X-API-Key"] = keys["operator"]
-            await tell("PUT", "/tenants/acme", {"messages": 1000})
+            await client("PUT", "/tenants/acme", {"messages": 1000})
             http.headers["Engram-Tenant"] = "acme"
             for user_id in ("ana", "ben"):
                 message = {"role": "user", "content": f"I am {user_id}.", "session": {"user_id": user_id}}
-                await tell("POST", f"/sessions/{user_id}/messages", message)
+                await client("POST", f"/sessions/{user_id}/messages", message)
             for name, limits in (("tenant", {}), ("ana", {"user_id": "ana"}), ("revoked", {})):
-                created = await tell("POST", "/keys", {"name": name, "rights": ["read", "write"], **limits})
+                created = await client("POST", "/keys", {"name": name, "rights": ["read", "write"], **limits})
                 keys[name] = created["key"]
                 if name == "revoked":
-                    await tell("DELETE", f"/keys/{created['id']}")
+                    await client("DELETE", f"/keys/{created['id']}")
         await asyncio.to_thread(server.stop)
     (target / "keys.json").write_text(json.dumps(keys, indent=1) + "\n", encoding="utf-8")
     pack(folder / "data", target / "keyed.tar.xz")
 
 
-async def formed(http: aiohttp.ClientSession) -> bool:
+async def try_form_cluster(http: aiohttp.ClientSession) -> bool:
     """Ask a node to form a cluster; return whether it did."""
     try:
-        async with http.post("/cluster/init") as answer:
-            return answer.ok
+        async with http.post("/cluster/init") as response:
+            return response.ok
     except aiohttp.ClientError:
         return False
 
@@ -312,10 +316,10 @@ async def formed(http: aiohttp.ClientSession) -> bool:
 async def main(target: Path, release: int) -> None:
     """Write everything that the release with this number knows into `target`."""
     with tempfile.TemporaryDirectory() as scratch:
-        await standalone(Path(scratch) / "standalone", target, release)
-        await of_a_cluster(Path(scratch) / "cluster", target)
+        await write_standalone_files(Path(scratch) / "standalone", target, release)
+        await write_cluster_files(Path(scratch) / "cluster", target)
         if release > 1:
-            await with_keys(Path(scratch) / "keyed", target)
+            await write_files_with_keys(Path(scratch) / "keyed", target)
 
 
 if __name__ == "__main__":

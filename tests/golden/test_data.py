@@ -24,7 +24,7 @@ class Stored:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.said: Any = json.loads((folder / "answers.json").read_text(encoding="utf-8"))
+        self.responses: Any = json.loads((folder / "answers.json").read_text(encoding="utf-8"))
 
     def unpack(self, name: str, target: Path) -> None:
         """Put the files of a node into `target`."""
@@ -54,17 +54,17 @@ def imported(stored: Stored, folder: DataFolder, run: Run) -> None:
 
 
 @pytest.mark.parametrize("take", [opened, restored, imported])
-def test_its_data_is_sound_and_says_the_same(
+def test_released_data_verifies_and_has_the_same_digests(
     stored: Stored, folder: DataFolder, run: Run, take: Callable[..., None]
 ) -> None:
     take(stored, folder, run)
 
-    now = run("replay", "--to", str(stored.said["index"]), "--json")
+    now = run("replay", "--to", str(stored.responses["index"]), "--json")
     checked = run("verify")
     exported = run("export", "-")
 
     digests = json.loads(now.out)["digests"]  # also of what that version did not have yet
-    assert {name: digests[name] for name in stored.said["digests"]} == stored.said["digests"]
+    assert {name: digests[name] for name in stored.responses["digests"]} == stored.responses["digests"]
     assert checked.code == 0, checked.err
     assert (
         exported.out.splitlines()[1:-1]
@@ -72,7 +72,7 @@ def test_its_data_is_sound_and_says_the_same(
     )
 
 
-def told_in(context: str) -> list[str]:
+def context_texts(context: str) -> list[str]:
     """Return what a context has of facts and messages, without who said it and how it is set out."""
     return [
         line.partition(": ")[2] or line.removeprefix("- ") for line in context.splitlines() if not line.endswith(":")
@@ -85,34 +85,38 @@ def differences(old: Any, new: Any, where: str) -> Iterator[str]:
         for name, value in old.items():
             yield from differences(value, new.get(name), f"{where}.{name}")
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for place, (one, other) in enumerate(zip(old, new, strict=True)):
-            yield from differences(one, other, f"{where}[{place}]")
+        for position, (one, other) in enumerate(zip(old, new, strict=True)):
+            yield from differences(one, other, f"{where}[{position}]")
     elif old != new:
         yield f"{where} is {new!r}, was {old!r}"
 
 
-async def test_a_node_on_its_files_answers_as_it_did(stored: Stored, tmp_path: Path) -> None:
+async def test_node_on_released_files_gives_the_same_responses(stored: Stored, tmp_path: Path) -> None:
     stored.unpack("standalone.tar.xz", tmp_path)
-    found: list[str] = []
+    mismatches: list[str] = []
     with ServerProcess(tmp_path, find_free_port(), {"SUMMARIZER": "off"}) as server:
         async with aiohttp.ClientSession(server.url) as http:
-            for path, said in stored.said["reads"].items():
-                async with http.get(path) as answer:
-                    now = await answer.json()
+            for path, expected in stored.responses["reads"].items():
+                async with http.get(path) as response:
+                    now = await response.json()
                 if path.endswith("/context"):
-                    found += [
-                        f"{path} lacks {text!r}" for text in told_in(said["context"]) if text not in now["context"]
+                    mismatches += [
+                        f"{path} lacks {text!r}"
+                        for text in context_texts(expected["context"])
+                        if text not in now["context"]
                     ]
                 elif "context" not in path:
-                    found += differences({**said, **READ_AT}, {**now, **READ_AT}, path)
+                    mismatches += differences({**expected, **READ_AT}, {**now, **READ_AT}, path)
             for session_id, query in ((name, query) for name, queries in SEARCHES.items() for query in queries):
-                async with http.post(f"/sessions/{session_id}/search", json={"query": query, "top_k": 1}) as answer:
-                    found += differences([{"id": stored.said["found"][query]}], (await answer.json())["results"], query)
+                async with http.post(f"/sessions/{session_id}/search", json={"query": query, "top_k": 1}) as response:
+                    mismatches += differences(
+                        [{"id": stored.responses["found"][query]}], (await response.json())["results"], query
+                    )
             content = (stored.folder / "export.jsonl").read_bytes()
-            async with http.post("/import", data=content, headers={"Content-Type": "application/x-ndjson"}) as answer:
-                found += differences({"recorded": 0, "refused": 0}, await answer.json(), "import")
+            async with http.post("/import", data=content, headers={"Content-Type": "application/x-ndjson"}) as response:
+                mismatches += differences({"recorded": 0, "refused": 0}, await response.json(), "import")
 
-    assert found == [], "\n".join(found)
+    assert mismatches == [], "\n".join(mismatches)
 
 
 @pytest.mark.thorough
@@ -122,14 +126,14 @@ async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_p
     with ServerProcess(tmp_path, find_free_port(), member) as server:
         async with aiohttp.ClientSession(server.url) as http:
             for session_id, text in (("before", "Alone."), ("after", "A cluster.")):
-                async with http.get(f"/sessions/{session_id}/messages") as answer:
-                    assert [each["content"] for each in (await answer.json())["messages"]] == [text]
+                async with http.get(f"/sessions/{session_id}/messages") as response:
+                    assert [each["content"] for each in (await response.json())["messages"]] == [text]
             body = {"role": "user", "content": "And on."}
-            async with http.post("/sessions/after/messages", json=body) as answer:
-                assert answer.status == 204
+            async with http.post("/sessions/after/messages", json=body) as response:
+                assert response.status == 204
 
 
-async def test_its_keys_open_what_they_did(tmp_path: Path) -> None:
+async def test_released_keys_keep_their_access(tmp_path: Path) -> None:
     stored = Stored(HERE / "8d94084" / "data")
     stored.unpack("keyed.tar.xz", tmp_path)
     keys = json.loads((stored.folder / "keys.json").read_text(encoding="utf-8"))

@@ -9,7 +9,7 @@ from typing import Any, Final
 import pytest
 
 from engram.api.schemas.resources import SessionView
-from tests.golden.api_breaks import Json, api_breaks, lost
+from tests.golden.api_breaks import Json, find_api_breaks, find_removed_or_changed
 from tests.golden.interface import PARTS
 
 HERE: Final = Path(__file__).parent
@@ -69,8 +69,8 @@ def released(part: str, commit: str = "95d9928") -> Any:
 def breaks(part: str, old: Any, new: Any) -> list[str]:
     """Return what of one part of the interface is gone, or means something else."""
     if part == "openapi":
-        return api_breaks(old, new)
-    return [*lost(old, new), *(needed(old, new) if part == "commands" else ())]
+        return find_api_breaks(old, new)
+    return [*find_removed_or_changed(old, new), *(needed(old, new) if part == "commands" else ())]
 
 
 def needed(old: Any, new: Any, name: str = "engram") -> Iterator[str]:
@@ -83,20 +83,20 @@ def needed(old: Any, new: Any, name: str = "engram") -> Iterator[str]:
 
 @pytest.mark.parametrize("commit", RELEASED)
 @pytest.mark.parametrize("part", PARTS)
-def test_what_was_released_is_there_and_means_the_same(part: str, commit: str) -> None:
-    found = [each for each in breaks(part, released(part, commit), PARTS[part]()) if each not in MEANT]
+def test_released_interface_is_still_supported(part: str, commit: str) -> None:
+    unintended_breaks = [each for each in breaks(part, released(part, commit), PARTS[part]()) if each not in MEANT]
 
-    assert found == [], "\n".join(found)
+    assert unintended_breaks == [], "\n".join(unintended_breaks)
 
 
 Change = Callable[[Json], object]
 
 
 def schema(document: Json, name: str, *fields: str) -> Any:
-    found = document["components"]["schemas"][name]
+    definition = document["components"]["schemas"][name]
     for field in fields:
-        found = found["properties"][field]
-    return found
+        definition = definition["properties"][field]
+    return definition
 
 
 def operation(document: Json, method: str, path: str) -> Any:
@@ -140,12 +140,12 @@ API_BREAKS: list[tuple[Change, str]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("change", "said"), API_BREAKS)
-def test_a_break_of_the_api_is_seen(change: Change, said: str) -> None:
+@pytest.mark.parametrize(("change", "expected"), API_BREAKS)
+def test_api_break_is_detected(change: Change, expected: str) -> None:
     changed = released("openapi")
     change(changed)
 
-    assert any(said in each for each in api_breaks(released("openapi"), changed))
+    assert any(expected in each for each in find_api_breaks(released("openapi"), changed))
 
 
 API_ADDITIONS: dict[str, Change] = {
@@ -167,16 +167,16 @@ API_ADDITIONS: dict[str, Change] = {
 
 
 @pytest.mark.parametrize("change", API_ADDITIONS.values(), ids=API_ADDITIONS)
-def test_what_the_api_gets_besides_is_no_break(change: Change) -> None:
+def test_api_addition_is_not_a_break(change: Change) -> None:
     changed = released("openapi")
     change(changed)
 
     assert changed != released("openapi")
-    assert api_breaks(released("openapi"), changed) == []
+    assert find_api_breaks(released("openapi"), changed) == []
 
 
 @pytest.mark.parametrize(
-    ("part", "change", "said"),
+    ("part", "change", "expected"),
     [
         ("settings", lambda told: told["settings"].pop("LOG_LEVEL"), "settings: LOG_LEVEL is gone"),
         ("settings", lambda told: told["old names"].pop("RUST_LOG"), "old names: RUST_LOG is gone"),
@@ -192,8 +192,8 @@ def test_what_the_api_gets_besides_is_no_break(change: Change) -> None:
         ("commands", lambda told: told["commands"]["serve"]["needs"].append("--port"), "engram serve needs --port"),
     ],
 )
-def test_any_other_break_is_seen(part: str, change: Change, said: str) -> None:
+def test_other_interface_breaks_are_detected(part: str, change: Change, expected: str) -> None:
     changed = copy.deepcopy(released(part))
     change(changed)
 
-    assert [said] == [each[-len(said) :] for each in breaks(part, released(part), changed)]
+    assert [expected] == [each[-len(expected) :] for each in breaks(part, released(part), changed)]

@@ -23,7 +23,7 @@ from tests.projections.histories import (
     scratch_folder,
     to_entries,
 )
-from tests.property.test_projections import HISTORIES, folded
+from tests.property.test_projections import HISTORIES, fold_to_digests
 
 
 class Step(NamedTuple):
@@ -105,7 +105,7 @@ def test_rows_equal_the_log_as_of_the_last_row(entries: list[Entry], steps: list
         assert [row.index for row in rows] == list(range(1, last + 1))
         assert last >= min(begin, len(entries)), "what was there when reading began"
         copy = [Entry(row.index, row.data) for row in rows]
-        return await folded(copy), await folded(entries[:last])
+        return await fold_to_digests(copy), await fold_to_digests(entries[:last])
 
     copied, expected = asyncio.run(both())
 
@@ -137,4 +137,4 @@ async def test_reading_gives_up_under_endless_erasures() -> None:
     with pytest.raises(OverloadedError, match="keep being erased"):
         _ = [rows async for rows in read_consistent_rows(log)]
 
-    assert log.asked >= ROUNDS_MAX
+    assert log.count >= ROUNDS_MAX

@@ -155,10 +155,10 @@ def test_another_process_shares_the_token_matrix() -> None:
     program = """
 import sys
 import numpy as np
-from engram.inference import builtin
-embedder = builtin.BuiltinEmbedder(builtin.Weights(int(sys.argv[1])))
+from engram.inference import builtin_embedder
+embedder = builtin_embedder.BuiltinEmbedder(builtin_embedder.SharedTokenMatrix(int(sys.argv[1])))
 sys.stdout.buffer.write(embedder.embed(["a boat on the lake"]).tobytes())
-assert not builtin.own_weights.cache_info().currsize
+assert not builtin_embedder.get_token_matrix.cache_info().currsize
 """
     number = get_token_matrix().fd
 

@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Self
 
 from tests.cluster.waiting import pause, wait_until
-from tests.linearizability.exchange import LINEARIZABLE, Exchange
+from tests.linearizability.exchange import LINEARIZABLE, OperationClient
 from tests.linearizability.history import (
     READS,
     AddMessages,
@@ -36,7 +36,7 @@ RECENT_IDS = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Habits:
+class WorkloadOptions:
     """How clients behave."""
 
     clients: int = 8
@@ -44,17 +44,17 @@ class Habits:
     refused_s: float = 0.150
     """The same after a refusal: nodes that do not run refuse at once, which would fill a history with nothing."""
     timeout_s: float = 0.5
-    again_share: float = 0.15
+    resend_share: float = 0.15
     """Of the writes that got an answer, those that are sent again all the same."""
-    again_unknown_share: float = 0.7
+    resend_unknown_share: float = 0.7
     """Of the writes that got none."""
-    stray_share: float = 0.25
+    random_node_share: float = 0.25
     """Of the writes, those that are sent to any node, not to the one that answered last."""
     level: str = LINEARIZABLE
     """What reads ask for that are checked as linearizable ones."""
 
 
-class Board:
+class RequestGenerator:
     """What the clients of one history ask for. Sessions are named after the history, and so never met before."""
 
     def __init__(self, name: str, rng: random.Random) -> None:
@@ -64,14 +64,14 @@ class Board:
         self._list_messages = 0
         self._numbers = itertools.count()
         self._newest = 0
-        self.used: dict[str, type[ReadMessages | ReadFacts]] = {}
+        self.read_type_by_session: dict[str, type[ReadMessages | ReadFacts]] = {}
         """Sessions and how they are read."""
 
-    def first(self) -> tuple[str, Request]:
+    def first_request(self) -> tuple[str, Request]:
         """Return a write that makes the session in which messages are deleted."""
         return self._pool_id(), AddMessages((("first", "first"),))
 
-    def next(self, floor_index: int) -> tuple[str, Request]:
+    def next_request(self, floor_index: int) -> tuple[str, Request]:
         """Return a session and what to ask of it; `floor_index` is a log index that the client knows of."""
         kinds: Sequence[tuple[Callable[[int], tuple[str, Request]], float]] = (
             (self._append, 22),
@@ -83,7 +83,7 @@ class Board:
         )
         [make] = self._rng.choices([make for make, _ in kinds], [weight for _, weight in kinds])
         session_id, request = make(floor_index)
-        self.used.setdefault(session_id, ReadFacts if "facts" in session_id else ReadMessages)
+        self.read_type_by_session.setdefault(session_id, ReadFacts if "facts" in session_id else ReadMessages)
         return session_id, request
 
     def _append(self, _: int) -> tuple[str, Request]:
@@ -135,57 +135,57 @@ class Board:
 class Client:
     """One that asks one thing after the other, and does not wait for ever."""
 
-    def __init__(self, crowd: "Crowd", number: int, rng: random.Random) -> None:
-        self._crowd = crowd
+    def __init__(self, pool: "ClientPool", number: int, rng: random.Random) -> None:
+        self._pool = pool
         self._number = number
         self._rng = rng
-        self._leader = rng.choice(crowd.node_ids)
-        self._exchange = Exchange(crowd.ports, crowd.habits.timeout_s, crowd.habits.level)
+        self._leader = rng.choice(pool.node_ids)
+        self._http = OperationClient(pool.ports, pool.options.timeout_s, pool.options.level)
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Ask until told to stop."""
-        habits = self._crowd.habits
+        options = self._pool.options
         try:
             while not stopping.is_set():
-                session_id, request = self._crowd.board.next(self._crowd.floor_index)
-                operation = await self.ask(session_id, request)
-                share = habits.again_unknown_share if operation.outcome is Outcome.UNKNOWN else habits.again_share
+                session_id, request = self._pool.generator.next_request(self._pool.floor_index)
+                operation = await self.perform(session_id, request)
+                share = options.resend_unknown_share if operation.outcome is Outcome.UNKNOWN else options.resend_share
                 if not isinstance(request, READS) and self._rng.random() < share:
-                    await pause(self._rng.uniform(0, habits.pause_s))
-                    await self.ask(session_id, request)
+                    await pause(self._rng.uniform(0, options.pause_s))
+                    await self.perform(session_id, request)
                 failed = operation.outcome is Outcome.FAILED
-                await pause((habits.refused_s if failed else habits.pause_s) * self._rng.uniform(0, 2))
+                await pause((options.refused_s if failed else options.pause_s) * self._rng.uniform(0, 2))
         finally:
-            self._exchange.hang_up()
+            self._http.close()
 
-    async def ask(self, session_id: str, request: Request, node_id: int | None = None) -> Operation:
+    async def perform(self, session_id: str, request: Request, node_id: int | None = None) -> Operation:
         """Ask one thing, of a certain node or of the one that seems best, and have it written down."""
-        crowd = self._crowd
+        pool = self._pool
         if node_id is None:
-            is_stray = isinstance(request, READS) or self._rng.random() < crowd.habits.stray_share
-            node_id = self._rng.choice(crowd.node_ids) if is_stray else self._leader
-        operation = await self._exchange.perform(next(crowd.numbers), self._number, session_id, request, node_id)
-        crowd.operations.append(operation)
-        crowd.floor_index = max(crowd.floor_index, operation.log_index)
+            is_stray = isinstance(request, READS) or self._rng.random() < pool.options.random_node_share
+            node_id = self._rng.choice(pool.node_ids) if is_stray else self._leader
+        operation = await self._http.perform(next(pool.numbers), self._number, session_id, request, node_id)
+        pool.operations.append(operation)
+        pool.floor_index = max(pool.floor_index, operation.log_index)
         if not isinstance(request, READS):
             is_done = operation.outcome is Outcome.ANSWERED
-            self._leader = operation.nodes[-1] if is_done else self._rng.choice(crowd.node_ids)
+            self._leader = operation.nodes[-1] if is_done else self._rng.choice(pool.node_ids)
         return operation
 
 
-class Crowd:
+class ClientPool:
     """Clients that ask while something happens to the nodes; afterwards, every node is read once more."""
 
-    def __init__(self, name: str, ports: Mapping[int, int], rng: random.Random, habits: Habits) -> None:
+    def __init__(self, name: str, ports: Mapping[int, int], rng: random.Random, options: WorkloadOptions) -> None:
         self.ports = ports
         self.node_ids = sorted(ports)
-        self.habits = habits
-        self.board = Board(name, rng)
+        self.options = options
+        self.generator = RequestGenerator(name, rng)
         self.numbers = itertools.count()
         self.operations: list[Operation] = []
         self.floor_index = 0
         """The highest log index that any client was told."""
-        self._clients = [Client(self, number, rng) for number in range(habits.clients)]
+        self._clients = [Client(self, number, rng) for number in range(options.clients)]
         self._stopping = asyncio.Event()
         self._group = asyncio.TaskGroup()
 
@@ -207,7 +207,7 @@ class Crowd:
         Raises:
             NeverError: Nothing can be written within FINAL_READ_S_MAX.
         """
-        begin = partial(_is_answered, self._clients[0], *self.board.first(), None)
+        begin = partial(_is_answered, self._clients[0], *self.generator.first_request(), None)
         await wait_until(begin, "the first message is written", within_s=FINAL_READ_S_MAX)
 
     async def read_all(self) -> None:
@@ -221,11 +221,11 @@ class Crowd:
                 group.create_task(self._read_node(client, node_id))
 
     async def _read_node(self, client: Client, node_id: int) -> None:
-        for session_id, read in self.board.used.items():
+        for session_id, read in self.generator.read_type_by_session.items():
             is_read = partial(_is_answered, client, session_id, read(), node_id)
             claim = f"{session_id} can be read from node {node_id}"
             await wait_until(is_read, claim, within_s=FINAL_READ_S_MAX, every_s=0.1)
 
 
 async def _is_answered(client: Client, session_id: str, request: Request, node_id: int | None) -> bool:
-    return (await client.ask(session_id, request, node_id)).outcome is Outcome.ANSWERED
+    return (await client.perform(session_id, request, node_id)).outcome is Outcome.ANSWERED

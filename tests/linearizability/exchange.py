@@ -9,24 +9,24 @@ from urllib.parse import quote, unquote, urlsplit
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
-from tests.cluster.asking import header, told
+from tests.cluster.asking import format_response, get_header
 from tests.linearizability.history import (
     READS,
-    Added,
+    AddedReply,
     AddMessages,
     DeleteMessage,
-    Done,
-    FactPlaced,
-    FactsListed,
-    Got,
-    Listed,
+    DoneReply,
+    FactListReply,
+    FactPinnedReply,
+    MessageListReply,
+    MessageReply,
     Operation,
     Outcome,
     PinFact,
     ReadFacts,
     ReadMessage,
     ReadMessages,
-    Refused,
+    RefusedReply,
     Reply,
     Request,
     UnpinFact,
@@ -43,7 +43,7 @@ PAGE_MESSAGES = 200
 """A list must fit one page: pages are read at different times."""
 
 
-class Line(HttpConnection):
+class TrackedConnection(HttpConnection):
     """A connection that knows whether it is still there."""
 
     is_lost = False
@@ -53,15 +53,15 @@ class Line(HttpConnection):
         super().connection_lost(exc)
 
 
-class _Heard(NamedTuple):
+class _SendResult(NamedTuple):
     """What came of sending a request to one node."""
 
-    answer: HttpResponse | None
+    response: HttpResponse | None
     was_sent: bool
     note: str = ""
 
 
-class Exchange:
+class OperationClient:
     """A client's connections, one to each node that it has asked.
 
     Args:
@@ -74,22 +74,22 @@ class Exchange:
         self._ports = ports
         self._timeout_s = timeout_s
         self._level = level
-        self._lines: dict[int, Line] = {}
+        self._connections: dict[int, TrackedConnection] = {}
 
     async def perform(self, number: int, client: int, session_id: str, request: Request, node_id: int) -> Operation:
         """Ask a node, go where it sends us, and return all of it as one operation."""
         called_ns = perf_counter_ns()
         nodes: list[int] = []
-        method, rest, body = _parts(request, f"consistency={self._level}")
+        method, rest, body = _build_request_parts(request, f"consistency={self._level}")
         wire = build_request(method, session_path(session_id, rest), body)
         next_node: int | None = node_id
-        heard = _Heard(None, was_sent=False)
+        send_result = _SendResult(None, was_sent=False)
         while next_node is not None and len(nodes) < HOPS_MAX:
             nodes.append(next_node)
-            heard = await self._ask(next_node, wire)
-            next_node = self._redirected(heard.answer)
-        outcome, reply, note = _understand(request, heard)
-        answer = heard.answer
+            send_result = await self._send(next_node, wire)
+            next_node = self._find_redirect_target(send_result.response)
+        outcome, reply, note = _classify_result(request, send_result)
+        response = send_result.response
         return Operation(
             number=number,
             client=client,
@@ -99,45 +99,45 @@ class Exchange:
             returned_ns=perf_counter_ns(),
             outcome=outcome,
             nodes=tuple(nodes),
-            status=None if answer is None else answer.status,
+            status=None if response is None else response.status,
             reply=reply,
-            log_index=0 if answer is None else int(header(answer, b"engram-index") or 0),
+            log_index=0 if response is None else int(get_header(response, b"engram-index") or 0),
             note=note,
         )
 
-    def hang_up(self) -> None:
+    def close(self) -> None:
         """Close all connections."""
-        for line in self._lines.values():
-            line.close()
-        self._lines.clear()
+        for connection in self._connections.values():
+            connection.close()
+        self._connections.clear()
 
-    async def _ask(self, node_id: int, wire: bytes) -> _Heard:
+    async def _send(self, node_id: int, wire: bytes) -> _SendResult:
         was_sent = False
         try:
             async with asyncio.timeout(self._timeout_s):
-                line = self._lines.get(node_id)
-                if line is None or line.is_lost:
-                    line = self._lines[node_id] = await Line.open(self._ports[node_id])
+                connection = self._connections.get(node_id)
+                if connection is None or connection.is_lost:
+                    connection = self._connections[node_id] = await TrackedConnection.open(self._ports[node_id])
                 was_sent = True
-                return _Heard(await line.send(wire), was_sent=True)
+                return _SendResult(await connection.send(wire), was_sent=True)
         except TimeoutError:
             note = f"no answer within {self._timeout_s:g} s"
         except OSError as error:
             note = f"{type(error).__name__}: {error}"
-        lost = self._lines.pop(node_id, None)
+        lost = self._connections.pop(node_id, None)
         if lost is not None:
             lost.close()
-        return _Heard(None, was_sent, note)
+        return _SendResult(None, was_sent, note)
 
-    def _redirected(self, answer: HttpResponse | None) -> int | None:
-        if answer is None or answer.status != 307:
+    def _find_redirect_target(self, response: HttpResponse | None) -> int | None:
+        if response is None or response.status != 307:
             return None
-        location = header(answer, b"location")
+        location = get_header(response, b"location")
         port = None if location is None else urlsplit(location.decode()).port
-        return next((node_id for node_id, known in self._ports.items() if known == port), None)
+        return next((node_id for node_id, node_port in self._ports.items() if node_port == port), None)
 
 
-def _parts(request: Request, level: str) -> tuple[str, str, object]:  # noqa: PLR0911 - a case a request
+def _build_request_parts(request: Request, level: str) -> tuple[str, str, object]:  # noqa: PLR0911 - a case a request
     match request:
         case AddMessages(messages):
             drafts = [{"id": message_id, "role": "user", "content": text} for message_id, text in messages]
@@ -145,8 +145,8 @@ def _parts(request: Request, level: str) -> tuple[str, str, object]:  # noqa: PL
         case DeleteMessage(message_id):
             return "DELETE", f"/messages/{quote(message_id)}", None
         case ReadMessages(min_index):
-            asked = level if min_index is None else f"min_index={min_index}"
-            return "GET", f"/messages?order=asc&limit={PAGE_MESSAGES}&{asked}", None
+            query_string = level if min_index is None else f"min_index={min_index}"
+            return "GET", f"/messages?order=asc&limit={PAGE_MESSAGES}&{query_string}", None
         case ReadMessage(message_id):
             return "GET", f"/messages/{quote(message_id)}?{level}", None
         case PinFact(fact_id, text):
@@ -159,49 +159,49 @@ def _parts(request: Request, level: str) -> tuple[str, str, object]:  # noqa: PL
             assert_never(request)
 
 
-def _understand(request: Request, heard: _Heard) -> tuple[Outcome, Reply | None, str]:
+def _classify_result(request: Request, send_result: _SendResult) -> tuple[Outcome, Reply | None, str]:
     """Return what is known of the operation now, as the API promises it: see docs/api.md."""
-    answer = heard.answer
-    if answer is None:
-        return Outcome.UNKNOWN if heard.was_sent else Outcome.FAILED, None, heard.note
-    if answer.status in {307, 503}:  # nothing was written
-        return Outcome.FAILED, None, told(answer)
-    reply = _read(request, answer)
+    response = send_result.response
+    if response is None:
+        return Outcome.UNKNOWN if send_result.was_sent else Outcome.FAILED, None, send_result.note
+    if response.status in {307, 503}:  # nothing was written
+        return Outcome.FAILED, None, format_response(response)
+    reply = _parse_reply(request, response)
     if reply is None:
-        return Outcome.UNKNOWN, None, told(answer)
+        return Outcome.UNKNOWN, None, format_response(response)
     return Outcome.ANSWERED, reply, ""
 
 
-def _read(request: Request, answer: HttpResponse) -> Reply | None:
+def _parse_reply(request: Request, response: HttpResponse) -> Reply | None:
     """Return what an answer says, None when it is none of those that say what was done."""
     if isinstance(request, READS):
-        return _read_read(request, answer)
-    if answer.status == 409:
-        return Refused(msgspec.json.decode(answer.body)["code"])
-    match request, answer.status:
+        return _parse_read_reply(request, response)
+    if response.status == 409:
+        return RefusedReply(msgspec.json.decode(response.body)["code"])
+    match request, response.status:
         case AddMessages(), 200:
-            done = msgspec.json.decode(answer.body)["messages"]
-            return Added(tuple((one["status"], one["index"]) for one in done))
+            done = msgspec.json.decode(response.body)["messages"]
+            return AddedReply(tuple((one["status"], one["index"]) for one in done))
         case PinFact(), 204:
-            return FactPlaced(unquote((header(answer, b"engram-fact-id") or b"").decode()))
+            return FactPinnedReply(unquote((get_header(response, b"engram-fact-id") or b"").decode()))
         case ((DeleteMessage() | UnpinFact()), 204):
-            return Done()
+            return DoneReply()
         case _:
             return None
 
 
-def _read_read(request: ReadMessages | ReadMessage | ReadFacts, answer: HttpResponse) -> Reply | None:
-    if answer.status not in {200, 404}:
+def _parse_read_reply(request: ReadMessages | ReadMessage | ReadFacts, response: HttpResponse) -> Reply | None:
+    if response.status not in {200, 404}:
         return None
-    body: dict[str, Any] = msgspec.json.decode(answer.body) if answer.status == 200 else {}
+    body: dict[str, Any] = msgspec.json.decode(response.body) if response.status == 200 else {}
     match request:
         case ReadMessages():
             messages = body.get("messages", [])
             assert body.get("next_cursor") is None, "the list is longer than a page"
-            return Listed(tuple((one["id"], one["content"], one["index"]) for one in messages))
+            return MessageListReply(tuple((one["id"], one["content"], one["index"]) for one in messages))
         case ReadMessage():
-            return Got(body.get("content"))
+            return MessageReply(body.get("content"))
         case ReadFacts():
-            return FactsListed(tuple((one["id"], one["fact"]) for one in body.get("facts", [])))
+            return FactListReply(tuple((one["id"], one["fact"]) for one in body.get("facts", [])))
         case _:
             assert_never(request)

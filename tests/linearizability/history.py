@@ -53,47 +53,47 @@ Request = AddMessages | DeleteMessage | ReadMessages | ReadMessage | PinFact | U
 READS = (ReadMessages, ReadMessage, ReadFacts)
 
 
-class Added(msgspec.Struct, frozen=True, tag="added"):
+class AddedReply(msgspec.Struct, frozen=True, tag="added"):
     """For each message of the batch `created` or `duplicate`, and the log index that counts."""
 
     outcomes: tuple[tuple[str, int], ...]
 
 
-class Refused(msgspec.Struct, frozen=True, tag="refused"):
+class RefusedReply(msgspec.Struct, frozen=True, tag="refused"):
     """409 with this code."""
 
     code: str
 
 
-class Done(msgspec.Struct, frozen=True, tag="done"):
+class DoneReply(msgspec.Struct, frozen=True, tag="done"):
     """204."""
 
 
-class Listed(msgspec.Struct, frozen=True, tag="listed"):
+class MessageListReply(msgspec.Struct, frozen=True, tag="listed"):
     """Ids, texts and log indexes, in the order of the answer; empty where the session is unknown."""
 
     messages: tuple[tuple[str, str, int], ...]
 
 
-class Got(msgspec.Struct, frozen=True, tag="got"):
+class MessageReply(msgspec.Struct, frozen=True, tag="got"):
     """The text of one message; None where there is none."""
 
     text: str | None
 
 
-class FactPlaced(msgspec.Struct, frozen=True, tag="pinned"):
+class FactPinnedReply(msgspec.Struct, frozen=True, tag="pinned"):
     """The id under which the text is pinned."""
 
     fact_id: str
 
 
-class FactsListed(msgspec.Struct, frozen=True, tag="facts"):
+class FactListReply(msgspec.Struct, frozen=True, tag="facts"):
     """Ids and texts."""
 
     facts: tuple[tuple[str, str], ...]
 
 
-Reply = Added | Refused | Done | Listed | Got | FactPlaced | FactsListed
+Reply = AddedReply | RefusedReply | DoneReply | MessageListReply | MessageReply | FactPinnedReply | FactListReply
 
 
 class Outcome(StrEnum):
@@ -144,10 +144,10 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     """What was done to the nodes, and when."""
 
 
-_operations = msgspec.json.Decoder(Operation)
+_operation_decoder = msgspec.json.Decoder(Operation)
 
 
-def save(history: History, path: Path) -> None:
+def save_history(history: History, path: Path) -> None:
     """Write a history: one line about the run, then a line for each operation."""
     head = {"seed": history.seed, "nemesis": history.nemesis, "events": history.events}
     lines = [msgspec.json.encode(head), *map(msgspec.json.encode, history.operations)]
@@ -155,12 +155,12 @@ def save(history: History, path: Path) -> None:
     path.write_bytes(b"\n".join(lines) + b"\n")
 
 
-def load(path: Path) -> History:
-    """Read what `save` has written.
+def load_history(path: Path) -> History:
+    """Read what `save_history` has written.
 
     Raises:
         msgspec.DecodeError: It is not that.
     """
     head, *lines = path.read_bytes().splitlines()
     run = msgspec.json.decode(head, type=History)
-    return msgspec.structs.replace(run, operations=[_operations.decode(line) for line in lines])
+    return msgspec.structs.replace(run, operations=[_operation_decoder.decode(line) for line in lines])

@@ -4,9 +4,9 @@ import itertools
 
 from tests.linearizability.history import (
     READS,
-    Added,
+    AddedReply,
     AddMessages,
-    Listed,
+    MessageListReply,
     Operation,
     Outcome,
     ReadMessages,
@@ -15,7 +15,7 @@ from tests.linearizability.history import (
 )
 
 
-class Scribe:
+class HistoryBuilder:
     """Writes a history down, step by step."""
 
     def __init__(self, session_id: str = "s") -> None:
@@ -24,7 +24,7 @@ class Scribe:
         self._clock = itertools.count(1)
         self._highest = 0
 
-    def note(
+    def add_operation(
         self,
         request: Request,
         reply: Reply | None,
@@ -65,8 +65,8 @@ class Scribe:
     ) -> Operation:
         """Append messages to the list; `at` is the place in the log."""
         request = AddMessages(tuple((message_id, f"says {message_id}") for message_id in message_ids))
-        reply = Added(tuple((word, at) for _ in message_ids))
-        return self.note(
+        reply = AddedReply(tuple((word, at) for _ in message_ids))
+        return self.add_operation(
             request,
             reply,
             log_index=at if outcome is Outcome.ANSWERED else 0,
@@ -83,5 +83,7 @@ class Scribe:
         between: tuple[int, int] | None = None,
     ) -> Operation:
         """Read the list; `messages` are ids and places, `seen` the index up to which the node had read the log."""
-        listed = Listed(tuple((message_id, f"says {message_id}", place) for message_id, place in messages))
-        return self.note(ReadMessages(min_index), listed, log_index=seen, between=between)
+        listed = MessageListReply(
+            tuple((message_id, f"says {message_id}", log_index) for message_id, log_index in messages)
+        )
+        return self.add_operation(ReadMessages(min_index), listed, log_index=seen, between=between)

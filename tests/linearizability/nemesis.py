@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from time import perf_counter_ns
 
-from tests.cluster.asking import AnswerError, ask
+from tests.cluster.asking import UnexpectedResponseError, send_request
 from tests.cluster.cluster_process import Cluster
 from tests.cluster.proxy import Direction
 from tests.cluster.waiting import pause
@@ -17,14 +17,14 @@ BETWEEN_S = (0.2, 0.5)
 
 
 @dataclass
-class Stage:
+class NemesisContext:
     """A cluster and what was done to it."""
 
     cluster: Cluster
     rng: random.Random
     events: list[tuple[int, str]] = field(default_factory=list)
 
-    def note(self, what: str) -> None:
+    def record_event(self, what: str) -> None:
         """Write down that this happens now."""
         self.events.append((perf_counter_ns(), what))
 
@@ -42,133 +42,133 @@ class Stage:
         self.rng.shuffle(others)
         return others
 
-    async def bring_back(self, node_ids: Collection[int]) -> None:
+    async def restart_nodes(self, node_ids: Collection[int]) -> None:
         """Start nodes that do not run, and wait until they have caught up."""
         for node_id in node_ids:
             await self.cluster.launch(node_id)
-        self.note(f"started {sorted(node_ids)}")
+        self.record_event(f"started {sorted(node_ids)}")
         leader = await self.leader()
         for node_id in node_ids:
             await self.cluster.wait_caught_up(node_id, leader)
-        self.note(f"{sorted(node_ids)} back")
+        self.record_event(f"{sorted(node_ids)} back")
 
 
-async def kill_leader(stage: Stage) -> None:
+async def kill_leader(context: NemesisContext) -> None:
     """Kill the leader, and start it again."""
-    await _kill(stage, [await stage.leader()])
+    await _kill_and_restart(context, [await context.leader()])
 
 
-async def kill_majority(stage: Stage) -> None:
+async def kill_majority(context: NemesisContext) -> None:
     """Kill the leader and another at once: nothing can be written until one is back."""
-    leader = await stage.leader()
-    await _kill(stage, [leader, stage.others(leader)[0]])
+    leader = await context.leader()
+    await _kill_and_restart(context, [leader, context.others(leader)[0]])
 
 
-async def kill_all(stage: Stage) -> None:
+async def kill_all(context: NemesisContext) -> None:
     """Kill all nodes at once."""
-    await _kill(stage, sorted(stage.cluster.ports))
+    await _kill_and_restart(context, sorted(context.cluster.ports))
 
 
-async def stop_leader(stage: Stage) -> None:
+async def stop_leader(context: NemesisContext) -> None:
     """Stop the leader's process, twice: what it was sent meanwhile it reads when it goes on, thinking that it leads."""
     for _ in range(2):
-        await _stop(stage, await stage.leader())
-        await stage.wait(BETWEEN_S)
+        await _suspend_and_resume(context, await context.leader())
+        await context.wait(BETWEEN_S)
 
 
-async def stop_majority(stage: Stage) -> None:
+async def stop_majority(context: NemesisContext) -> None:
     """Stop two of the processes, and let them go on one after the other."""
-    leader = await stage.leader()
-    stopped = [leader, stage.others(leader)[0]]
+    leader = await context.leader()
+    stopped = [leader, context.others(leader)[0]]
     for node_id in stopped:
-        stage.cluster.nodes[node_id].signal(signal.SIGSTOP)
-    stage.note(f"stopped {stopped}")
-    stage.rng.shuffle(stopped)
+        context.cluster.nodes[node_id].signal(signal.SIGSTOP)
+    context.record_event(f"stopped {stopped}")
+    context.rng.shuffle(stopped)
     for node_id in stopped:
-        await stage.wait()
-        stage.cluster.nodes[node_id].signal(signal.SIGCONT)
-        stage.note(f"continued {node_id}")
+        await context.wait()
+        context.cluster.nodes[node_id].signal(signal.SIGCONT)
+        context.record_event(f"continued {node_id}")
 
 
-async def isolate_leader(stage: Stage) -> None:
+async def isolate_leader(context: NemesisContext) -> None:
     """Cut the leader off from the others, both ways; twice."""
     for _ in range(2):
-        leader = await stage.leader()
-        await _cut(stage, [*_out(stage, leader), *_in(stage, leader)])
+        leader = await context.leader()
+        await _partition_and_heal(context, [*_outgoing_links(context, leader), *_incoming_links(context, leader)])
 
 
-async def isolate_follower(stage: Stage) -> None:
+async def isolate_follower(context: NemesisContext) -> None:
     """Cut a follower off, both ways: what it reads meanwhile must not be old."""
     for _ in range(2):
-        follower = stage.others(await stage.leader())[0]
-        await _cut(stage, [*_out(stage, follower), *_in(stage, follower)])
+        follower = context.others(await context.leader())[0]
+        await _partition_and_heal(context, [*_outgoing_links(context, follower), *_incoming_links(context, follower)])
 
 
-async def silence_leader(stage: Stage) -> None:
+async def silence_leader(context: NemesisContext) -> None:
     """Let the leader hear the others, and none of them hear it; twice."""
     for _ in range(2):
-        await _cut(stage, _out(stage, await stage.leader()))
+        await _partition_and_heal(context, _outgoing_links(context, await context.leader()))
 
 
-async def deafen_leader(stage: Stage) -> None:
+async def deafen_leader(context: NemesisContext) -> None:
     """Let the others hear the leader, which hears none of them; twice."""
     for _ in range(2):
-        await _cut(stage, _in(stage, await stage.leader()))
+        await _partition_and_heal(context, _incoming_links(context, await context.leader()))
 
 
-async def bridge(stage: Stage) -> None:
+async def bridge(context: NemesisContext) -> None:
     """Cut the leader off from one follower only: the other hears both."""
     for _ in range(2):
-        leader = await stage.leader()
-        far = stage.others(leader)[0]
-        await _cut(stage, [(leader, far), (far, leader)])
+        leader = await context.leader()
+        far = context.others(leader)[0]
+        await _partition_and_heal(context, [(leader, far), (far, leader)])
 
 
-async def hand_over(stage: Stage) -> None:
+async def hand_over(context: NemesisContext) -> None:
     """Hand leadership over again and again."""
     for _ in range(6):
-        leader = await stage.leader()
-        answer = await ask(stage.cluster.nodes[leader].port, "POST", "/cluster/transfer-leadership")
-        stage.note(f"handed over by {leader}: {None if answer is None else answer.status}")
-        await stage.wait(BETWEEN_S)
+        leader = await context.leader()
+        response = await send_request(context.cluster.nodes[leader].port, "POST", "/cluster/transfer-leadership")
+        context.record_event(f"handed over by {leader}: {None if response is None else response.status}")
+        await context.wait(BETWEEN_S)
 
 
-async def restart_one_by_one(stage: Stage) -> None:
+async def restart_one_by_one(context: NemesisContext) -> None:
     """Restart every node gently, each when the one before serves again: an upgrade."""
-    for node_id in sorted(stage.cluster.ports):
-        stage.note(f"stops {node_id}")
-        code = await stage.cluster.nodes[node_id].stop_now()
+    for node_id in sorted(context.cluster.ports):
+        context.record_event(f"stops {node_id}")
+        code = await context.cluster.nodes[node_id].stop_now()
         if code != 0:
-            raise AnswerError(f"node {node_id} ended with exit code {code} after SIGTERM")
-        await stage.bring_back([node_id])
+            raise UnexpectedResponseError(f"node {node_id} ended with exit code {code} after SIGTERM")
+        await context.restart_nodes([node_id])
 
 
-async def mix(stage: Stage) -> None:
+async def inject_mixed_faults(context: NemesisContext) -> None:
     """Cut, stop and kill, one upon the other."""
-    leader = await stage.leader()
-    others = stage.others(leader)
-    for direction in [*_out(stage, leader), (others[0], leader)]:
-        stage.cluster.network.cut(*direction)
-    stage.note(f"node {leader} is heard by none and hears {others[1]}")
-    await stage.wait()
-    await _stop(stage, others[0])
-    stage.cluster.nodes[others[1]].signal(signal.SIGKILL)
-    stage.note(f"killed {others[1]}")
-    stage.cluster.network.heal(reset=stage.rng.random() < 0.5)
-    stage.note("healed")
-    await stage.cluster.nodes[others[1]].wait_ended()
-    await stage.wait()
-    await stage.bring_back([others[1]])
+    leader = await context.leader()
+    others = context.others(leader)
+    for direction in [*_outgoing_links(context, leader), (others[0], leader)]:
+        context.cluster.network.cut(*direction)
+    context.record_event(f"node {leader} is heard by none and hears {others[1]}")
+    await context.wait()
+    await _suspend_and_resume(context, others[0])
+    context.cluster.nodes[others[1]].signal(signal.SIGKILL)
+    context.record_event(f"killed {others[1]}")
+    context.cluster.network.heal(reset=context.rng.random() < 0.5)
+    context.record_event("healed")
+    await context.cluster.nodes[others[1]].wait_ended()
+    await context.wait()
+    await context.restart_nodes([others[1]])
 
 
-NEMESES: Mapping[str, Callable[[Stage], Awaitable[None]]] = {
+NEMESES: Mapping[str, Callable[[NemesisContext], Awaitable[None]]] = {
     "kill-leader": kill_leader,
     "stop-leader": stop_leader,
     "partition-leader": isolate_leader,
     "one-way-out": silence_leader,
     "one-way-in": deafen_leader,
     "partition-follower": isolate_follower,
-    "mix": mix,
+    "mix": inject_mixed_faults,
     "hand-over": hand_over,
     "bridge": bridge,
     "stop-majority": stop_majority,
@@ -178,40 +178,40 @@ NEMESES: Mapping[str, Callable[[Stage], Awaitable[None]]] = {
 }
 
 
-async def _kill(stage: Stage, victims: Collection[int]) -> None:
+async def _kill_and_restart(context: NemesisContext, victims: Collection[int]) -> None:
     for node_id in victims:
-        stage.cluster.nodes[node_id].signal(signal.SIGKILL)
-    stage.note(f"killed {sorted(victims)}")
+        context.cluster.nodes[node_id].signal(signal.SIGKILL)
+    context.record_event(f"killed {sorted(victims)}")
     for node_id in victims:
-        await stage.cluster.nodes[node_id].wait_ended()
-    await stage.wait()
-    await stage.bring_back(victims)
+        await context.cluster.nodes[node_id].wait_ended()
+    await context.wait()
+    await context.restart_nodes(victims)
 
 
-async def _stop(stage: Stage, node_id: int) -> None:
-    node = stage.cluster.nodes[node_id]
+async def _suspend_and_resume(context: NemesisContext, node_id: int) -> None:
+    node = context.cluster.nodes[node_id]
     node.signal(signal.SIGSTOP)
-    stage.note(f"stopped {node_id}")
+    context.record_event(f"stopped {node_id}")
     try:
-        await stage.wait()
+        await context.wait()
     finally:
         node.signal(signal.SIGCONT)
-        stage.note(f"continued {node_id}")
+        context.record_event(f"continued {node_id}")
 
 
-async def _cut(stage: Stage, directions: Collection[Direction]) -> None:
+async def _partition_and_heal(context: NemesisContext, directions: Collection[Direction]) -> None:
     for sender, receiver in directions:
-        stage.cluster.network.cut(sender, receiver)
-    stage.note(f"cut {sorted(directions)}")
-    await stage.wait()
-    stage.cluster.network.heal(reset=stage.rng.random() < 0.5)
-    stage.note("healed")
-    await stage.wait(BETWEEN_S)
+        context.cluster.network.cut(sender, receiver)
+    context.record_event(f"cut {sorted(directions)}")
+    await context.wait()
+    context.cluster.network.heal(reset=context.rng.random() < 0.5)
+    context.record_event("healed")
+    await context.wait(BETWEEN_S)
 
 
-def _out(stage: Stage, node_id: int) -> list[Direction]:
-    return [(node_id, other) for other in stage.others(node_id)]
+def _outgoing_links(context: NemesisContext, node_id: int) -> list[Direction]:
+    return [(node_id, other) for other in context.others(node_id)]
 
 
-def _in(stage: Stage, node_id: int) -> list[Direction]:
-    return [(other, node_id) for other in stage.others(node_id)]
+def _incoming_links(context: NemesisContext, node_id: int) -> list[Direction]:
+    return [(other, node_id) for other in context.others(node_id)]

@@ -26,54 +26,62 @@ import uvloop
 from rich.console import Console
 from rich.table import Table
 
-from tests.cluster.cluster_process import Cluster, Plan
-from tests.linearizability.clients import Crowd, Habits
+from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.linearizability.clients import ClientPool, WorkloadOptions
 from tests.linearizability.exchange import LINEARIZABLE, LOCAL
-from tests.linearizability.history import READS, History, Outcome, load, save
-from tests.linearizability.judge import Judgement, judge
-from tests.linearizability.nemesis import NEMESES, Stage
+from tests.linearizability.history import READS, History, Outcome, load_history, save_history
+from tests.linearizability.judge import CheckResult, check_history
+from tests.linearizability.nemesis import NEMESES, NemesisContext
 from tests.linearizability.wgl import Verdict
 
 HISTORIES_PER_CLUSTER = 10
 """Starting three nodes takes as long as a history."""
 
-PLAN = Plan(heartbeat_ms=30, election_ms=200, has_network=True)
+PLAN = ClusterOptions(heartbeat_ms=30, election_ms=200, has_network=True)
 CALM_S = (0.4, 0.8)
 """Before and after what is done to the nodes."""
 
-KEPT = Path(tempfile.gettempdir()) / "engram-histories"
-ODD_MAX = 3
+HISTORIES_FOLDER = Path(tempfile.gettempdir()) / "engram-histories"
+UNDOCUMENTED_SHOWN_MAX = 3
 """How many odd answers of one history are told."""
 
 TABLE_COLUMNS = 160
 """Where it does not go to a terminal, whose width is its own."""
 
 
-class Run(NamedTuple):
+class HistoryRun(NamedTuple):
     """One history and what became of it."""
 
     history: History
-    judgement: Judgement
+    check_result: CheckResult
     problem: str
     """Why it ended early, or is not whole; empty when it is."""
     seconds: float
-    judging_s: float
+    checking_s: float
 
     @property
-    def is_sound(self) -> bool:
+    def has_passed(self) -> bool:
         """Whether it is whole and linearizable, and every answer in it one that the API names."""
-        judgement = self.judgement
-        return not self.problem and judgement.verdict is Verdict.LINEARIZABLE and not judgement.odd
+        check_result = self.check_result
+        return (
+            not self.problem
+            and check_result.verdict is Verdict.LINEARIZABLE
+            and not check_result.undocumented_responses
+        )
 
-    def row(self) -> list[str]:
+    def format_row(self) -> list[str]:
         """Return its line of the table; see COLUMNS."""
-        operations, judgement = self.history.operations, self.judgement
+        operations, check_result = self.history.operations, self.check_result
         unknown = [op for op in operations if op.outcome is Outcome.UNKNOWN and not isinstance(op.request, READS)]
         reads = [op for op in operations if op.outcome is Outcome.ANSWERED and isinstance(op.request, READS)]
         failed = [op for op in operations if op.outcome is Outcome.FAILED]
-        numbers = [*map(len, (operations, unknown, failed, reads, judgement.odd)), judgement.objects, judgement.largest]
-        verdict = judgement.verdict.upper() if judgement.faults else self.problem or judgement.verdict
-        seconds = [f"{self.seconds:.1f}", f"{self.judging_s:.2f}"]
+        numbers = [
+            *map(len, (operations, unknown, failed, reads, check_result.undocumented_responses)),
+            check_result.objects,
+            check_result.largest,
+        ]
+        verdict = check_result.verdict.upper() if check_result.faults else self.problem or check_result.verdict
+        seconds = [f"{self.seconds:.1f}", f"{self.checking_s:.2f}"]
         return [str(self.history.seed), self.history.nemesis, *map(str, numbers), verdict[:60], *seconds]
 
 
@@ -82,27 +90,33 @@ COLUMNS = (
 )  # fmt: skip
 
 
-async def record(cluster: Cluster, nemesis: str, seed: int, habits: Habits) -> tuple[History, str]:
+async def record_history(
+    cluster: Cluster, nemesis: str, seed: int, workload_options: WorkloadOptions
+) -> tuple[History, str]:
     """Let clients ask while `nemesis` does its work; return the history, and why it is not whole, if it is not."""
     rng = random.Random(f"{seed} {nemesis}")
-    stage = Stage(cluster, rng)
-    crowd = Crowd(f"h{seed}", cluster.ports, rng, habits)
+    context = NemesisContext(cluster, rng)
+    pool = ClientPool(f"h{seed}", cluster.ports, rng, workload_options)
     problem = ""
     try:
-        await crowd.prepare()
-        async with crowd:
-            await stage.wait(CALM_S)
-            await NEMESES[nemesis](stage)
-            await stage.wait(CALM_S)
-        await crowd.read_all()
+        await pool.prepare()
+        async with pool:
+            await context.wait(CALM_S)
+            await NEMESES[nemesis](context)
+            await context.wait(CALM_S)
+        await pool.read_all()
     except (AssertionError, OSError, ExceptionGroup) as error:
-        problem = "; ".join(_told(error))
-        await cluster.mend()
-    return History(seed=seed, nemesis=nemesis, operations=crowd.operations, events=stage.events), problem
+        problem = "; ".join(_format_errors(error))
+        await cluster.undo_faults()
+    return History(seed=seed, nemesis=nemesis, operations=pool.operations, events=context.events), problem
 
 
 async def run_on_one_cluster(
-    folder: Path, plan: Plan, orders: Sequence[tuple[int, str]], habits: Habits, tell: Callable[[Run], None]
+    folder: Path,
+    plan: ClusterOptions,
+    orders: Sequence[tuple[int, str]],
+    workload_options: WorkloadOptions,
+    on_run: Callable[[HistoryRun], None],
 ) -> None:
     """Start a cluster in `folder`, and record and judge a history for each seed and nemesis.
 
@@ -112,19 +126,19 @@ async def run_on_one_cluster(
     async with Cluster.running(folder, plan) as cluster:
         for seed, nemesis in orders:
             started_s = perf_counter()
-            history, problem = await record(cluster, nemesis, seed, habits)
+            history, problem = await record_history(cluster, nemesis, seed, workload_options)
             recorded_s = perf_counter()
-            judgement = await asyncio.to_thread(judge, history.operations)
-            tell(Run(history, judgement, problem, recorded_s - started_s, perf_counter() - recorded_s))
+            check_result = await asyncio.to_thread(check_history, history.operations)
+            on_run(HistoryRun(history, check_result, problem, recorded_s - started_s, perf_counter() - recorded_s))
 
 
-def _told(error: BaseException) -> list[str]:
+def _format_errors(error: BaseException) -> list[str]:
     if isinstance(error, BaseExceptionGroup):
-        return [line for one in error.exceptions for line in _told(one)]
+        return [line for one in error.exceptions for line in _format_errors(one)]
     return [f"{type(error).__name__}: {error}"]
 
 
-def in_groups(orders: Sequence[tuple[int, str]]) -> Iterator[Sequence[tuple[int, str]]]:
+def split_by_cluster(orders: Sequence[tuple[int, str]]) -> Iterator[Sequence[tuple[int, str]]]:
     """Yield what one cluster after the other has to go through."""
     for start in range(0, len(orders), HISTORIES_PER_CLUSTER):
         yield orders[start : start + HISTORIES_PER_CLUSTER]
@@ -137,7 +151,10 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6), help="of the first history")
     parser.add_argument("--nemesis", action="append", choices=sorted(NEMESES), metavar="NAME", help=", ".join(NEMESES))
     parser.add_argument(
-        "--out", type=Path, default=KEPT, help=f"where histories that are not sound go; default: {KEPT}"
+        "--out",
+        type=Path,
+        default=HISTORIES_FOLDER,
+        help=f"where histories that are not sound go; default: {HISTORIES_FOLDER}",
     )
     parser.add_argument("--keep", action="store_true", help="keep the sound ones as well")
     parser.add_argument(
@@ -147,44 +164,48 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
     if options.check is not None:
-        history = load(options.check)
-        return _report(console, [Run(history, judge(history.operations), "", 0.0, 0.0)])
+        history = load_history(options.check)
+        return _print_report(console, [HistoryRun(history, check_history(history.operations), "", 0.0, 0.0)])
     names = itertools.cycle(options.nemesis or NEMESES)
     orders = list(zip(range(options.seed, options.seed + options.histories), names, strict=False))
-    habits = Habits(level=LOCAL if options.stale else LINEARIZABLE)
-    runs: list[Run] = []
+    workload_options = WorkloadOptions(level=LOCAL if options.stale else LINEARIZABLE)
+    runs: list[HistoryRun] = []
 
-    def tell(folder: Path, run: Run) -> None:
+    def report_run(folder: Path, run: HistoryRun) -> None:
         runs.append(run)
-        console.print(" ".join(run.row()), markup=False, highlight=False)
+        console.print(" ".join(run.format_row()), markup=False, highlight=False)
         path = options.out / f"{run.history.nemesis}-{run.history.seed}.jsonl"
-        if options.keep or not run.is_sound:
-            save(run.history, path)
+        if options.keep or not run.has_passed:
+            save_history(run.history, path)
             console.print(f"kept: {path}", markup=False)
-        if not run.is_sound:
+        if not run.has_passed:
             for log in folder.glob("node-*/server.log"):
                 shutil.copy(log, path.with_suffix(f".{log.parent.name}.log"))
 
-    for group in in_groups(orders):
+    for group in split_by_cluster(orders):
         with tempfile.TemporaryDirectory(prefix="engram-histories-") as name:
             folder = Path(name)
-            uvloop.run(run_on_one_cluster(folder, PLAN, group, habits, partial(tell, folder)))
-    return _report(console, runs)
+            uvloop.run(run_on_one_cluster(folder, PLAN, group, workload_options, partial(report_run, folder)))
+    return _print_report(console, runs)
 
 
-def _report(console: Console, runs: Sequence[Run]) -> int:
+def _print_report(console: Console, runs: Sequence[HistoryRun]) -> int:
     table = Table(*COLUMNS)
     for run in runs:
-        table.add_row(*run.row())
+        table.add_row(*run.format_row())
     console.print(table)
     for run in runs:
-        for fault in (*run.judgement.faults, *run.judgement.odd[:ODD_MAX], *filter(None, [run.problem])):
+        for fault in (
+            *run.check_result.faults,
+            *run.check_result.undocumented_responses[:UNDOCUMENTED_SHOWN_MAX],
+            *filter(None, [run.problem]),
+        ):
             console.print(f"seed {run.history.seed}, {run.history.nemesis}: {fault}", markup=False, highlight=False)
-    linearizable = sum(run.judgement.verdict is Verdict.LINEARIZABLE for run in runs)
-    odd = sum(len(run.judgement.odd) for run in runs)
+    linearizable = sum(run.check_result.verdict is Verdict.LINEARIZABLE for run in runs)
+    odd = sum(len(run.check_result.undocumented_responses) for run in runs)
     summary = f"{linearizable} of {len(runs)} histories are linearizable; {odd} answers that must not be given"
     console.print(summary, markup=False, highlight=False)
-    return int(not all(run.is_sound for run in runs))
+    return int(not all(run.has_passed for run in runs))
 
 
 if __name__ == "__main__":

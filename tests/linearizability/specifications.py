@@ -5,7 +5,7 @@ from enum import StrEnum
 from typing import assert_never
 
 
-class Word(StrEnum):
+class WriteOutcome(StrEnum):
     """A write's outcome, as the API tells it."""
 
     CREATED = "created"
@@ -30,18 +30,18 @@ class Delete:
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class Read:
     """Read the text of the message; None where it is not there."""
 
 
 @dataclass(frozen=True, slots=True)
-class Gone:
+class DeletedState:
     """The state of a message that was deleted."""
 
 
-GONE = Gone()
+DELETED_STATE = DeletedState()
 
-MessageState = str | Gone | None
+MessageState = str | DeletedState | None
 """Its text; None before it was written."""
 
 
@@ -53,18 +53,18 @@ class MessageSpecification:
 
     initial: MessageState = None
 
-    def apply(self, state: MessageState, call: Add | Delete | Look) -> tuple[MessageState, Word | str | None]:
+    def apply(self, state: MessageState, call: Add | Delete | Read) -> tuple[MessageState, WriteOutcome | str | None]:
         match call:
             case Add(text):
                 if state is None:
-                    return text, Word.CREATED
-                if isinstance(state, Gone):
-                    return state, Word.DELETED
-                return state, Word.DUPLICATE if state == text else Word.CONFLICT
+                    return text, WriteOutcome.CREATED
+                if isinstance(state, DeletedState):
+                    return state, WriteOutcome.DELETED
+                return state, WriteOutcome.DUPLICATE if state == text else WriteOutcome.CONFLICT
             case Delete():
-                return GONE, Word.DONE
-            case Look():
-                return state, None if isinstance(state, Gone) else state
+                return DELETED_STATE, WriteOutcome.DONE
+            case Read():
+                return state, None if isinstance(state, DeletedState) else state
             case _:
                 assert_never(call)
 
@@ -85,12 +85,12 @@ class Unpin:
 
 
 @dataclass(frozen=True, slots=True)
-class LookAll:
+class ReadAll:
     """Read all facts, in the order of pinning."""
 
 
 @dataclass(frozen=True, slots=True)
-class Pinned:
+class PinResult:
     """Where a text is pinned."""
 
     fact_id: str
@@ -105,18 +105,18 @@ class FactsSpecification:
 
     initial: Facts = ()
 
-    def apply(self, state: Facts, call: Pin | Unpin | LookAll) -> tuple[Facts, Pinned | Word | Facts]:
+    def apply(self, state: Facts, call: Pin | Unpin | ReadAll) -> tuple[Facts, PinResult | WriteOutcome | Facts]:
         match call:
             case Pin(fact_id, text):
-                for known_id, known_text in state:
-                    if known_text == text:
-                        return state, Pinned(known_id)
-                if any(known_id == fact_id for known_id, _ in state):
-                    return state, Word.CONFLICT
-                return (*state, (fact_id, text)), Pinned(fact_id)
+                for pinned_id, pinned_text in state:
+                    if pinned_text == text:
+                        return state, PinResult(pinned_id)
+                if any(pinned_id == fact_id for pinned_id, _ in state):
+                    return state, WriteOutcome.CONFLICT
+                return (*state, (fact_id, text)), PinResult(fact_id)
             case Unpin(fact_id):
-                return tuple(fact for fact in state if fact[0] != fact_id), Word.DONE
-            case LookAll():
+                return tuple(fact for fact in state if fact[0] != fact_id), WriteOutcome.DONE
+            case ReadAll():
                 return state, state
             case _:
                 assert_never(call)

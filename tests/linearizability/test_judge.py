@@ -3,51 +3,51 @@
 from pathlib import Path
 
 from tests.linearizability.history import (
-    Added,
+    AddedReply,
     AddMessages,
     DeleteMessage,
-    Done,
-    FactPlaced,
-    FactsListed,
-    Got,
+    DoneReply,
+    FactListReply,
+    FactPinnedReply,
     History,
+    MessageReply,
     Outcome,
     PinFact,
     ReadFacts,
     ReadMessage,
-    Refused,
+    RefusedReply,
     UnpinFact,
-    load,
-    save,
+    load_history,
+    save_history,
 )
-from tests.linearizability.judge import judge
-from tests.linearizability.made_up import Scribe
+from tests.linearizability.judge import check_history
+from tests.linearizability.made_up import HistoryBuilder
 from tests.linearizability.run import main
 from tests.linearizability.wgl import Verdict
 
 
-def good() -> Scribe:
+def build_valid_history() -> HistoryBuilder:
     """Return a history with everything that a client can ask and be answered."""
-    scribe = Scribe()
+    scribe = HistoryBuilder()
     scribe.append("a", at=1)
-    scribe.note(AddMessages((("a", "other"),)), Refused("message_conflict"), log_index=2)
+    scribe.add_operation(AddMessages((("a", "other"),)), RefusedReply("message_conflict"), log_index=2)
     scribe.append("b", "c", at=0, outcome=Outcome.UNKNOWN)
     scribe.read(("a", 1), ("b", 3), ("c", 3))
-    scribe.note(DeleteMessage("a"), Done(), log_index=4)
-    scribe.note(ReadMessage("a"), Got(None))
-    scribe.note(ReadMessage("b"), Got("says b"))
-    scribe.note(AddMessages((("a", "says a"),)), Refused("message_deleted"), log_index=5)
-    scribe.note(PinFact("f", "red"), FactPlaced("f"), log_index=6)
-    scribe.note(PinFact("g", "red"), FactPlaced("f"), log_index=6)
-    scribe.note(PinFact("f", "blue"), Refused("fact_conflict"), log_index=7)
-    scribe.note(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=504)
-    scribe.note(ReadFacts(), FactsListed(()))
-    scribe.note(PinFact("f", "blue"), None, outcome=Outcome.FAILED, status=503)
+    scribe.add_operation(DeleteMessage("a"), DoneReply(), log_index=4)
+    scribe.add_operation(ReadMessage("a"), MessageReply(None))
+    scribe.add_operation(ReadMessage("b"), MessageReply("says b"))
+    scribe.add_operation(AddMessages((("a", "says a"),)), RefusedReply("message_deleted"), log_index=5)
+    scribe.add_operation(PinFact("f", "red"), FactPinnedReply("f"), log_index=6)
+    scribe.add_operation(PinFact("g", "red"), FactPinnedReply("f"), log_index=6)
+    scribe.add_operation(PinFact("f", "blue"), RefusedReply("fact_conflict"), log_index=7)
+    scribe.add_operation(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=504)
+    scribe.add_operation(ReadFacts(), FactListReply(()))
+    scribe.add_operation(PinFact("f", "blue"), None, outcome=Outcome.FAILED, status=503)
     return scribe
 
 
-def test_a_history_of_everything_that_can_be_asked_is_linearizable() -> None:
-    judgement = judge(good().operations)
+def test_history_with_every_request_type_is_linearizable() -> None:
+    judgement = check_history(build_valid_history().operations)
 
     assert judgement.faults == []
     assert judgement.verdict is Verdict.LINEARIZABLE
@@ -55,64 +55,64 @@ def test_a_history_of_everything_that_can_be_asked_is_linearizable() -> None:
 
 
 def test_a_message_that_is_read_after_its_deletion_is_a_violation() -> None:
-    scribe = good()
-    scribe.note(ReadMessage("a"), Got("says a"))
+    scribe = build_valid_history()
+    scribe.add_operation(ReadMessage("a"), MessageReply("says a"))
 
-    judgement = judge(scribe.operations)
+    judgement = check_history(scribe.operations)
 
     assert judgement.verdict is Verdict.VIOLATION
     assert "message s/a" in judgement.faults[0]
 
 
 def test_a_fact_whose_pinning_was_refused_is_a_violation_when_it_shows() -> None:
-    scribe = good()
-    scribe.note(ReadFacts(), FactsListed((("f", "blue"),)))
+    scribe = build_valid_history()
+    scribe.add_operation(ReadFacts(), FactListReply((("f", "blue"),)))
 
-    judgement = judge(scribe.operations)
+    judgement = check_history(scribe.operations)
 
     assert judgement.verdict is Verdict.VIOLATION
     assert "facts of s" in judgement.faults[0]
 
 
 def test_a_message_of_a_list_that_is_created_twice_is_a_violation() -> None:
-    scribe = good()
-    scribe.note(AddMessages((("b", "says b"),)), Added((("created", 3),)), log_index=3)
+    scribe = build_valid_history()
+    scribe.add_operation(AddMessages((("b", "says b"),)), AddedReply((("created", 3),)), log_index=3)
 
-    assert judge(scribe.operations).verdict is Verdict.VIOLATION
+    assert check_history(scribe.operations).verdict is Verdict.VIOLATION
 
 
-def test_an_answer_that_the_api_does_not_name_is_told_but_is_no_violation_by_itself() -> None:
-    scribe = good()
-    scribe.note(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=500)
+def test_undocumented_response_is_reported_but_no_violation() -> None:
+    scribe = build_valid_history()
+    scribe.add_operation(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=500)
 
-    judgement = judge(scribe.operations)
+    judgement = check_history(scribe.operations)
 
     assert judgement.verdict is Verdict.LINEARIZABLE
-    assert len(judgement.odd) == 1
-    assert "must not be answered" in judgement.odd[0]
+    assert len(judgement.undocumented_responses) == 1
+    assert "must not be answered" in judgement.undocumented_responses[0]
 
 
-def test_a_search_that_was_given_up_is_no_verdict() -> None:
-    assert judge(good().operations, steps_max=2).verdict is Verdict.UNDECIDED
+def test_abandoned_search_is_undecided() -> None:
+    assert check_history(build_valid_history().operations, steps_max=2).verdict is Verdict.UNDECIDED
 
 
-def test_a_history_that_was_kept_is_the_same(tmp_path: Path) -> None:
-    history = History(seed=7, nemesis="none", operations=good().operations, events=[(5, "nothing")])
+def test_history_survives_save_and_load(tmp_path: Path) -> None:
+    history = History(seed=7, nemesis="none", operations=build_valid_history().operations, events=[(5, "nothing")])
 
-    save(history, tmp_path / "history.jsonl")
+    save_history(history, tmp_path / "history.jsonl")
 
-    assert load(tmp_path / "history.jsonl") == history
+    assert load_history(tmp_path / "history.jsonl") == history
 
 
-def test_the_command_judges_a_kept_history_by_its_exit_code(tmp_path: Path) -> None:
-    scribe = good()
-    save(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "good.jsonl")
-    scribe.note(ReadMessage("a"), Got("says a"))
-    save(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "bad.jsonl")
+def test_command_reports_saved_history_by_exit_code(tmp_path: Path) -> None:
+    scribe = build_valid_history()
+    save_history(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "good.jsonl")
+    scribe.add_operation(ReadMessage("a"), MessageReply("says a"))
+    save_history(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "bad.jsonl")
 
-    scribe = good()
-    scribe.note(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=500)
-    save(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "odd.jsonl")
+    scribe = build_valid_history()
+    scribe.add_operation(UnpinFact("f"), None, outcome=Outcome.UNKNOWN, status=500)
+    save_history(History(seed=7, nemesis="none", operations=scribe.operations), tmp_path / "odd.jsonl")
 
     codes = [main(["--check", str(tmp_path / name)]) for name in ("good.jsonl", "bad.jsonl", "odd.jsonl")]
 

@@ -34,7 +34,7 @@ class Specification(Protocol[State, Call_contra, Answer_co]):
 
 
 @dataclass(frozen=True, slots=True)
-class Span(Generic[Call, Answer]):
+class OperationSpan(Generic[Call, Answer]):
     """One operation, from its call to its return, by one clock."""
 
     called_ns: int
@@ -62,7 +62,7 @@ class Verdict(StrEnum):
     """The search was given up."""
 
 
-class Report(NamedTuple):
+class SearchReport(NamedTuple):
     """A verdict and what it rests on."""
 
     verdict: Verdict
@@ -112,55 +112,57 @@ class _Node:
         self.relink()
 
 
-def check(
+def check_linearizable(
     specification: Specification[State, Call, Answer],
-    spans: Sequence[Span[Call, Answer]],
+    spans: Sequence[OperationSpan[Call, Answer]],
     *,
     steps_max: int = STEPS_MAX,
-) -> Report:
+) -> SearchReport:
     """Return whether `spans` is linearizable, or that `steps_max` steps did not tell. The order of `spans` is free."""
     return _Search(specification, spans).run(steps_max)
 
 
 class _Search(Generic[State, Call, Answer]):
-    def __init__(self, specification: Specification[State, Call, Answer], spans: Sequence[Span[Call, Answer]]) -> None:
+    def __init__(
+        self, specification: Specification[State, Call, Answer], spans: Sequence[OperationSpan[Call, Answer]]
+    ) -> None:
         self._specification = specification
         self._spans = spans
-        self._twins = _twins(spans)
-        self._head = _linked(spans)
-        self._left = sum(span.returned_ns is not None for span in spans)
+        self._twins = _find_unknown_twins(spans)
+        self._head = _build_event_list(spans)
+        self._remaining = sum(span.returned_ns is not None for span in spans)
         """How many that have returned are in the list."""
         self._state = specification.initial
         self._done = 0
         """The operations that are not in the list, as bits."""
-        self._taken: list[tuple[_Node, State]] = []
+        self._stack: list[tuple[_Node, State]] = []
         """Each with the state before it."""
         self._tried: set[tuple[int, State]] = set()
 
-    def run(self, steps_max: int) -> Report:
-        fewest_left = self._left + 1
+    def run(self, steps_max: int) -> SearchReport:
+        fewest_left = self._remaining + 1
         best: list[int] = []
         stuck = steps = 0
         node = self._head.next
-        while self._left:
+        while self._remaining:
             steps += 1
             if steps > steps_max:
-                return Report(Verdict.UNDECIDED, self._order(), None, steps)
+                return SearchReport(Verdict.UNDECIDED, self._order(), None, steps)
             assert node is not None, "a return stands in the list as long as one is left"
             if node.is_call:
-                node = self._head.next if self._take(node) else node.next
+                node = self._head.next if self._try_operation(node) else node.next
                 continue
-            if self._left < fewest_left:
-                fewest_left, best, stuck = self._left, self._order(), node.span
-            if not self._taken:
-                return Report(Verdict.VIOLATION, best, stuck, steps)
-            node = self._give_back().next
-        return Report(Verdict.LINEARIZABLE, self._order(), None, steps)
+            if self._remaining < fewest_left:
+                fewest_left, best, stuck = self._remaining, self._order(), node.span
+            if not self._stack:
+                return SearchReport(Verdict.VIOLATION, best, stuck, steps)
+            node = self._backtrack().next
+        return SearchReport(Verdict.LINEARIZABLE, self._order(), None, steps)
 
     def _order(self) -> list[int]:
-        return [node.span for node, _ in self._taken]
+        return [node.span for node, _ in self._stack]
 
-    def _take(self, node: _Node) -> bool:
+    def _try_operation(self, node: _Node) -> bool:
         """Let an operation happen next, if it can and if that is worth trying."""
         span = self._spans[node.span]
         is_unknown = span.returned_ns is None
@@ -175,22 +177,22 @@ class _Search(Generic[State, Call, Answer]):
         if (done, state) in self._tried:
             return False
         self._tried.add((done, state))
-        self._taken.append((node, self._state))
+        self._stack.append((node, self._state))
         self._state, self._done = state, done
-        self._left -= not is_unknown
+        self._remaining -= not is_unknown
         node.lift()
         return True
 
-    def _give_back(self) -> _Node:
+    def _backtrack(self) -> _Node:
         """Undo the last step; return the operation that was taken."""
-        node, self._state = self._taken.pop()
+        node, self._state = self._stack.pop()
         self._done &= ~(1 << node.span)
-        self._left += self._spans[node.span].returned_ns is not None
+        self._remaining += self._spans[node.span].returned_ns is not None
         node.unlift()
         return node
 
 
-def _linked(spans: Sequence[Span[Call, Answer]]) -> _Node:
+def _build_event_list(spans: Sequence[OperationSpan[Call, Answer]]) -> _Node:
     """Return the head of the list. At the same instant calls come first: what may have overlapped counts as if it had."""
     events: list[tuple[int, bool, int, _Node]] = []
     for position, span in enumerate(spans):
@@ -207,7 +209,7 @@ def _linked(spans: Sequence[Span[Call, Answer]]) -> _Node:
     return head
 
 
-def _twins(spans: Sequence[Span[Call, Answer]]) -> list[int]:
+def _find_unknown_twins(spans: Sequence[OperationSpan[Call, Answer]]) -> list[int]:
     """Return for each span the bit of the unknown one with the same call that was called before it, 0 if none."""
     twins = [0] * len(spans)
     latest: dict[Call, int] = {}
@@ -219,10 +221,10 @@ def _twins(spans: Sequence[Span[Call, Answer]]) -> list[int]:
     return twins
 
 
-def explain(
+def format_report(
     specification: Specification[State, Call, Answer],
-    spans: Sequence[Span[Call, Answer]],
-    report: Report,
+    spans: Sequence[OperationSpan[Call, Answer]],
+    report: SearchReport,
     last: int = 12,
 ) -> str:
     """Return a report in words: of the order that was found the last few steps, each with the state that it led to."""

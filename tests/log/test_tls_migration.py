@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from engram.tls.nodes import NodeTls, node_host_name
-from tests.certificates import issue, new_authority, write_node
+from tests.certificates import issue_certificate, new_authority, write_node_certificates
 from tests.log.clusters import Node, Nodes, formed
 
 
@@ -26,7 +26,9 @@ async def test_running_cluster_migrates_to_tls_in_two_rounds_of_restarts(tmp_pat
     authority = new_authority()
 
     def certified(node: Node, *, takes_plain: bool) -> NodeTls:
-        write_node(tmp_path / str(node.id), issue(authority, node_host_name(node.id)), authority.pem.certificate)
+        write_node_certificates(
+            tmp_path / str(node.id), issue_certificate(authority, node_host_name(node.id)), authority.pem.certificate
+        )
         return NodeTls(tmp_path / str(node.id), node.id, accepts_plaintext=takes_plain)
 
     async with formed(tmp_path) as cluster:

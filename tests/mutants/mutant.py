@@ -22,7 +22,7 @@ class StaleMutantError(Exception):
     """The text that a mutant changes does not stand in its module, or more than once: the list must be brought up to date."""
 
 
-def mutated(mutant: Mutant, project: Path) -> str:
+def apply_mutation(mutant: Mutant, project: Path) -> str:
     """Return the mutant's module, with the change.
 
     Raises:

@@ -25,7 +25,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from tests.mutants import of_access, of_client, of_consensus, of_history, of_nodes, of_projections, of_storage
-from tests.mutants.mutant import Mutant, StaleMutantError, mutated
+from tests.mutants.mutant import Mutant, StaleMutantError, apply_mutation
 
 PROJECT = Path(__file__).parents[2]
 MUTANTS: Sequence[Mutant] = (
@@ -49,7 +49,7 @@ _NOTICED = re.compile(r"^(?:FAILED|ERROR) (?P<test>\S+?)(?:\[.*)?(?: - (?P<reaso
 _PASSED, _FAILED = 0, 1
 
 
-class Fate(Enum):
+class MutantStatus(Enum):
     """What became of a mutant."""
 
     KILLED = "killed"
@@ -62,19 +62,19 @@ class Fate(Enum):
 class Outcome(NamedTuple):
     """What a run of tests came to."""
 
-    fate: Fate
+    fate: MutantStatus
     test: str
     """Which one noticed."""
     output: str
     seconds: float
 
 
-class Copy:
+class ProjectCopy:
     """A copy of the project to be broken."""
 
     def __init__(self, folder: Path) -> None:
-        self.place = folder / PROJECT.name
-        shutil.copytree(PROJECT, self.place, ignore=_LEFT_OUT)
+        self.root = folder / PROJECT.name
+        shutil.copytree(PROJECT, self.root, ignore=_LEFT_OUT)
         beside = PROJECT.parent / "shared"  # what tests read that is not part of the project
         if beside.is_dir():
             (folder / beside.name).symlink_to(beside)
@@ -85,7 +85,7 @@ class Copy:
         command += ["-p", "no:cacheprovider", "-p", "tests.mutants.profile"]
         environment = {
             **os.environ,
-            "PYTHONPATH": str(self.place),
+            "PYTHONPATH": str(self.root),
             "PYTHONDONTWRITEBYTECODE": "" if keep_bytecode else "1",
             "HYPOTHESIS_PROFILE": "mutants",
             "COLUMNS": "400",
@@ -93,7 +93,7 @@ class Copy:
         started_s = time.perf_counter()
         with subprocess.Popen(
             [*command, f"--timeout={TEST_S}", *tests],
-            cwd=self.place,
+            cwd=self.root,
             env=environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -105,15 +105,15 @@ class Copy:
             except subprocess.TimeoutExpired:
                 os.killpg(process.pid, signal.SIGKILL)  # with what its tests have started
                 output, _ = process.communicate()
-                return Outcome(Fate.TIMED_OUT, "", output, time.perf_counter() - started_s)
-        return _judged(process.returncode, output, time.perf_counter() - started_s)
+                return Outcome(MutantStatus.TIMED_OUT, "", output, time.perf_counter() - started_s)
+        return _classify_run(process.returncode, output, time.perf_counter() - started_s)
 
     def break_it(self, mutant: Mutant, limit_s: float) -> Outcome:
         """Run the mutant's tests on the mutant."""
-        module = self.place / mutant.module
+        module = self.root / mutant.module
         source, status = module.read_bytes(), module.stat()
         try:
-            module.write_text(mutated(mutant, self.place))
+            module.write_text(apply_mutation(mutant, self.root))
             # Compiled code is told from its source by size and second.
             os.utime(module, (status.st_atime, status.st_mtime + 1000))
             return self.run(mutant.tests, limit_s)
@@ -122,23 +122,23 @@ class Copy:
             os.utime(module, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 
-def _judged(code: int, output: str, seconds: float) -> Outcome:
+def _classify_run(code: int, output: str, seconds: float) -> Outcome:
     if code == _PASSED:
-        return Outcome(Fate.SURVIVED, "", output, seconds)
+        return Outcome(MutantStatus.SURVIVED, "", output, seconds)
     noticed = _NOTICED.search(output)
     if code != _FAILED or noticed is None:
-        return Outcome(Fate.BROKEN, "", output, seconds)
+        return Outcome(MutantStatus.BROKEN, "", output, seconds)
     is_late = "from pytest-timeout" in (noticed["reason"] or "")
-    return Outcome(Fate.TIMED_OUT if is_late else Fate.KILLED, noticed["test"], output, seconds)
+    return Outcome(MutantStatus.TIMED_OUT if is_late else MutantStatus.KILLED, noticed["test"], output, seconds)
 
 
-def table(outcomes: Iterable[tuple[Mutant, Outcome]]) -> str:
+def format_table(outcomes: Iterable[tuple[Mutant, Outcome]]) -> str:
     """Return which test killed which mutant, as a table in Markdown."""
     lines = ["| mutant | what would go wrong | in | noticed by |", "|---|---|---|---|"]
     for mutant, outcome in outcomes:
-        place, _, test = outcome.test.partition("::")
-        noticed = f"`{test}` in `{place}`" if test else ""
-        if outcome.fate is not Fate.KILLED:
+        test_file, _, test = outcome.test.partition("::")
+        noticed = f"`{test}` in `{test_file}`" if test else ""
+        if outcome.fate is not MutantStatus.KILLED:
             noticed = f"{noticed} {outcome.fate.value}".strip()
         module = mutant.module.removeprefix("engram/")
         lines.append(f"| {mutant.name.replace('-', ' ')} | {mutant.harm} | `{module}` | {noticed} |")
@@ -157,26 +157,26 @@ def main(arguments: Sequence[str]) -> int:
     console = Console(stderr=True)
     try:
         for mutant in chosen:
-            mutated(mutant, PROJECT)
+            apply_mutation(mutant, PROJECT)
     except StaleMutantError as error:
         console.print(str(error), markup=False, highlight=False)
         return 2
     with tempfile.TemporaryDirectory(prefix="engram-mutants-") as folder:
-        copies: queue.SimpleQueue[Copy] = queue.SimpleQueue()
+        copies: queue.SimpleQueue[ProjectCopy] = queue.SimpleQueue()
         for number in range(options.jobs):
-            copies.put(Copy(Path(folder) / str(number)))
+            copies.put(ProjectCopy(Path(folder) / str(number)))
         with ThreadPoolExecutor(options.jobs) as threads:
             if not _all_pass(chosen, copies, threads, options.limit_s, console):
                 return 2
-            outcomes = _outcomes(chosen, copies, threads, options.limit_s, console)
+            outcomes = _run_mutants(chosen, copies, threads, options.limit_s, console)
     if options.table is not None:
-        options.table.write_text(table(zip(chosen, outcomes, strict=True)))
-    return _told(chosen, outcomes, console)
+        options.table.write_text(format_table(zip(chosen, outcomes, strict=True)))
+    return _print_summary(chosen, outcomes, console)
 
 
 def _all_pass(
     mutants: Sequence[Mutant],
-    copies: "queue.SimpleQueue[Copy]",
+    copies: "queue.SimpleQueue[ProjectCopy]",
     threads: ThreadPoolExecutor,
     limit_s: float,
     console: Console,
@@ -184,35 +184,36 @@ def _all_pass(
     """Run the tests of all mutants on what is not broken, and return whether they pass."""
     tests = sorted({test for mutant in mutants for test in mutant.tests})
     works = [
-        partial(_with_a_copy, copies, partial(Copy.run, tests=[test], limit_s=limit_s, keep_bytecode=True))
+        partial(_with_a_copy, copies, partial(ProjectCopy.run, tests=[test], limit_s=limit_s, keep_bytecode=True))
         for test in tests
     ]
-    is_sound = True
-    for test, outcome in zip(tests, _all(works, threads, console, "unbroken"), strict=True):
-        if outcome.fate is not Fate.SURVIVED:
-            is_sound = False
+    all_passed = True
+    for test, outcome in zip(tests, _run_in_parallel(works, threads, console, "unbroken"), strict=True):
+        if outcome.fate is not MutantStatus.SURVIVED:
+            all_passed = False
             console.print(f"{test} fails by itself:\n{outcome.output[-3000:]}", markup=False, highlight=False)
-    return is_sound
+    return all_passed
 
 
-def _outcomes(
+def _run_mutants(
     mutants: Sequence[Mutant],
-    copies: "queue.SimpleQueue[Copy]",
+    copies: "queue.SimpleQueue[ProjectCopy]",
     threads: ThreadPoolExecutor,
     limit_s: float,
     console: Console,
 ) -> list[Outcome]:
     works = [
-        partial(_with_a_copy, copies, partial(Copy.break_it, mutant=mutant, limit_s=limit_s)) for mutant in mutants
+        partial(_with_a_copy, copies, partial(ProjectCopy.break_it, mutant=mutant, limit_s=limit_s))
+        for mutant in mutants
     ]
 
-    def told(number: int, outcome: Outcome) -> str:
+    def format_progress(number: int, outcome: Outcome) -> str:
         return f"{outcome.fate.value:13} {outcome.seconds:5.1f} s  {mutants[number].name}  {outcome.test}"
 
-    return _all(works, threads, console, "mutants", told)
+    return _run_in_parallel(works, threads, console, "mutants", format_progress)
 
 
-def _with_a_copy(copies: "queue.SimpleQueue[Copy]", work: Callable[[Copy], Outcome]) -> Outcome:
+def _with_a_copy(copies: "queue.SimpleQueue[ProjectCopy]", work: Callable[[ProjectCopy], Outcome]) -> Outcome:
     copy = copies.get()
     try:
         return work(copy)
@@ -220,14 +221,14 @@ def _with_a_copy(copies: "queue.SimpleQueue[Copy]", work: Callable[[Copy], Outco
         copies.put(copy)
 
 
-def _all(
+def _run_in_parallel(
     works: Sequence[Callable[[], Outcome]],
     threads: ThreadPoolExecutor,
     console: Console,
     title: str,
-    told: Callable[[int, Outcome], str] | None = None,
+    format_progress: Callable[[int, Outcome], str] | None = None,
 ) -> list[Outcome]:
-    """Do all works; what `told` makes of a work's number and outcome is shown when it is done."""
+    """Do all works; what `format_progress` makes of a work's number and outcome is shown when it is done."""
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with Progress(*columns, console=console, transient=True) as progress:
         task = progress.add_task(title, total=len(works))
@@ -235,8 +236,8 @@ def _all(
         try:
             for future in as_completed(futures):
                 progress.advance(task)
-                if told is not None:
-                    line = told(futures[future], future.result())
+                if format_progress is not None:
+                    line = format_progress(futures[future], future.result())
                     progress.console.print(line, markup=False, highlight=False, soft_wrap=True)
         except BaseException:  # else those that wait would all be done first
             for future in futures:
@@ -245,17 +246,17 @@ def _all(
     return [future.result() for future in futures]
 
 
-def _told(mutants: Sequence[Mutant], outcomes: Sequence[Outcome], console: Console) -> int:
+def _print_summary(mutants: Sequence[Mutant], outcomes: Sequence[Outcome], console: Console) -> int:
     for mutant, outcome in zip(mutants, outcomes, strict=True):
-        if outcome.fate in {Fate.SURVIVED, Fate.BROKEN}:
+        if outcome.fate in {MutantStatus.SURVIVED, MutantStatus.BROKEN}:
             console.print(f"{outcome.fate.value}: {mutant.name}: {mutant.harm} ({mutant.module})", markup=False)
-            if outcome.fate is Fate.BROKEN:
+            if outcome.fate is MutantStatus.BROKEN:
                 console.print(outcome.output[-3000:], markup=False, highlight=False)
-    by_fate = {fate: sum(outcome.fate is fate for outcome in outcomes) for fate in Fate}
+    by_fate = {fate: sum(outcome.fate is fate for outcome in outcomes) for fate in MutantStatus}
     console.print(", ".join(f"{number} {fate.value}" for fate, number in by_fate.items() if number), markup=False)
-    if by_fate[Fate.BROKEN]:
+    if by_fate[MutantStatus.BROKEN]:
         return 2
-    return int(by_fate[Fate.SURVIVED] > 0)
+    return int(by_fate[MutantStatus.SURVIVED] > 0)
 
 
 if __name__ == "__main__":

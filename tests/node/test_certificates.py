@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.certificates import HOST, Pair, issue, new_authority, trusting
+from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
 pytestmark = pytest.mark.thorough
 
 AUTHORITY = new_authority()
-FIRST, SECOND = issue(AUTHORITY), issue(AUTHORITY)
+FIRST, SECOND = issue_certificate(AUTHORITY), issue_certificate(AUTHORITY)
 
 
 class Served:
@@ -24,7 +24,7 @@ class Served:
 
     def __init__(self, folder: Path) -> None:
         self.port = find_free_port()
-        self.pair = Pair(folder / "tls.crt", folder / "tls.key")
+        self.pair = CertificateFiles(folder / "tls.crt", folder / "tls.key")
         self.pair.write(FIRST)
         self.process = ServerProcess(
             folder,
@@ -37,7 +37,9 @@ class Served:
         )
 
     def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"https://{HOST}:{self.port}{path}", context=trusting(AUTHORITY)) as response:
+        with urllib.request.urlopen(
+            f"https://{HOST}:{self.port}{path}", context=client_ssl_context(AUTHORITY)
+        ) as response:
             return str(response.read().decode())
 
     def presented_certificate(self) -> str:

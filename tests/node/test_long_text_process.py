@@ -7,7 +7,7 @@ import pytest
 
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.tokens import TokenCounter
-from engram.ingest import ASIDE_CHARACTERS_MIN, Ingest, Prepared
+from engram.ingest import SUBPROCESS_CHARACTERS_MIN, PreparedTexts, TextPreparer
 from engram.node.long_text_process import ENTRY_POINT
 from engram.observability.metrics import Metrics
 from engram.processes.on_demand import OnDemandProcess
@@ -15,7 +15,7 @@ from engram.processes.rpc_method import RequestT, ResponseT, RpcMethod
 from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 
-TEXTS = ["Wir fahren über Köln nach 東京. " * (ASIDE_CHARACTERS_MIN // 20), "", "short"]
+TEXTS = ["Wir fahren über Köln nach 東京. " * (SUBPROCESS_CHARACTERS_MIN // 20), "", "short"]
 
 
 class ObservedProcess(OnDemandProcess):
@@ -42,8 +42,10 @@ async def test_child_process_computes_the_same_tokens_and_vectors(
     tokens, embedder = loaded
     clock, metrics = SystemClock(), Metrics(version="0")
     process = ObservedProcess("long texts", ENTRY_POINT, clock=clock, rng=random.Random(1))
-    ingest = Ingest(embedder=embedder if embeds else None, tokens=tokens, clock=clock, metrics=metrics, aside=process)
-    from_child: list[Prepared] = []
+    ingest = TextPreparer(
+        embedder=embedder if embeds else None, tokens=tokens, clock=clock, metrics=metrics, long_text_process=process
+    )
+    from_child: list[PreparedTexts] = []
 
     async def is_prepared_aside() -> bool:
         from_child.append(await ingest.prepare(TEXTS))

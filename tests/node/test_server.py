@@ -286,4 +286,4 @@ class _Hold:
 
     async def __call__(self, server: FakeOpenAI, request: web.Request, texts: Sequence[str]) -> web.StreamResponse:
         await self.release.wait()
-        return server.answer(texts)
+        return server.respond(texts)

@@ -19,22 +19,22 @@ import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
-from engram.errors import first_of
-from tests.cluster.asking import header, told
+from engram.errors import unwrap_exception_group
+from tests.cluster.asking import format_response, get_header
 from tests.cluster.waiting import pause
 from tests.projection_drill.expectations import (
-    Expected,
-    Said,
-    wrong_context,
-    wrong_facts,
-    wrong_hits,
-    wrong_page,
+    ExpectedMessage,
+    ExpectedSession,
+    check_context,
+    check_facts,
+    check_hits,
+    check_page,
 )
-from tests.projection_drill.uptime import Uptime
+from tests.projection_drill.uptime import DowntimeTracker
 
 BATCH_MESSAGES = 5
 FACTS_MAX = 8
-ANSWER_S_MAX = 15.0
+RESPONSE_S_MAX = 15.0
 """Far beyond what any answer may take: a node that is silent for so long is broken, and its client goes on."""
 
 RETRY_S = 0.02
@@ -45,16 +45,16 @@ MISTAKES_MAX = 50
 """A client that has been told so much that is wrong has told enough itself."""
 
 
-class BrokenPromiseError(AssertionError):
+class GuaranteeViolationError(AssertionError):
     """The node answered what no client may ever see, so that it cannot go on."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Habits:
+class WorkloadOptions:
     """How clients behave."""
 
     clients: int = 8
-    lasting: int = 2
+    long_lived_clients: int = 2
     """How many never delete their session, so that it grows."""
     pause_s: float = 0.01
     """Between two requests of one client, on average."""
@@ -66,7 +66,7 @@ class Habits:
     """The node's setting: short, so that the window moves all the time."""
 
 
-class Asked(NamedTuple):
+class RequestSample(NamedTuple):
     """One request that got an answer."""
 
     kind: str
@@ -79,16 +79,16 @@ class Asked(NamedTuple):
 class _Write(NamedTuple):
     kind: str
     request: bytes
-    note: Callable[[], None]
+    on_acknowledged: Callable[[], None]
     """What its acknowledgement means for what is expected."""
 
 
 class Client:
     """One session's only writer, and its reader."""
 
-    def __init__(self, number: int, port: int, seed: str, habits: Habits, uptime: Uptime) -> None:
-        self.expected = Expected(f"s-{number}")
-        self.asked: list[Asked] = []
+    def __init__(self, number: int, port: int, seed: str, options: WorkloadOptions, uptime: DowntimeTracker) -> None:
+        self.expected = ExpectedSession(f"s-{number}")
+        self.samples: list[RequestSample] = []
         self.outcomes: Counter[str] = Counter()
         self.mistakes: list[str] = []
         """Answers that must not be, in words."""
@@ -97,11 +97,11 @@ class Client:
         self.is_quiet = False
         """It only reads: what was written last must be there as well when nothing is written after it."""
         self._port = port
-        self._habits = habits
+        self._options = options
         self._uptime = uptime
         self._random = random.Random(f"{seed} client {number}")
-        self._said = ConversationGenerator(self._random.randrange(2**32))
-        self._forgets = number >= habits.lasting
+        self._generator = ConversationGenerator(self._random.randrange(2**32))
+        self._deletes_session = number >= options.long_lived_clients
         self._count = 0
         self._connection: HttpConnection | None = None
 
@@ -109,15 +109,15 @@ class Client:
         """Write and read until told to stop; what was begun is finished."""
         try:
             while not stopping.is_set() and len(self.mistakes) < MISTAKES_MAX:
-                if not self.is_quiet and self._random.random() < self._habits.write_share:
+                if not self.is_quiet and self._random.random() < self._options.write_share:
                     await self._write(self._next_write())
-                if self._random.random() < self._habits.read_share:
+                if self._random.random() < self._options.read_share:
                     await self._read_back()
-                await pause(self._habits.pause_s * self._random.uniform(0, 2))
+                await pause(self._options.pause_s * self._random.uniform(0, 2))
         finally:
-            self._hang_up()
+            self._disconnect()
 
-    def word(self, message_id: str) -> str:
+    def unique_word(self, message_id: str) -> str:
         """Return the word that only this message has."""
         return f"zq{self.expected.session_id}{message_id}k".replace("-", "x")
 
@@ -125,10 +125,10 @@ class Client:
         return session_path(self.expected.session_id, rest)
 
     def _next_write(self) -> _Write:
-        if not self.expected.is_there:
+        if not self.expected.exists:
             return self._create()
         kinds = ("append", "batch", "pin", "unpin", "delete", "forget")
-        (kind,) = self._random.choices(kinds, (60, 8, 12, 8, 6, 0.5 if self._forgets else 0))
+        (kind,) = self._random.choices(kinds, (60, 8, 12, 8, 6, 0.5 if self._deletes_session else 0))
         if kind == "forget":
             return _Write("delete", build_request("DELETE", self._path()), self.expected.forget)
         if kind == "delete" and self.expected.messages:
@@ -151,28 +151,28 @@ class Client:
         body = {"session_id": session_id, "agent_id": f"agent-{self._random.randrange(2)}", "user_id": "ann"}
 
         def note() -> None:
-            self.expected.is_there = True
+            self.expected.exists = True
 
         return _Write("write", build_request("POST", "/sessions", body), note)
 
     def _append(self, count: int) -> _Write:
-        said: dict[str, Said] = {}
+        new_messages: dict[str, ExpectedMessage] = {}
         for number in range(len(self.expected.messages), len(self.expected.messages) + count):
             message_id = self._next_id("m")
-            text = f"{self._said.text()} {self.word(message_id)}"
-            said[message_id] = Said("assistant" if number % 2 else "user", text)
-        drafts = [{"id": key, "role": message.role, "content": message.text} for key, message in said.items()]
+            text = f"{self._generator.text()} {self.unique_word(message_id)}"
+            new_messages[message_id] = ExpectedMessage("assistant" if number % 2 else "user", text)
+        drafts = [{"id": key, "role": message.role, "content": message.text} for key, message in new_messages.items()]
         body = drafts[0] if count == 1 else {"messages": drafts}
 
         def note() -> None:
-            self.expected.messages |= said
-            self.acknowledged += len(said)
+            self.expected.messages |= new_messages
+            self.acknowledged += len(new_messages)
 
         return _Write("write", build_request("POST", self._path("/messages"), body), note)
 
     def _pin(self) -> _Write:
         fact_id = self._next_id("f")
-        fact = f"{self._said.query()} {fact_id}"
+        fact = f"{self._generator.query()} {fact_id}"
 
         def note() -> None:
             self.expected.facts[fact_id] = fact
@@ -188,7 +188,7 @@ class Client:
         return _Write("delete", build_request("DELETE", self._path(f"/core-memory/{fact_id}")), note)
 
     def _delete(self) -> _Write:
-        recent = list(self.expected.messages)[-2 * self._habits.short_term_count :]
+        recent = list(self.expected.messages)[-2 * self._options.short_term_count :]
         message_id = self._random.choice(recent)
 
         def note() -> None:
@@ -202,85 +202,89 @@ class Client:
         Raises:
             BrokenPromiseError: It was refused.
         """
-        while (answer := await self._ask(write.kind, write.request)) is None:
+        while (response := await self._send(write.kind, write.request)) is None:
             await pause(RETRY_S)
-        if answer.status not in {200, 204}:
-            raise BrokenPromiseError(f"{self.expected.session_id}: {write.request[:120]!r} was answered {told(answer)}")
-        write.note()
-        self.expected.log_index = int(header(answer, b"engram-index") or 0)
+        if response.status not in {200, 204}:
+            raise GuaranteeViolationError(
+                f"{self.expected.session_id}: {write.request[:120]!r} was answered {format_response(response)}"
+            )
+        write.on_acknowledged()
+        self.expected.log_index = int(get_header(response, b"engram-index") or 0)
 
     async def _read_back(self) -> None:
         """Read what was written, in one of the ways in which it can be read, and note what is wrong with it."""
         way = self._random.choice(("context", "context", "facts", "page", "search"))
-        request, judge = self._reading(way)
-        answer = await self._ask("read", request)
-        if answer is None:
+        request, check = self._build_read(way)
+        response = await self._send("read", request)
+        if response is None:
             return
-        wrong = judge(answer)
-        if wrong:
-            self._note_mistake(f"{way} at entry {header(answer, b'engram-index')!r}: {wrong}")
+        problem = check(response)
+        if problem:
+            self._record_mistake(f"{way} at entry {get_header(response, b'engram-index')!r}: {problem}")
 
-    def _reading(self, way: str) -> tuple[bytes, Callable[[HttpResponse], str | None]]:
+    def _build_read(self, way: str) -> tuple[bytes, Callable[[HttpResponse], str | None]]:
         """Return what to ask, and how to judge the answer."""
-        expected, count = self.expected, self._habits.short_term_count
+        expected, count = self.expected, self._options.short_term_count
         if way == "search" and expected.messages:
-            wanted = self._random.choice(list(expected.messages)[-count:])
-            request = build_request("POST", self._path("/search"), {"query": self.word(wanted), "top_k": 200})
-            return request, partial(_wrong, expected, partial(wrong_hits, expected, wanted))
+            target_id = self._random.choice(list(expected.messages)[-count:])
+            request = build_request("POST", self._path("/search"), {"query": self.unique_word(target_id), "top_k": 200})
+            return request, partial(_check_response, expected, partial(check_hits, expected, target_id))
         if way == "facts":
-            return self._get("/core-memory"), partial(_wrong, expected, partial(wrong_facts, expected))
+            return self._build_get("/core-memory"), partial(_check_response, expected, partial(check_facts, expected))
         if way == "page":
-            return self._get("/messages?order=desc"), partial(_wrong, expected, partial(wrong_page, expected))
-        judge = partial(wrong_context, expected, count)
-        return self._get("/context?max_tokens=1000000"), partial(_wrong, expected, judge)
+            return self._build_get("/messages?order=desc"), partial(
+                _check_response, expected, partial(check_page, expected)
+            )
+        check = partial(check_context, expected, count)
+        return self._build_get("/context?max_tokens=1000000"), partial(_check_response, expected, check)
 
-    def _get(self, rest: str) -> bytes:
+    def _build_get(self, rest: str) -> bytes:
         return build_request("GET", self._path(rest))
 
-    async def _ask(self, kind: str, request: bytes) -> HttpResponse | None:
+    async def _send(self, kind: str, request: bytes) -> HttpResponse | None:
         """Return the node's answer; None when it has none, or one that only says that it cannot yet."""
         begun_s = perf_counter()
         try:
-            async with asyncio.timeout(ANSWER_S_MAX):
+            async with asyncio.timeout(RESPONSE_S_MAX):
                 if self._connection is None:
                     self._connection = await HttpConnection.open(self._port)
-                answer = await self._connection.send(request)
+                response = await self._connection.send(request)
         except (OSError, TimeoutError) as error:
-            self._hang_up()
-            self._note_failure(begun_s, type(error).__name__, request)
+            self._disconnect()
+            self._record_failure(begun_s, type(error).__name__, request)
             return None
         now_s = perf_counter()
-        if answer.status >= 500:
-            self._note_failure(begun_s, told(answer), request, key=str(answer.status))
+        if response.status >= 500:
+            self._record_failure(begun_s, format_response(response), request, key=str(response.status))
             return None
-        self.outcomes[str(answer.status)] += 1
-        self.asked.append(Asked(kind, begun_s, now_s - begun_s, answer.status))
-        return answer
+        self.outcomes[str(response.status)] += 1
+        self.samples.append(RequestSample(kind, begun_s, now_s - begun_s, response.status))
+        return response
 
-    def _note_failure(self, begun_s: float, what: str, request: bytes, *, key: str | None = None) -> None:
+    def _record_failure(self, begun_s: float, what: str, request: bytes, *, key: str | None = None) -> None:
         self.outcomes[key or what] += 1
-        if not self._uptime.excuses(begun_s, perf_counter()):
-            self._note_mistake(f"{what} to {request[:120]!r}, and nobody had touched the node")
+        if not self._uptime.was_down_between(begun_s, perf_counter()):
+            self._record_mistake(f"{what} to {request[:120]!r}, and nobody had touched the node")
 
-    def _note_mistake(self, what: str) -> None:
+    def _record_mistake(self, what: str) -> None:
         if len(self.mistakes) < MISTAKES_MAX:
             self.mistakes.append(f"{self.expected.session_id}: {what}")
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
 
 
-class Clients:
+class ClientPool:
     """All of them, and what they have seen."""
 
-    def __init__(self, port: int, seed: str, habits: Habits, uptime: Uptime) -> None:
-        self.habits = habits
-        self.all = [Client(number, port, seed, habits, uptime) for number in range(habits.clients)]
+    def __init__(self, port: int, seed: str, options: WorkloadOptions, uptime: DowntimeTracker) -> None:
+        self.options = options
+        self.all = [Client(number, port, seed, options, uptime) for number in range(options.clients)]
 
     @asynccontextmanager
-    async def at_work(self) -> AsyncIterator[None]:
+    async def running(self) -> AsyncIterator[None]:
         """Let them write and read until this is left; what they have begun is done then.
 
         Raises:
@@ -295,13 +299,13 @@ class Clients:
                 _, unfinished = await asyncio.wait(tasks, timeout=FINISH_S_MAX)
                 for task in unfinished:
                     task.cancel()
-        except* BrokenPromiseError as broken:
-            raise first_of(broken) from None
+        except* GuaranteeViolationError as broken:
+            raise unwrap_exception_group(broken) from None
         if unfinished:
-            raise BrokenPromiseError(f"what was begun is not acknowledged within {FINISH_S_MAX:g} s")
+            raise GuaranteeViolationError(f"what was begun is not acknowledged within {FINISH_S_MAX:g} s")
 
     @contextmanager
-    def quiet(self) -> Iterator[None]:
+    def read_only(self) -> Iterator[None]:
         """Let them only read, once they have written what they have begun."""
         for client in self.all:
             client.is_quiet = True
@@ -325,23 +329,25 @@ class Clients:
         """Return what they were answered, and how often."""
         return sum((client.outcomes for client in self.all), Counter())
 
-    def asked(self, from_s: float, to_s: float) -> list[Asked]:
+    def samples_between(self, from_s: float, to_s: float) -> list[RequestSample]:
         """Return the requests that were under way between these moments."""
         return [
-            asked
+            sample
             for client in self.all
-            for asked in client.asked
-            if asked.at_s <= to_s and from_s <= asked.at_s + asked.took_s
+            for sample in client.samples
+            if sample.at_s <= to_s and from_s <= sample.at_s + sample.took_s
         ]
 
 
-def _wrong(expected: Expected, judge: Callable[[Mapping[str, Any]], str | None], answer: HttpResponse) -> str | None:
+def _check_response(
+    expected: ExpectedSession, check: Callable[[Mapping[str, Any]], str | None], response: HttpResponse
+) -> str | None:
     """Judge an answer: an unknown session is 404, or has no results."""
-    if answer.status == 404:
-        return "404, and the session is there" if expected.is_there else None
-    if answer.status != 200:
-        return told(answer)
-    body = msgspec.json.decode(answer.body)
-    if not expected.is_there and body != {"results": []}:
-        return f"a deleted session is there: {told(answer)}"
-    return judge(body) if expected.is_there else None
+    if response.status == 404:
+        return "404, and the session is there" if expected.exists else None
+    if response.status != 200:
+        return format_response(response)
+    body = msgspec.json.decode(response.body)
+    if not expected.exists and body != {"results": []}:
+        return f"a deleted session is there: {format_response(response)}"
+    return check(body) if expected.exists else None

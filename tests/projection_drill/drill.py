@@ -29,11 +29,11 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from benchmarks.measurement.timing import describe_machine
 from tests.projection_drill import report
-from tests.projection_drill.clients import Asked, Habits
+from tests.projection_drill.clients import RequestSample, WorkloadOptions
 from tests.projection_drill.faults import FAULTS
-from tests.projection_drill.report import Result, Round
-from tests.projection_drill.scene import Scene
-from tests.projection_drill.verdict import judge
+from tests.projection_drill.report import DrillResult, RoundResult
+from tests.projection_drill.scene import DrillContext
+from tests.projection_drill.verdict import verify_projections
 from tests.redis_server import HAS_REDIS, NO_REDIS, RedisDiedError
 from tests.server_process import ServerDiedError
 
@@ -41,9 +41,9 @@ CALM_S = (0.2, 0.8)
 """Writes before a fault, so that it comes at any moment of whatever the node does again and again."""
 AFTER_S = (0.5, 1.5)
 """Writes after it, so that all clients have met with what it did."""
-TOGETHER_SHARE = 0.35
+DOUBLE_FAULT_SHARE = 0.35
 """Of the rounds: those in which a second fault comes, at any moment of the first."""
-APART_S = (0.0, 1.5)
+FAULT_OFFSET_S = (0.0, 1.5)
 QUIET_SHARE = 0.35
 """Of the rounds: those in which clients write nothing from shortly before the fault, or from its moment, until it is over.
 A store that lacks the last writes is not mended by the next ones then."""
@@ -54,19 +54,19 @@ TABLE_COLUMNS = 150
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class DrillOptions:
     """How the drill is to be run."""
 
     seed: str
     rounds: int
     only: Sequence[str] = tuple(FAULTS)
     judge_every: int = JUDGE_EVERY
-    habits: Habits = field(default_factory=Habits)
+    workload_options: WorkloadOptions = field(default_factory=WorkloadOptions)
     keep: Path | None = None
     """Where the folder goes when something is wrong."""
 
 
-class _Span(NamedTuple):
+class _FaultSpan(NamedTuple):
     """The time in which a fault could be felt."""
 
     faults: tuple[str, ...]
@@ -74,97 +74,105 @@ class _Span(NamedTuple):
     to_s: float
 
 
-async def run_drill(order: Order, folder: Path, tick: Callable[[], None]) -> Result:
+async def run_drill(drill_options: DrillOptions, folder: Path, tick: Callable[[], None]) -> DrillResult:
     """Run the drill in `folder`; `tick` is called after each round. Raises nothing that it finds."""
-    result = Result(seed=order.seed)
+    result = DrillResult(seed=drill_options.seed)
     try:
-        async with Scene.running(folder, order.seed, order.habits) as scene:
+        async with DrillContext.running(folder, drill_options.seed, drill_options.workload_options) as context:
             try:
-                await _play(order, scene, result, tick)
+                await _run_rounds(drill_options, context, result, tick)
             finally:
-                result.problems += [*scene.problems, *scene.clients.mistakes]
-                result.notes, result.outcomes = scene.notes, dict(scene.clients.outcomes())
+                result.problems += [*context.problems, *context.clients.mistakes]
+                result.notes, result.outcomes = context.notes, dict(context.clients.outcomes())
     except (AssertionError, OSError, ServerDiedError, RedisDiedError, ExceptionGroup) as error:
-        result.problems += _told(error)
-    if result.problems and order.keep is not None:
-        await asyncio.to_thread(shutil.copytree, folder, order.keep, dirs_exist_ok=True)
+        result.problems += _format_errors(error)
+    if result.problems and drill_options.keep is not None:
+        await asyncio.to_thread(shutil.copytree, folder, drill_options.keep, dirs_exist_ok=True)
     return result
 
 
-async def _play(order: Order, scene: Scene, result: Result, tick: Callable[[], None]) -> None:
-    deck = _deck(order, scene.rng)
-    spans: list[_Span] = []
-    for number in range(1, order.rounds + 1, order.judge_every):
-        async with scene.clients.at_work():
-            for later in range(min(order.judge_every, order.rounds + 1 - number)):
-                result.rounds.append(await _round(scene, number + later, next(deck), spans))
+async def _run_rounds(
+    drill_options: DrillOptions, context: DrillContext, result: DrillResult, tick: Callable[[], None]
+) -> None:
+    fault_sequence = _draw_faults(drill_options, context.rng)
+    spans: list[_FaultSpan] = []
+    for number in range(1, drill_options.rounds + 1, drill_options.judge_every):
+        async with context.clients.running():
+            for later in range(min(drill_options.judge_every, drill_options.rounds + 1 - number)):
+                result.rounds.append(await _run_round(context, number + later, next(fault_sequence), spans))
                 tick()
-        result.compared += await judge(scene, f"{order.seed} {number}")
-    result.by_fault = _by_fault(scene, spans)
+        result.compared += await verify_projections(context, f"{drill_options.seed} {number}")
+    result.by_fault = _group_latencies_by_fault(context, spans)
 
 
-def _deck(order: Order, rng: random.Random) -> Iterator[tuple[str, ...]]:
+def _draw_faults(drill_options: DrillOptions, rng: random.Random) -> Iterator[tuple[str, ...]]:
     """Yield the faults of each round: each comes as often as the others, now and then with one that may go with it."""
     while True:
-        for name in rng.sample(order.only, len(order.only)):
-            partners = [other for other in order.only if FAULTS[other].of_redis != FAULTS[name].of_redis]
-            if partners and rng.random() < TOGETHER_SHARE:
+        for name in rng.sample(drill_options.only, len(drill_options.only)):
+            partners = [
+                other for other in drill_options.only if FAULTS[other].targets_redis != FAULTS[name].targets_redis
+            ]
+            if partners and rng.random() < DOUBLE_FAULT_SHARE:
                 yield name, rng.choice(partners)
             else:
                 yield (name,)
 
 
-async def _round(scene: Scene, number: int, names: tuple[str, ...], spans: list[_Span]) -> Round:
-    await scene.write_on(*CALM_S)
-    acknowledged, mistakes, from_s = scene.clients.acknowledged, len(scene.clients.mistakes), perf_counter()
-    is_quiet = scene.rng.random() < QUIET_SHARE
-    with scene.clients.quiet() if is_quiet else nullcontext():
+async def _run_round(
+    context: DrillContext, number: int, names: tuple[str, ...], spans: list[_FaultSpan]
+) -> RoundResult:
+    await context.let_clients_write(*CALM_S)
+    acknowledged, mistakes, from_s = context.clients.acknowledged, len(context.clients.mistakes), perf_counter()
+    is_quiet = context.rng.random() < QUIET_SHARE
+    with context.clients.read_only() if is_quiet else nullcontext():
         if is_quiet:
-            await scene.write_on(*QUIET_BEFORE_S)
+            await context.let_clients_write(*QUIET_BEFORE_S)
         async with asyncio.TaskGroup() as group:
             for name in names:
-                group.create_task(FAULTS[name].play(scene))
-                await scene.write_on(*APART_S)
-        redis_serves_s = await scene.wait_redis_serves()
-        await scene.write_on(*AFTER_S)
-    await scene.wait_clients_went_on(acknowledged, from_s)
-    spans.append(_Span(names, from_s, perf_counter()))
-    asked = scene.clients.asked(from_s, spans[-1].to_s)
-    return Round(
+                group.create_task(FAULTS[name].inject(context))
+                await context.let_clients_write(*FAULT_OFFSET_S)
+        redis_serves_s = await context.wait_redis_serves()
+        await context.let_clients_write(*AFTER_S)
+    await context.wait_for_client_progress(acknowledged, from_s)
+    spans.append(_FaultSpan(names, from_s, perf_counter()))
+    samples = context.clients.samples_between(from_s, spans[-1].to_s)
+    return RoundResult(
         number=number,
         faults=list(names),
-        acknowledged=scene.clients.acknowledged - acknowledged,
+        acknowledged=context.clients.acknowledged - acknowledged,
         is_quiet=is_quiet,
         redis_serves_s=round(redis_serves_s, 2),
-        reads=_latency(asked, "read"),
-        writes=_latency(asked, "write"),
-        deletes=_latency(asked, "delete"),
-        mistakes=len(scene.clients.mistakes) - mistakes,
+        reads=_summarize_kind(samples, "read"),
+        writes=_summarize_kind(samples, "write"),
+        deletes=_summarize_kind(samples, "delete"),
+        mistakes=len(context.clients.mistakes) - mistakes,
     )
 
 
-def _by_fault(scene: Scene, spans: Sequence[_Span]) -> dict[str, dict[str, report.Latency]]:
+def _group_latencies_by_fault(
+    context: DrillContext, spans: Sequence[_FaultSpan]
+) -> dict[str, dict[str, report.Latency]]:
     """Return the latencies of requests by the faults, alone or together, that they met with."""
-    met: dict[str, list[Asked]] = {"none": []}
-    for asked in scene.clients.asked(0.0, perf_counter()):
-        ends_s = asked.at_s + asked.took_s
-        span = next((span for span in spans if asked.at_s <= span.to_s and span.from_s <= ends_s), None)
+    samples_by_fault: dict[str, list[RequestSample]] = {"none": []}
+    for samples in context.clients.samples_between(0.0, perf_counter()):
+        ends_s = samples.at_s + samples.took_s
+        span = next((span for span in spans if samples.at_s <= span.to_s and span.from_s <= ends_s), None)
         for name in span.faults if span else ("none",):
-            met.setdefault(name, []).append(asked)
+            samples_by_fault.setdefault(name, []).append(samples)
     return {
-        name: {kind: _latency(asked, kind) for kind in ("read", "write", "delete")}
-        for name, asked in sorted(met.items())
+        name: {kind: _summarize_kind(samples, kind) for kind in ("read", "write", "delete")}
+        for name, samples in sorted(samples_by_fault.items())
     }
 
 
-def _latency(asked: Sequence[Asked], kind: str) -> report.Latency:
-    return report.latency([one.took_s for one in asked if one.kind == kind])
+def _summarize_kind(samples: Sequence[RequestSample], kind: str) -> report.Latency:
+    return report.summarize_latency([one.took_s for one in samples if one.kind == kind])
 
 
-def _told(error: BaseException) -> list[str]:
+def _format_errors(error: BaseException) -> list[str]:
     """Return what went wrong, a line for each error of a group."""
     if isinstance(error, BaseExceptionGroup):
-        return [line for one in error.exceptions for line in _told(one)]
+        return [line for one in error.exceptions for line in _format_errors(one)]
     return [f"{type(error).__name__}: {error}"]
 
 
@@ -180,7 +188,7 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     if not HAS_REDIS:
         parser.error(NO_REDIS)
-    order = Order(
+    drill_options = DrillOptions(
         seed=options.seed,
         rounds=options.rounds,
         only=tuple(options.only or FAULTS),
@@ -188,31 +196,35 @@ def main(arguments: Sequence[str]) -> int:
         keep=options.keep,
     )
     machine = describe_machine()
-    result = _run(order)
+    result = _run(drill_options)
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
-    for table in report.tables(result):
+    for table in report.build_tables(result):
         console.print(table)
-    for line in report.notes(result):
+    for line in report.format_notes(result):
         console.print(line, markup=False, highlight=False)
-    verdict = f"nobody could notice: {result.compared} reads are those of a fresh fold" if result.is_sound else "BROKEN"
+    verdict = (
+        f"nobody could notice: {result.compared} reads are those of a fresh fold" if result.has_passed else "BROKEN"
+    )
     console.print(verdict, markup=False)
-    console.print(f"replay: make drill-projections ROUNDS={order.rounds} SEED={order.seed}", markup=False)
+    console.print(
+        f"replay: make drill-projections ROUNDS={drill_options.rounds} SEED={drill_options.seed}", markup=False
+    )
     if options.out is not None:
-        report.write(options.out / "drill_projections.json", machine, result)
-    return int(not result.is_sound)
+        report.write_result(options.out / "drill_projections.json", machine, result)
+    return int(not result.has_passed)
 
 
-def _run(order: Order) -> Result:
+def _run(drill_options: DrillOptions) -> DrillResult:
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
     with (
         Progress(*columns, console=Console(stderr=True), transient=True) as progress,
         tempfile.TemporaryDirectory(prefix="engram-drill-") as folder,
     ):
-        task = progress.add_task(f"seed {order.seed}", total=order.rounds)
-        return uvloop.run(_until_told(run_drill(order, Path(folder), lambda: progress.advance(task))))
+        task = progress.add_task(f"seed {drill_options.seed}", total=drill_options.rounds)
+        return uvloop.run(_cancel_on_sigterm(run_drill(drill_options, Path(folder), lambda: progress.advance(task))))
 
 
-async def _until_told(running: Coroutine[None, None, Result]) -> Result:
+async def _cancel_on_sigterm(running: Coroutine[None, None, DrillResult]) -> DrillResult:
     """Do it, or end it on SIGTERM: the servers must not outlive their drill."""
     task = asyncio.current_task()
     assert task is not None

@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.cluster.waiting import pause
-from tests.projection_drill.scene import Scene, aside, copy_files, delete_files, delete_tree
+from tests.projection_drill.scene import DrillContext, copy_files, delete_files, delete_tree, run_in_thread
 from tests.redis_server import RedisServer
 
-REDIS_AWAY_S = (0.0, 2.0)
+REDIS_DOWNTIME_S = (0.0, 2.0)
 PAUSE_S = (0.5, 3.0)
 PROJECTIONS = "projections.db*"
 DUMP_ALL = """
@@ -21,7 +21,7 @@ end
 return found
 """
 """A script, so that it is all of one moment."""
-OLDER_SHARE = 0.5
+SAVE_COPY_SHARE = 0.5
 """Of the deaths of the node: those whose files are kept, to be put back later."""
 
 
@@ -29,159 +29,159 @@ OLDER_SHARE = 0.5
 class Fault:
     """One way to hurt a projection."""
 
-    play: Callable[[Scene], Coroutine[Any, Any, None]]
-    of_redis: bool = False
+    inject: Callable[[DrillContext], Coroutine[Any, Any, None]]
+    targets_redis: bool = False
     """It leaves the node alone, and so can come at the same time as one that does not."""
 
 
-async def kill_node(scene: Scene) -> None:
+async def kill_node(context: DrillContext) -> None:
     """`kill -9`, and a start on what is there."""
-    async with scene.node_killed():
-        await _keep_older(scene)
+    async with context.node_killed():
+        await _save_projections_copy(context)
 
 
-async def stop_node(scene: Scene) -> None:
+async def stop_node(context: DrillContext) -> None:
     """SIGTERM, and a start."""
-    async with scene.node_stopped():
-        await _keep_older(scene)
+    async with context.node_stopped():
+        await _save_projections_copy(context)
 
 
-async def delete_projections(scene: Scene) -> None:
+async def delete_projections(context: DrillContext) -> None:
     """The read models' file is gone after a kill."""
-    async with scene.node_killed():
-        await aside(lambda: delete_files(scene.node.data, PROJECTIONS))
+    async with context.node_killed():
+        await run_in_thread(lambda: delete_files(context.node.data, PROJECTIONS))
 
 
-async def put_back_projections(scene: Scene) -> None:
+async def restore_old_projections(context: DrillContext) -> None:
     """The read models' file is an older one after a kill, so that the other stores are ahead of it."""
-    async with scene.node_killed():
-        older = scene.older_projections
+    async with context.node_killed():
+        older = context.older_projections
         if older is None:
-            await _keep_older(scene, always=True)
+            await _save_projections_copy(context, always=True)
             return
-        await aside(lambda: delete_files(scene.node.data, PROJECTIONS))
-        await aside(lambda: _put_back(older, scene.node.data))
+        await run_in_thread(lambda: delete_files(context.node.data, PROJECTIONS))
+        await run_in_thread(lambda: _restore_files(older, context.node.data))
 
 
-async def damage_projections(scene: Scene) -> None:
+async def damage_projections(context: DrillContext) -> None:
     """One bit of the read models' file flips while the node is dead: a verification finds it, or it says nothing.
 
     SQLite has no checksums, so a flipped letter would be served as it is. That is what the verification is for.
     """
-    async with scene.node_killed():
-        path = scene.node.data / "projections.db"
-        place = scene.rng.randrange(max(1, path.stat().st_size)) if path.exists() else 0
-        bit = scene.rng.randrange(8)
-        await aside(lambda: _flip(path, place, bit))
-        found = await aside(lambda: scene.node.command("verify"))
-        scene.note("flipped bits that mattered", float(found.code != 0))
-        if found.code != 0:
-            mended = await aside(lambda: scene.node.command("rebuild", "projections"))
-            if mended.code != 0:
-                scene.problems.append(f"engram rebuild projections ended with {mended.code}: {mended.text[-500:]}")
+    async with context.node_killed():
+        path = context.node.data / "projections.db"
+        offset = context.rng.randrange(max(1, path.stat().st_size)) if path.exists() else 0
+        bit = context.rng.randrange(8)
+        await run_in_thread(lambda: _flip_bit(path, offset, bit))
+        verification = await run_in_thread(lambda: context.node.run_command("verify"))
+        context.record_measurement("flipped bits that mattered", float(verification.code != 0))
+        if verification.code != 0:
+            rebuild = await run_in_thread(lambda: context.node.run_command("rebuild", "projections"))
+            if rebuild.code != 0:
+                context.problems.append(f"engram rebuild projections ended with {rebuild.code}: {rebuild.text[-500:]}")
 
 
-async def delete_lance_while_stopped(scene: Scene) -> None:
+async def delete_lance_while_stopped(context: DrillContext) -> None:
     """LanceDB's folder is gone after a kill."""
-    async with scene.node_killed():
-        await aside(lambda: delete_tree(scene.node.data / "lancedb"))
+    async with context.node_killed():
+        await run_in_thread(lambda: delete_tree(context.node.data / "lancedb"))
 
 
-async def delete_lance_while_running(scene: Scene) -> None:
+async def delete_lance_while_running(context: DrillContext) -> None:
     """LanceDB's folder goes while the node writes into it."""
-    await aside(lambda: delete_tree(scene.node.data / "lancedb"))
+    await run_in_thread(lambda: delete_tree(context.node.data / "lancedb"))
 
 
-async def kill_redis(scene: Scene) -> None:
+async def kill_redis(context: DrillContext) -> None:
     """`kill -9`, and after a while a start: on its append-only file, or on an old snapshot or nothing."""
-    async with scene.redis_held() as redis:
-        await aside(redis.kill)
-        await pause(scene.rng.uniform(*REDIS_AWAY_S))
-        scene.exchange_redis(appendonly=scene.rng.random() < 0.5)
+    async with context.redis_locked() as redis:
+        await run_in_thread(redis.kill)
+        await pause(context.rng.uniform(*REDIS_DOWNTIME_S))
+        context.replace_redis(appendonly=context.rng.random() < 0.5)
 
 
-async def stop_redis(scene: Scene) -> None:
+async def stop_redis(context: DrillContext) -> None:
     """SIGTERM, and after a while a start."""
-    async with scene.redis_held() as redis:
-        await aside(redis.stop)
-        await pause(scene.rng.uniform(*REDIS_AWAY_S))
+    async with context.redis_locked() as redis:
+        await run_in_thread(redis.stop)
+        await pause(context.rng.uniform(*REDIS_DOWNTIME_S))
 
 
-async def flush_redis(scene: Scene) -> None:
+async def flush_redis(context: DrillContext) -> None:
     """FLUSHALL."""
-    async with scene.redis_held() as redis:
-        await aside(redis.flush)
+    async with context.redis_locked() as redis:
+        await run_in_thread(redis.flush)
 
 
-async def put_back_redis(scene: Scene) -> None:
+async def restore_old_redis_snapshot(context: DrillContext) -> None:
     """It is killed, and starts on a snapshot of an earlier moment."""
-    async with scene.redis_held() as redis:
-        older, newer = scene.older_redis, await aside(redis.save_copy)
-        scene.older_redis = newer
+    async with context.redis_locked() as redis:
+        older, newer = context.older_redis, await run_in_thread(redis.save_copy)
+        context.older_redis = newer
         if older is None:
-            await pause(scene.rng.uniform(*REDIS_AWAY_S))
+            await pause(context.rng.uniform(*REDIS_DOWNTIME_S))
             older = newer
-        await aside(lambda: redis.restore(older))
+        await run_in_thread(lambda: redis.restore(older))
 
 
-async def turn_back_redis(scene: Scene) -> None:
+async def roll_back_running_redis(context: DrillContext) -> None:
     """It holds what it held at an earlier moment, and no connection breaks: a replica that was behind took over."""
-    async with scene.redis_held() as redis:
-        older = scene.older_keys
-        scene.older_keys = await aside(lambda: _dump(redis))
+    async with context.redis_locked() as redis:
+        older = context.older_keys
+        context.older_keys = await run_in_thread(lambda: _dump_keys(redis))
         if older is not None:
-            await aside(lambda: _load(redis, older))
+            await run_in_thread(lambda: _restore_keys(redis, older))
 
 
-async def exchange_redis(scene: Scene) -> None:
+async def replace_redis(context: DrillContext) -> None:
     """Another server, empty, answers at its address."""
-    async with scene.redis_held() as redis:
-        await aside(redis.kill)
-        await aside(redis.erase)
+    async with context.redis_locked() as redis:
+        await run_in_thread(redis.kill)
+        await run_in_thread(redis.erase)
 
 
-async def pause_redis(scene: Scene) -> None:
+async def pause_redis(context: DrillContext) -> None:
     """SIGSTOP for seconds: connections stay open and nothing answers."""
-    async with scene.redis_held() as redis:
+    async with context.redis_locked() as redis:
         redis.pause()
         try:
-            await pause(scene.rng.uniform(*PAUSE_S))
+            await pause(context.rng.uniform(*PAUSE_S))
         finally:
             redis.resume()
 
 
 FAULTS: Mapping[str, Fault] = {
-    "kill-node": Fault(play=kill_node),
-    "stop-node": Fault(play=stop_node),
-    "delete-projections": Fault(play=delete_projections),
-    "older-projections": Fault(play=put_back_projections),
-    "damaged-projections": Fault(play=damage_projections),
-    "delete-lancedb": Fault(play=delete_lance_while_stopped),
-    "delete-lancedb-running": Fault(play=delete_lance_while_running),
-    "kill-redis": Fault(play=kill_redis, of_redis=True),
-    "stop-redis": Fault(play=stop_redis, of_redis=True),
-    "flush-redis": Fault(play=flush_redis, of_redis=True),
-    "older-redis": Fault(play=put_back_redis, of_redis=True),
-    "older-redis-running": Fault(play=turn_back_redis, of_redis=True),
-    "other-redis": Fault(play=exchange_redis, of_redis=True),
-    "pause-redis": Fault(play=pause_redis, of_redis=True),
+    "kill-node": Fault(inject=kill_node),
+    "stop-node": Fault(inject=stop_node),
+    "delete-projections": Fault(inject=delete_projections),
+    "older-projections": Fault(inject=restore_old_projections),
+    "damaged-projections": Fault(inject=damage_projections),
+    "delete-lancedb": Fault(inject=delete_lance_while_stopped),
+    "delete-lancedb-running": Fault(inject=delete_lance_while_running),
+    "kill-redis": Fault(inject=kill_redis, targets_redis=True),
+    "stop-redis": Fault(inject=stop_redis, targets_redis=True),
+    "flush-redis": Fault(inject=flush_redis, targets_redis=True),
+    "older-redis": Fault(inject=restore_old_redis_snapshot, targets_redis=True),
+    "older-redis-running": Fault(inject=roll_back_running_redis, targets_redis=True),
+    "other-redis": Fault(inject=replace_redis, targets_redis=True),
+    "pause-redis": Fault(inject=pause_redis, targets_redis=True),
 }
 
 
-async def _keep_older(scene: Scene, *, always: bool = False) -> None:
-    if always or scene.rng.random() < OLDER_SHARE:
-        target = scene.folder / "older"
-        await aside(lambda: copy_files(scene.node.data, PROJECTIONS, target))
-        scene.older_projections = target
+async def _save_projections_copy(context: DrillContext, *, always: bool = False) -> None:
+    if always or context.rng.random() < SAVE_COPY_SHARE:
+        target = context.folder / "older"
+        await run_in_thread(lambda: copy_files(context.node.data, PROJECTIONS, target))
+        context.older_projections = target
 
 
-def _dump(redis: RedisServer) -> dict[bytes, bytes]:
+def _dump_keys(redis: RedisServer) -> dict[bytes, bytes]:
     with redis.client() as client:
-        found: list[bytes] = client.eval(DUMP_ALL, 0)
-    return dict(zip(found[::2], found[1::2], strict=True))
+        keys_and_dumps: list[bytes] = client.eval(DUMP_ALL, 0)
+    return dict(zip(keys_and_dumps[::2], keys_and_dumps[1::2], strict=True))
 
 
-def _load(redis: RedisServer, keys: Mapping[bytes, bytes]) -> None:
+def _restore_keys(redis: RedisServer, keys: Mapping[bytes, bytes]) -> None:
     """Put these keys in the place of all others, in one step."""
     with redis.client() as client, client.pipeline(transaction=True) as step:
         step.flushall()
@@ -190,13 +190,13 @@ def _load(redis: RedisServer, keys: Mapping[bytes, bytes]) -> None:
         step.execute()
 
 
-def _put_back(source: Path, target: Path) -> None:
+def _restore_files(source: Path, target: Path) -> None:
     for path in source.iterdir():
         (target / path.name).write_bytes(path.read_bytes())
 
 
-def _flip(path: Path, place: int, bit: int) -> None:
+def _flip_bit(path: Path, offset: int, bit: int) -> None:
     if path.exists():
         content = bytearray(path.read_bytes())
-        content[place] ^= 1 << bit
+        content[offset] ^= 1 << bit
         path.write_bytes(content)

@@ -18,7 +18,7 @@ class Latency(msgspec.Struct, kw_only=True):
     max_ms: float = 0.0
 
 
-class Round(msgspec.Struct, kw_only=True):
+class RoundResult(msgspec.Struct, kw_only=True):
     """One round: from its fault to the next."""
 
     number: int
@@ -36,11 +36,11 @@ class Round(msgspec.Struct, kw_only=True):
     """Answers that must not be, and errors that nothing excuses."""
 
 
-class Result(msgspec.Struct, kw_only=True):
+class DrillResult(msgspec.Struct, kw_only=True):
     """One run."""
 
     seed: str
-    rounds: list[Round] = msgspec.field(default_factory=list)
+    rounds: list[RoundResult] = msgspec.field(default_factory=list)
     by_fault: dict[str, dict[str, Latency]] = msgspec.field(default_factory=dict)
     """Latencies while a fault lasted and shortly after, and `none`: in between, by kind of request."""
     notes: dict[str, list[float]] = msgspec.field(default_factory=dict)
@@ -51,12 +51,12 @@ class Result(msgspec.Struct, kw_only=True):
     problems: list[str] = msgspec.field(default_factory=list)
 
     @property
-    def is_sound(self) -> bool:
+    def has_passed(self) -> bool:
         """Nothing was wrong, and something was looked at."""
         return not self.problems and self.compared > 0
 
 
-def latency(times_s: Sequence[float]) -> Latency:
+def summarize_latency(times_s: Sequence[float]) -> Latency:
     """Return the latencies in short."""
     if not times_s:
         return Latency()
@@ -69,12 +69,12 @@ def latency(times_s: Sequence[float]) -> Latency:
     )
 
 
-def tables(result: Result) -> list[Table]:
+def build_tables(result: DrillResult) -> list[Table]:
     """Return one table of the rounds, and one of the faults."""
     rounds = Table("round", "fault", "acknow-\nledged", "Redis serves\nafter s", "reads ms\np50 / p99 / max", "writes ms\np50 / p99 / max",
                    "deletes ms\np50 / p99 / max", "wrong")  # fmt: skip
     for one in result.rounds:
-        latencies = (_told(one.reads), _told(one.writes), _told(one.deletes))
+        latencies = (_format_latency(one.reads), _format_latency(one.writes), _format_latency(one.deletes))
         rounds.add_row(
             str(one.number),
             " + ".join(one.faults),
@@ -86,11 +86,11 @@ def tables(result: Result) -> list[Table]:
     faults = Table("while", "reads", "reads ms\np50 / p99 / max", "writes", "writes ms\np50 / p99 / max")
     for name, kinds in result.by_fault.items():
         reads, writes = kinds["read"], kinds["write"]
-        faults.add_row(name, str(reads.requests), _told(reads), str(writes.requests), _told(writes))
+        faults.add_row(name, str(reads.requests), _format_latency(reads), str(writes.requests), _format_latency(writes))
     return [rounds, faults]
 
 
-def notes(result: Result) -> list[str]:
+def format_notes(result: DrillResult) -> list[str]:
     """Return what else was measured, and what went wrong, line by line."""
     measured = [
         f"{what}: {len(values)} times, mean {sum(values) / len(values):.2f}, max {max(values):.2f}"
@@ -100,12 +100,12 @@ def notes(result: Result) -> list[str]:
     return [*measured, f"answers: {outcomes}", *(f"PROBLEM: {problem}" for problem in result.problems)]
 
 
-def write(path: Path, machine: Mapping[str, str], result: Result) -> None:
+def write_result(path: Path, machine: Mapping[str, str], result: DrillResult) -> None:
     """Keep the result."""
     path.parent.mkdir(parents=True, exist_ok=True)
     content = {"machine": machine, "result": result}
     path.write_bytes(msgspec.json.format(msgspec.json.encode(content), indent=2) + b"\n")
 
 
-def _told(latency: Latency) -> str:
+def _format_latency(latency: Latency) -> str:
     return f"{latency.p50_ms:g} / {latency.p99_ms:g} / {latency.max_ms:g}" if latency.requests else ""

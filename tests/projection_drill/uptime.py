@@ -5,11 +5,11 @@ from contextlib import contextmanager
 from time import perf_counter
 
 
-class Uptime:
+class DowntimeTracker:
     """The times at which somebody had taken the node down."""
 
     def __init__(self) -> None:
-        self._downs: list[tuple[float, float]] = []
+        self._intervals: list[tuple[float, float]] = []
         self._down_since: float | None = None
 
     @contextmanager
@@ -20,11 +20,11 @@ class Uptime:
         try:
             yield
         finally:
-            self._downs.append((self._down_since, perf_counter()))
+            self._intervals.append((self._down_since, perf_counter()))
             self._down_since = None
 
-    def excuses(self, from_s: float, to_s: float) -> bool:
+    def was_down_between(self, from_s: float, to_s: float) -> bool:
         """Return whether the node was down at any moment between these."""
         if self._down_since is not None and self._down_since <= to_s:
             return True
-        return any(since <= to_s and from_s <= until for since, until in self._downs)
+        return any(since <= to_s and from_s <= until for since, until in self._intervals)

@@ -11,14 +11,14 @@ from engram.projections.lance.document_feed import STABLE_AFTER_MS, DocumentFeed
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.documents.lance_fields import build_search_fields
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.projections.embedded import LOG_END, store_at
 from tests.projections.histories import MemoryLog
 
 MINUTE_S = 60.0
 HOUR_S = STABLE_AFTER_MS / 1000
 DAY_S = 24 * HOUR_S
-ANN = namespace_id(["users", "ann"])
+ANN = namespace_session_id(["users", "ann"])
 
 
 class HandClock:

@@ -42,7 +42,7 @@ STAMPS = frozenset(
 """What depends on how many entries the log has, or on when it was asked."""
 
 
-class Ask(NamedTuple):
+class ApiRequest(NamedTuple):
     """A request, but for who asks."""
 
     route: str
@@ -53,7 +53,7 @@ class Ask(NamedTuple):
     """Looked back to: the state after so many of the latest writes of the same caller; None: the present."""
 
 
-def sought(query: str, **more: object) -> Any:
+def search_body(query: str, **more: object) -> Any:
     """Return the body of a search."""
     return {"query": query, "top_k": 5, **more}
 
@@ -75,117 +75,117 @@ LISTED: Sequence[Mapping[str, str | int]] = (
 
 PAST = st.none() | st.integers(1, 4)
 
-SAID = st.sampled_from(["Ann works at OpenAI", "Bob works at OpenAI", "Ann knows Bob"])
+MESSAGE_TEXTS = st.sampled_from(["Ann works at OpenAI", "Bob works at OpenAI", "Ann knows Bob"])
 LABELS = st.sampled_from(["notes", "users.ann", "users.bob"])
 STATED = st.sampled_from(["Porto", "Oslo"])
 
 
-def _stated(route: str, name: str, item: str, value: str) -> Ask:
-    return Ask(route, (name,), body={"statements": [{"id": item, "relation": "lives_in", "object": value}]})
+def _statement_request(route: str, name: str, item: str, value: str) -> ApiRequest:
+    return ApiRequest(route, (name,), body={"statements": [{"id": item, "relation": "lives_in", "object": value}]})
 
 
-KNOWLEDGE: Mapping[str, st.SearchStrategy[Ask]] = {
-    "state_knowledge": st.builds(partial(_stated, "state_knowledge"), SESSION, ITEM, STATED),
-    "state_user_knowledge": st.builds(partial(_stated, "state_user_knowledge"), OWNER, ITEM, STATED),
-    "forget_statement": st.builds(lambda session, item: Ask("forget_statement", (session, item)), SESSION, ITEM),
-    "forget_user_statement": st.builds(lambda owner, item: Ask("forget_user_statement", (owner, item)), OWNER, ITEM),
-    "get_knowledge": st.builds(lambda session, past: Ask("get_knowledge", (session,), writes_ago=past), SESSION, PAST),
-    "get_user_knowledge": st.builds(lambda owner, past: Ask("get_user_knowledge", (owner,), writes_ago=past), OWNER, PAST),
-    "get_entity": st.builds(lambda session: Ask("get_entity", (session, "OpenAI")), SESSION),
-    "get_path": st.builds(lambda session: Ask("get_path", (session,), {"from": "Ann", "to": "Bob"}), SESSION),
-    "export_knowledge": st.builds(lambda session: Ask("export_knowledge", (session,)), SESSION),
-    "get_shared_knowledge": st.just(Ask("get_shared_knowledge")),
-    "get_shared_entity": st.just(Ask("get_shared_entity", ("OpenAI",))),
-    "get_entity_sources": st.just(Ask("get_entity_sources", ("OpenAI",))),
-    "get_shared_path": st.just(Ask("get_shared_path", query={"from": "Ann", "to": "Bob"})),
-    "export_shared_knowledge": st.just(Ask("export_shared_knowledge")),
-    "get_conflicts": st.just(Ask("get_conflicts")),
+KNOWLEDGE: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "state_knowledge": st.builds(partial(_statement_request, "state_knowledge"), SESSION, ITEM, STATED),
+    "state_user_knowledge": st.builds(partial(_statement_request, "state_user_knowledge"), OWNER, ITEM, STATED),
+    "forget_statement": st.builds(lambda session, item: ApiRequest("forget_statement", (session, item)), SESSION, ITEM),
+    "forget_user_statement": st.builds(lambda owner, item: ApiRequest("forget_user_statement", (owner, item)), OWNER, ITEM),
+    "get_knowledge": st.builds(lambda session, past: ApiRequest("get_knowledge", (session,), writes_ago=past), SESSION, PAST),
+    "get_user_knowledge": st.builds(lambda owner, past: ApiRequest("get_user_knowledge", (owner,), writes_ago=past), OWNER, PAST),
+    "get_entity": st.builds(lambda session: ApiRequest("get_entity", (session, "OpenAI")), SESSION),
+    "get_path": st.builds(lambda session: ApiRequest("get_path", (session,), {"from": "Ann", "to": "Bob"}), SESSION),
+    "export_knowledge": st.builds(lambda session: ApiRequest("export_knowledge", (session,)), SESSION),
+    "get_shared_knowledge": st.just(ApiRequest("get_shared_knowledge")),
+    "get_shared_entity": st.just(ApiRequest("get_shared_entity", ("OpenAI",))),
+    "get_entity_sources": st.just(ApiRequest("get_entity_sources", ("OpenAI",))),
+    "get_shared_path": st.just(ApiRequest("get_shared_path", query={"from": "Ann", "to": "Bob"})),
+    "export_shared_knowledge": st.just(ApiRequest("export_shared_knowledge")),
+    "get_conflicts": st.just(ApiRequest("get_conflicts")),
 }  # fmt: skip
 
-DOCUMENTS: Mapping[str, st.SearchStrategy[Ask]] = {
+DOCUMENTS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     "put_document": st.builds(
-        lambda labels, item, text, owner: Ask("put_document", (labels, item), body={"value": {"text": text}, "user_id": owner}),
+        lambda labels, item, text, owner: ApiRequest("put_document", (labels, item), body={"value": {"text": text}, "user_id": owner}),
         LABELS, ITEM, TEXT, st.none() | OWNER,
     ),
     "get_document": st.builds(
-        lambda labels, item, past: Ask("get_document", (labels, item), writes_ago=past), LABELS, ITEM, PAST
+        lambda labels, item, past: ApiRequest("get_document", (labels, item), writes_ago=past), LABELS, ITEM, PAST
     ),
-    "delete_document": st.builds(lambda labels, item: Ask("delete_document", (labels, item)), LABELS, ITEM),
-    "search_documents": st.builds(lambda text: Ask("search_documents", body={"query": text} if text else {}), st.none() | TEXT),
-    "list_namespaces": st.just(Ask("list_namespaces")),
+    "delete_document": st.builds(lambda labels, item: ApiRequest("delete_document", (labels, item)), LABELS, ITEM),
+    "search_documents": st.builds(lambda text: ApiRequest("search_documents", body={"query": text} if text else {}), st.none() | TEXT),
+    "list_namespaces": st.just(ApiRequest("list_namespaces")),
     "change_documents": st.builds(
-        lambda item, text: Ask(
+        lambda item, text: ApiRequest(
             "change_documents",
             body={"ops": [{"put": {"namespace": ["notes"], "key": item, "value": {"text": text}}}, {"search": {}}]},
         ),
         ITEM, TEXT,
     ),
-    "get_documents_history": st.builds(lambda labels: Ask("get_documents_history", (labels,)), LABELS),
-    "get_documents_difference": st.builds(lambda labels: Ask("get_documents_difference", (labels,)), LABELS),
+    "get_documents_history": st.builds(lambda labels: ApiRequest("get_documents_history", (labels,)), LABELS),
+    "get_documents_difference": st.builds(lambda labels: ApiRequest("get_documents_difference", (labels,)), LABELS),
 }  # fmt: skip
 
-USERS: Mapping[str, st.SearchStrategy[Ask]] = {
-    "list_users": st.just(Ask("list_users")),
-    "get_user": st.builds(lambda owner: Ask("get_user", (owner,)), OWNER),
-    "delete_user": st.builds(lambda owner: Ask("delete_user", (owner,)), OWNER),
+USERS: Mapping[str, st.SearchStrategy[ApiRequest]] = {
+    "list_users": st.just(ApiRequest("list_users")),
+    "get_user": st.builds(lambda owner: ApiRequest("get_user", (owner,)), OWNER),
+    "delete_user": st.builds(lambda owner: ApiRequest("delete_user", (owner,)), OWNER),
     "pin_user_fact": st.builds(
-        lambda owner, item, text: Ask("pin_user_fact", (owner,), body={"id": item, "fact": text}), OWNER, ITEM, TEXT
+        lambda owner, item, text: ApiRequest("pin_user_fact", (owner,), body={"id": item, "fact": text}), OWNER, ITEM, TEXT
     ),
-    "list_user_facts": st.builds(lambda owner, past: Ask("list_user_facts", (owner,), writes_ago=past), OWNER, PAST),
-    "unpin_user_fact": st.builds(lambda owner, item: Ask("unpin_user_fact", (owner, item)), OWNER, ITEM),
+    "list_user_facts": st.builds(lambda owner, past: ApiRequest("list_user_facts", (owner,), writes_ago=past), OWNER, PAST),
+    "unpin_user_fact": st.builds(lambda owner, item: ApiRequest("unpin_user_fact", (owner, item)), OWNER, ITEM),
 }  # fmt: skip
 
-CASES: Mapping[str, st.SearchStrategy[Ask]] = {
+CASES: Mapping[str, st.SearchStrategy[ApiRequest]] = {
     **KNOWLEDGE,
     **DOCUMENTS,
     **USERS,
     "create_session": st.builds(
-        lambda session, owner: Ask("create_session", body={"session_id": session, **owned_by(owner)}), SESSION, OWNER
+        lambda session, owner: ApiRequest("create_session", body={"session_id": session, **owned_by(owner)}), SESSION, OWNER
     ),
-    "list_sessions": st.builds(lambda query: Ask("list_sessions", query=query), st.sampled_from(LISTED)),
-    "get_session": st.builds(lambda session, past: Ask("get_session", (session,), writes_ago=past), SESSION, PAST),
-    "get_outline": st.builds(lambda session: Ask("get_outline", (session,)), SESSION),
-    "list_recalls": st.just(Ask("list_recalls")),
-    "delete_session": st.builds(lambda session: Ask("delete_session", (session,)), SESSION),
-    "put_visibility": st.builds(lambda session: Ask("put_visibility", (session,), body={"visibility": "Shared"}), SESSION),
+    "list_sessions": st.builds(lambda query: ApiRequest("list_sessions", query=query), st.sampled_from(LISTED)),
+    "get_session": st.builds(lambda session, past: ApiRequest("get_session", (session,), writes_ago=past), SESSION, PAST),
+    "get_outline": st.builds(lambda session: ApiRequest("get_outline", (session,)), SESSION),
+    "list_recalls": st.just(ApiRequest("list_recalls")),
+    "delete_session": st.builds(lambda session: ApiRequest("delete_session", (session,)), SESSION),
+    "put_visibility": st.builds(lambda session: ApiRequest("put_visibility", (session,), body={"visibility": "Shared"}), SESSION),
     "add_messages": st.builds(
-        lambda session, item, text, owner: Ask(
+        lambda session, item, text, owner: ApiRequest(
             "add_messages", (session,),
             body={"role": "user", "content": text, "id": item, "session": owner and owned_by(owner)},
         ),
-        SESSION, ITEM, TEXT | SAID, st.none() | OWNER,
+        SESSION, ITEM, TEXT | MESSAGE_TEXTS, st.none() | OWNER,
     ),
-    "list_messages": st.builds(lambda session, past: Ask("list_messages", (session,), writes_ago=past), SESSION, PAST),
-    "get_message": st.builds(lambda session, item: Ask("get_message", (session, item)), SESSION, ITEM),
-    "delete_message": st.builds(lambda session, item: Ask("delete_message", (session, item)), SESSION, ITEM),
-    "delete_messages": st.builds(lambda session: Ask("delete_messages", (session,)), SESSION),
+    "list_messages": st.builds(lambda session, past: ApiRequest("list_messages", (session,), writes_ago=past), SESSION, PAST),
+    "get_message": st.builds(lambda session, item: ApiRequest("get_message", (session, item)), SESSION, ITEM),
+    "delete_message": st.builds(lambda session, item: ApiRequest("delete_message", (session, item)), SESSION, ITEM),
+    "delete_messages": st.builds(lambda session: ApiRequest("delete_messages", (session,)), SESSION),
     "get_difference": st.builds(
-        lambda session, text: Ask("get_difference", (session,), {"query": text} if text else {}), SESSION, st.none() | TEXT
+        lambda session, text: ApiRequest("get_difference", (session,), {"query": text} if text else {}), SESSION, st.none() | TEXT
     ),
     "get_context": st.builds(
-        lambda session, text, scope, past: Ask("get_context", (session,), {"query": text, "scope": scope}, writes_ago=past),
+        lambda session, text, scope, past: ApiRequest("get_context", (session,), {"query": text, "scope": scope}, writes_ago=past),
         SESSION, TEXT, st.sampled_from(["session", "user", "agent"]), PAST,
     ),
     "get_context_of_owner": st.builds(
-        lambda owner, text: Ask("get_context_of_owner", query={"query": text, "user_id": owner}), OWNER, TEXT
+        lambda owner, text: ApiRequest("get_context_of_owner", query={"query": text, "user_id": owner}), OWNER, TEXT
     ),
     "search": st.builds(
-        lambda session, text, scope: Ask("search", (session,), body=sought(text, scope=scope)),
+        lambda session, text, scope: ApiRequest("search", (session,), body=search_body(text, scope=scope)),
         SESSION, TEXT, st.sampled_from(["session", "user", "agent"]),
     ),
-    "search_of_owner": st.builds(lambda owner, text: Ask("search_of_owner", body=sought(text, user_id=owner)), OWNER, TEXT),
+    "search_of_owner": st.builds(lambda owner, text: ApiRequest("search_of_owner", body=search_body(text, user_id=owner)), OWNER, TEXT),
     "pin_fact": st.builds(
-        lambda session, item, text: Ask("pin_fact", (session,), body={"id": item, "fact": text}), SESSION, ITEM, TEXT
+        lambda session, item, text: ApiRequest("pin_fact", (session,), body={"id": item, "fact": text}), SESSION, ITEM, TEXT
     ),
-    "list_facts": st.builds(lambda session, past: Ask("list_facts", (session,), writes_ago=past), SESSION, PAST),
-    "find_facts": st.builds(lambda text: Ask("find_facts", query={"query": text} if text else {}), st.none() | TEXT),
-    "unpin_fact": st.builds(lambda session, item: Ask("unpin_fact", (session, item)), SESSION, ITEM),
-    "list_summaries": st.builds(lambda session: Ask("list_summaries", (session,)), SESSION),
-    "consolidate": st.builds(lambda session: Ask("consolidate", (session,)), SESSION),
-    "get_history": st.builds(lambda session: Ask("get_history", (session,)), SESSION),
-    "list_events": st.builds(lambda session: Ask("list_events", query={"session_id": session} if session else {}), st.none() | SESSION),
-    "get_export": st.builds(lambda session: Ask("get_export", query={"session_id": session} if session else {}), st.none() | SESSION),
-    "import_events": st.builds(lambda session, item, text: Ask("import_events", body=(session, item, text)), SESSION, ITEM, TEXT),
+    "list_facts": st.builds(lambda session, past: ApiRequest("list_facts", (session,), writes_ago=past), SESSION, PAST),
+    "find_facts": st.builds(lambda text: ApiRequest("find_facts", query={"query": text} if text else {}), st.none() | TEXT),
+    "unpin_fact": st.builds(lambda session, item: ApiRequest("unpin_fact", (session, item)), SESSION, ITEM),
+    "list_summaries": st.builds(lambda session: ApiRequest("list_summaries", (session,)), SESSION),
+    "consolidate": st.builds(lambda session: ApiRequest("consolidate", (session,)), SESSION),
+    "get_history": st.builds(lambda session: ApiRequest("get_history", (session,)), SESSION),
+    "list_events": st.builds(lambda session: ApiRequest("list_events", query={"session_id": session} if session else {}), st.none() | SESSION),
+    "get_export": st.builds(lambda session: ApiRequest("get_export", query={"session_id": session} if session else {}), st.none() | SESSION),
+    "import_events": st.builds(lambda session, item, text: ApiRequest("import_events", body=(session, item, text)), SESSION, ITEM, TEXT),
 }  # fmt: skip
 
 ROUTE_OF = {route.operation_id: route for route in ROUTES}
@@ -199,26 +199,26 @@ class Caller:
         self._headers = headers
         self._writes: list[int] = []
 
-    async def ask(self, wanted: Ask) -> Any:
+    async def send(self, request: ApiRequest) -> Any:
         """Return the answer without stamps."""
-        route = ROUTE_OF[wanted.route]
-        ids = iter(wanted.ids)
+        route = ROUTE_OF[request.route]
+        ids = iter(request.ids)
         path = "/".join(next(ids) if part.startswith("{") else part for part in route.path.split("/"))
-        query = dict(wanted.query)
-        if wanted.writes_ago is not None and len(self._writes) >= wanted.writes_ago:
-            query["as_of"] = self._writes[-wanted.writes_ago]
+        query = dict(request.query)
+        if request.writes_ago is not None and len(self._writes) >= request.writes_ago:
+            query["as_of"] = self._writes[-request.writes_ago]
         headers = dict(self._headers)
-        sent: Any = {"json": wanted.body}
-        if wanted.route == "import_events":
+        sent: Any = {"json": request.body}
+        if request.route == "import_events":
             headers["Content-Type"] = EXPORT_TYPE
-            sent = {"data": _export(*wanted.body)}
-        elif wanted.body is None:
+            sent = {"data": _export(*request.body)}
+        elif request.body is None:
             sent = {}
-        async with self._http().request(route.method, path, params=query, headers=headers, **sent) as answer:
-            text = await answer.text()
-            if route.writes and answer.status < 300:
-                self._writes.append(int(answer.headers["Engram-Index"]))
-            return answer.status, _shown(text)
+        async with self._http().request(route.method, path, params=query, headers=headers, **sent) as response:
+            text = await response.text()
+            if route.writes and response.status < 300:
+                self._writes.append(int(response.headers["Engram-Index"]))
+            return response.status, _normalize_body(text)
 
 
 def _export(session: str, item: str, text: str) -> bytes:
@@ -231,7 +231,7 @@ def _export(session: str, item: str, text: str) -> bytes:
     )
 
 
-def _shown(text: str) -> Any:
+def _normalize_body(text: str) -> Any:
     lines = (
         [json.loads(line) for line in text.splitlines()]
         if text.startswith('{"format"')
@@ -258,14 +258,14 @@ MOVES: Final[Sequence[Move]] = ("restart", "another leader")
 FOLDED_S: Final = 60.0
 
 
-class Home:
+class NodeHost:
     """Where a memory is: a node, and the one that comes after it, with the same log."""
 
     http: aiohttp.ClientSession
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._places = 0
+        self._folder_number = 0
         self._open = AsyncExitStack()
         self._log: Sequence[Entry] = ()
 
@@ -283,7 +283,7 @@ class Home:
     async def move(self, move: Move) -> None:
         """End the node, and go on with its read models, or on a node that has folded the log for itself."""
         await self._open.aclose()
-        self._places += move == "another leader"
+        self._folder_number += move == "another leader"
         await self._begin()
 
     async def settle(self) -> None:
@@ -295,7 +295,7 @@ class Home:
 
     async def _begin(self) -> None:
         async with AsyncExitStack() as opened:
-            folder = self._folder / str(self._places)
+            folder = self._folder / str(self._folder_number)
             folder.mkdir(parents=True, exist_ok=True)
             node = await opened.enter_async_context(running_node(folder, self._log))
             opened.callback(lambda: setattr(self, "_log", node.log.stored_entries))

@@ -46,9 +46,9 @@ def test_what_a_follower_commits_is_what_its_leader_has(
 
         last_new = log.maybe_append(before, previous_term, entries, committed)
 
-        is_known = before <= max(shared, reached)
-        assert last_new == (before + len(entries) if is_known else None)
-        if is_known:
+        has_previous_entry = before <= max(shared, reached)
+        assert last_new == (before + len(entries) if has_previous_entry else None)
+        if has_previous_entry:
             reached = max(reached, before + len(entries))
             commit = max(commit, min(committed, before + len(entries)))
         assert log.committed == commit

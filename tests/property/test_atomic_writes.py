@@ -72,7 +72,7 @@ async def fails_at(statement: int, work: Callable[[], Awaitable[object]]) -> boo
 
 # The log.
 
-BOOK = {1: Member(address="10.0.0.1:9001", store_id="disk-1")}
+ADDRESS_BOOK = {1: Member(address="10.0.0.1:9001", store_id="disk-1")}
 
 LogWork = Callable[[SqliteLog], Awaitable[object]]
 LOG_WORKS: dict[str, LogWork] = {
@@ -85,7 +85,7 @@ LOG_WORKS: dict[str, LogWork] = {
     "append in place of others": lambda log: log.append(
         [AppendRequest(entries=run(5, 6, term=2), hard_state=HardState(term=2, vote=3, commit=4))]
     ),
-    "move the base": lambda log: log.move_base(4, ConfState(voters=(1, 2)), BOOK),
+    "move the base": lambda log: log.move_base(4, ConfState(voters=(1, 2)), ADDRESS_BOOK),
     "join": lambda log: log.join_cluster("7c9e6679"),
     "stage": lambda log: log.stage_snapshot_entries(run(10, 11, term=2)),
     "install": lambda log: log.install_snapshot(snapshot_at(8, 2), HardState(term=2, vote=0, commit=8)),
@@ -96,14 +96,14 @@ LOG_WORKS: dict[str, LogWork] = {
 }
 
 
-async def prepared(path: Path) -> None:
+async def prepare_log(path: Path) -> None:
     """Make a log of six entries, four of them committed, with more that are staged."""
     async with opened(path) as log:
         await log.append([AppendRequest(entries=run(1, 6), hard_state=HardState(term=1, vote=1, commit=4))])
         await log.stage_snapshot_entries(run(5, 9, term=2))
 
 
-async def content(path: Path) -> tuple[object, ...]:
+async def read_log_content(path: Path) -> tuple[object, ...]:
     """Return what a run that begins now finds."""
     async with opened(path) as log:
         state = replace(log.state, boot_epoch=0)
@@ -112,21 +112,21 @@ async def content(path: Path) -> tuple[object, ...]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", LOG_WORKS)
-async def test_a_write_of_the_log_is_whole_or_has_not_been(tmp_path: Path, name: str) -> None:
-    await prepared(tmp_path / "old.db")
-    await prepared(tmp_path / "new.db")
+async def test_log_write_is_atomic(tmp_path: Path, name: str) -> None:
+    await prepare_log(tmp_path / "old.db")
+    await prepare_log(tmp_path / "new.db")
     async with opened(tmp_path / "new.db") as log:
         await LOG_WORKS[name](log)
-    old, new = await content(tmp_path / "old.db"), await content(tmp_path / "new.db")
+    old, new = await read_log_content(tmp_path / "old.db"), await read_log_content(tmp_path / "new.db")
     outcomes: list[bool] = []
     for statement in range(STATEMENTS_MAX):
         path = tmp_path / f"{statement}.db"
-        await prepared(path)
+        await prepare_log(path)
         async with opened(path) as log:
             has_failed = await fails_at(statement, partial(LOG_WORKS[name], log))
-        found = await content(path)
-        assert found in (old, new)
-        outcomes.append(found == new)
+        stored = await read_log_content(path)
+        assert stored in (old, new)
+        outcomes.append(stored == new)
         if not has_failed:
             break
 
@@ -146,13 +146,13 @@ SECOND: list[Event | Sequence[Event]] = [
 ]
 
 
-async def seen(store: PrimaryStore) -> tuple[object, ...]:
+async def read_state(store: PrimaryStore) -> tuple[object, ...]:
     erasures = await store.pending_erasures(limit=100, log_is_clean=False)
     return await store.digest(), store.applied_index, store.last_at_ms, erasures
 
 
 @pytest.mark.thorough
-async def test_a_batch_of_the_store_is_whole_or_has_not_been(tmp_path: Path) -> None:
+async def test_store_batch_is_atomic(tmp_path: Path) -> None:
     entries = to_entries([*FIRST, *SECOND])
     old, new = entries[: len(FIRST)], entries[len(FIRST) :]
     states: list[tuple[object, ...]] = []
@@ -162,15 +162,15 @@ async def test_a_batch_of_the_store_is_whole_or_has_not_been(tmp_path: Path) -> 
         folder.mkdir()
         store = await open_store(folder)
         await apply(store, old)
-        before = await seen(store)
+        before = await read_state(store)
         has_failed = await fails_at(statement, partial(store.apply, new))
         await abandoned(store)
         store = await open_store(folder)
-        states.append(await seen(store))
+        states.append(await read_state(store))
         outcomes.append(states[-1] != before)
         if states[-1] == before:  # and it can be done again
             await store.apply(new)
-            states[-1] = await seen(store)
+            states[-1] = await read_state(store)
         await store.close()
         if not has_failed:
             break

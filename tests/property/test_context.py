@@ -53,23 +53,23 @@ names = st.none() | st.sampled_from(["Melanie", "漢", "🎉 "])
 
 
 @st.composite
-def materials(draw: st.DrawFn) -> ContextCandidates:
+def context_candidates(draw: st.DrawFn) -> ContextCandidates:
     recent = [
-        message(100 + place, text, role, name=name)
-        for place, (text, role, name) in enumerate(
+        message(100 + position, text, role, name=name)
+        for position, (text, role, name) in enumerate(
             draw(st.lists(st.tuples(texts, st.sampled_from(["user", "assistant"]) | roles, names), max_size=8))
         )
     ]
     older = [
-        message(place, text, role, name=name, at_ms=NOON_MS + day * DAY_MS)
-        for place, (text, role, name, day) in enumerate(
+        message(position, text, role, name=name, at_ms=NOON_MS + day * DAY_MS)
+        for position, (text, role, name, day) in enumerate(
             draw(st.lists(st.tuples(texts, roles, names, days), max_size=6))
         )
     ]
-    other = [message(place, text, session_key=2) for place, text in enumerate(draw(st.lists(texts, max_size=2)))]
-    found = draw(st.permutations([*older, *other, *draw(st.permutations(recent))[:4]]))
+    other = [message(position, text, session_key=2) for position, text in enumerate(draw(st.lists(texts, max_size=2)))]
+    hit_rows = draw(st.permutations([*older, *other, *draw(st.permutations(recent))[:4]]))
     similarities = st.none() | st.floats(-1, 1)
-    hits = [SearchHit(session(row.session_key), row, draw(st.floats(0, 1)), draw(similarities)) for row in found]
+    hits = [SearchHit(session(row.session_key), row, draw(st.floats(0, 1)), draw(similarities)) for row in hit_rows]
     offered = draw(st.integers(0, len(hits)))
     return ContextCandidates(
         sections=list_sections(
@@ -87,9 +87,9 @@ def materials(draw: st.DrawFn) -> ContextCandidates:
 
 
 @st.composite
-def budgets(draw: st.DrawFn, material: ContextCandidates) -> int:
+def budgets(draw: st.DrawFn, candidates: ContextCandidates) -> int:
     """Any budget, among them the smallest ones and those that nearly fit everything."""
-    whole = pack_context(material, 1_000_000, TOKENS).tokens
+    whole = pack_context(candidates, 1_000_000, TOKENS).tokens
     near = st.integers(max(0, whole - 4), whole + 1)
     return draw(st.integers(0, 3) | st.integers(0, whole + 10) | near)
 
@@ -97,10 +97,10 @@ def budgets(draw: st.DrawFn, material: ContextCandidates) -> int:
 @pytest.mark.thorough
 @given(st.data())
 def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
-    material = data.draw(materials())
-    max_tokens = data.draw(budgets(material))
+    candidates = data.draw(context_candidates())
+    max_tokens = data.draw(budgets(candidates))
 
-    packed = pack_context(material, max_tokens, TOKENS)
+    packed = pack_context(candidates, max_tokens, TOKENS)
 
     assert TOKENS.count(packed.text) <= max_tokens
     assert packed.tokens == TOKENS.count(packed.text)
@@ -110,25 +110,25 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
 @pytest.mark.thorough
 @given(st.data())
 def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> None:
-    material = data.draw(materials())
+    candidates = data.draw(context_candidates())
     wrong = ContextCandidates(
         sections=list_sections(
             [
                 fact(number, row.text)._replace(tokens=data.draw(st.integers(0, 50)))
-                for number, row in enumerate(section_pieces(material, "core"))
+                for number, row in enumerate(section_pieces(candidates, "core"))
             ],
             [
                 summary(number, row.text)._replace(tokens=0)
-                for number, row in enumerate(section_pieces(material, "summaries"))
+                for number, row in enumerate(section_pieces(candidates, "summaries"))
             ],
         ),
-        recent=[row._replace(tokens=data.draw(st.integers(0, 50))) for row in material.recent],
-        hits=[msgspec.structs.replace(found, message=found.message._replace(tokens=0)) for found in material.hits],
-        question_message=material.question_message,
+        recent=[row._replace(tokens=data.draw(st.integers(0, 50))) for row in candidates.recent],
+        hits=[msgspec.structs.replace(hit, message=hit.message._replace(tokens=0)) for hit in candidates.hits],
+        question_message=candidates.question_message,
         memories_max=12,
         similarity_threshold=None,
     )
-    max_tokens = data.draw(budgets(material))
+    max_tokens = data.draw(budgets(candidates))
 
     packed = pack_context(wrong, max_tokens, TOKENS)
 
@@ -138,23 +138,23 @@ def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> Non
 @pytest.mark.thorough
 @given(st.data())
 def test_every_piece_is_shown_or_left_out_with_a_reason_exactly_once(data: st.DataObject) -> None:
-    material = data.draw(materials())
+    candidates = data.draw(context_candidates())
 
-    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
 
     left_out: list[tuple[str, int]] = [(omitted.section, id(omitted.piece)) for omitted in packed.omitted]
     shown: list[tuple[str, int]] = [
         *(("core", id(row)) for row in section_pieces(packed, "core")),
         *(("summaries", id(row)) for row in section_pieces(packed, "summaries")),
-        *(("memories", id(found.message)) for found in packed.memories if found not in material.reserve),
-        *(("conversation", id(row)) for row in spoken(material, packed)),
+        *(("memories", id(hit.message)) for hit in packed.memories if hit not in candidates.reserve),
+        *(("conversation", id(row)) for row in conversation_rows(candidates, packed)),
     ]
     assert sorted(shown + left_out) == sorted(
         [
-            *(("core", id(row)) for row in section_pieces(material, "core")),
-            *(("summaries", id(row)) for row in section_pieces(material, "summaries")),
-            *(("memories", id(found.message)) for found in material.hits),
-            *(("conversation", id(row)) for row in material.conversation),
+            *(("core", id(row)) for row in section_pieces(candidates, "core")),
+            *(("summaries", id(row)) for row in section_pieces(candidates, "summaries")),
+            *(("memories", id(hit.message)) for hit in candidates.hits),
+            *(("conversation", id(row)) for row in candidates.conversation),
         ]
     )
     assert packed.text == "\n\n".join(filter(None, rendered(packed)))
@@ -163,63 +163,63 @@ def test_every_piece_is_shown_or_left_out_with_a_reason_exactly_once(data: st.Da
 def rendered(packed: PackedContext) -> list[str]:
     sections = (
         *(listed.text_section for listed in packed.sections),
-        build_memories_section(found.message for found in packed.memories),
+        build_memories_section(hit.message for hit in packed.memories),
         build_conversation_section(packed.conversation, packed.gaps, packed.days),
     )
     return [section.text for section in sections]
 
 
-def spoken(material: ContextCandidates, packed: PackedContext) -> list[MessageRow]:
+def conversation_rows(candidates: ContextCandidates, packed: PackedContext) -> list[MessageRow]:
     """Return the messages of the conversation as they were said."""
     shown = {row.ordinal for row in packed.conversation}
-    return [row for row in material.conversation if row.ordinal in shown]
+    return [row for row in candidates.conversation if row.ordinal in shown]
 
 
 @pytest.mark.thorough
 @given(st.data())
-def test_the_conversation_has_no_gap_that_it_does_not_tell_of(data: st.DataObject) -> None:
-    material = data.draw(materials())
+def test_every_gap_in_the_conversation_is_marked(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
 
-    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
 
     shown = [row.ordinal for row in packed.conversation]
-    places = {row.ordinal: place for place, row in enumerate(material.conversation)}
+    positions = {row.ordinal: position for position, row in enumerate(candidates.conversation)}
     for earlier, later in pairwise(shown):
-        between = material.recent and later == material.recent[0].ordinal > earlier + 1
-        assert (later in packed.gaps) == (places[later] > places[earlier] + 1 or bool(between))
-    for part in split_into_exchanges(material.recent):
-        if not material.task or part[0].ordinal < material.task[0].ordinal:
-            assert len({row in packed.conversation for row in part}) == 1 or part[-1] is material.recent[-1]
+        between = candidates.recent and later == candidates.recent[0].ordinal > earlier + 1
+        assert (later in packed.gaps) == (positions[later] > positions[earlier] + 1 or bool(between))
+    for part in split_into_exchanges(candidates.recent):
+        if not candidates.task or part[0].ordinal < candidates.task[0].ordinal:
+            assert len({row in packed.conversation for row in part}) == 1 or part[-1] is candidates.recent[-1]
 
 
 @pytest.mark.thorough
 @given(st.data())
-def test_what_the_user_said_last_is_there_whatever_else_is(data: st.DataObject) -> None:
-    material = data.draw(materials())
+def test_last_user_message_is_always_included(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
 
-    packed = pack_context(material, data.draw(st.integers(40, 400)), TOKENS)
+    packed = pack_context(candidates, data.draw(st.integers(40, 400)), TOKENS)
 
-    for asked in material.task[-1:]:
-        [shown] = [row for row in packed.conversation if row.ordinal == asked.ordinal]
-        left_out = packed.left_out_tokens.get(asked.ordinal, 0)
-        assert (shown.text == asked.text) == (left_out == 0)
-        assert shown.tokens + left_out == asked.tokens
+    for question in candidates.task[-1:]:
+        [shown] = [row for row in packed.conversation if row.ordinal == question.ordinal]
+        left_out = packed.left_out_tokens.get(question.ordinal, 0)
+        assert (shown.text == question.text) == (left_out == 0)
+        assert shown.tokens + left_out == question.tokens
         assert left_out == 0 or "left out …]" in shown.text or "[…]" in shown.text
 
 
 @pytest.mark.thorough
 @given(st.data())
-def test_memories_repeat_neither_the_conversation_nor_each_other_nor_what_was_asked(data: st.DataObject) -> None:
-    material = data.draw(materials())
+def test_memories_do_not_repeat_the_conversation_each_other_or_the_question(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
 
-    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
 
-    asked = [] if material.question_message is None else [material.question_message.text.strip()]
-    memories = [found.message.text.strip() for found in packed.memories]
-    said = [row.text.strip() for row in spoken(material, packed)]
-    assert len(set(memories)) == len(memories) <= material.memories_max
-    assert not set(memories) & {*said, *asked}
-    rows = [found.message for found in packed.memories]
+    question_texts = [] if candidates.question_message is None else [candidates.question_message.text.strip()]
+    memories = [hit.message.text.strip() for hit in packed.memories]
+    conversation_texts = [row.text.strip() for row in conversation_rows(candidates, packed)]
+    assert len(set(memories)) == len(memories) <= candidates.memories_max
+    assert not set(memories) & {*conversation_texts, *question_texts}
+    rows = [hit.message for hit in packed.memories]
     firsts = [row.when_ms for row in rows[:1]]
     firsts += [row.when_ms for earlier, row in pairwise(rows) if not is_continuation(row, earlier)]
     assert firsts == sorted(firsts)
@@ -227,25 +227,27 @@ def test_memories_repeat_neither_the_conversation_nor_each_other_nor_what_was_as
 
 @pytest.mark.thorough
 @given(st.data())
-def test_a_memory_stands_right_behind_the_one_that_it_continues(data: st.DataObject) -> None:
-    material = data.draw(materials())
+def test_memory_directly_follows_the_one_it_continues(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
 
-    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
+    packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
 
-    rows = [found.message for found in packed.memories]
+    rows = [hit.message for hit in packed.memories]
     for row in rows:
         for earlier in rows:
             assert not is_continuation(row, earlier) or rows.index(row) == rows.index(earlier) + 1
 
 
 @given(st.data())
-def test_a_reason_is_true(data: st.DataObject) -> None:
-    material = data.draw(materials())
-    threshold = material.similarity_threshold
-    packed = pack_context(material, data.draw(budgets(material)), TOKENS)
-    near = {id(found.message): found.similarity for found in material.hits}
-    asked = [] if material.question_message is None else [material.question_message.text.strip()]
-    shown = {row.text.strip() for row in [*spoken(material, packed), *(found.message for found in packed.memories)]}
+def test_omission_reasons_are_accurate(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
+    threshold = candidates.similarity_threshold
+    packed = pack_context(candidates, data.draw(budgets(candidates)), TOKENS)
+    near = {id(hit.message): hit.similarity for hit in candidates.hits}
+    question_texts = [] if candidates.question_message is None else [candidates.question_message.text.strip()]
+    shown = {
+        row.text.strip() for row in [*conversation_rows(candidates, packed), *(hit.message for hit in packed.memories)]
+    }
 
     for section, piece, reason in packed.omitted:
         if section != "memories":
@@ -253,25 +255,25 @@ def test_a_reason_is_true(data: st.DataObject) -> None:
             continue
         similarity = near[id(piece)]
         passes = threshold is None or (similarity is not None and similarity >= threshold)
-        repeats = piece.text.strip() in {*shown, *asked}
+        repeats = piece.text.strip() in {*shown, *question_texts}
         assert reason == ("duplicate" if repeats else "budget" if passes else "threshold")
 
 
 @pytest.mark.thorough
 @given(st.data())
-def test_the_same_material_gives_the_same_context(data: st.DataObject) -> None:
-    material = data.draw(materials())
-    max_tokens = data.draw(budgets(material))
+def test_packing_is_deterministic(data: st.DataObject) -> None:
+    candidates = data.draw(context_candidates())
+    max_tokens = data.draw(budgets(candidates))
 
-    assert pack_context(material, max_tokens, TOKENS) == pack_context(material, max_tokens, TOKENS)
+    assert pack_context(candidates, max_tokens, TOKENS) == pack_context(candidates, max_tokens, TOKENS)
 
 
 @pytest.mark.thorough
-@given(materials())
-def test_a_budget_of_just_what_everything_needs_loses_nothing(material: ContextCandidates) -> None:
-    whole = pack_context(material, 1_000_000, TOKENS)
+@given(context_candidates())
+def test_a_budget_of_just_what_everything_needs_loses_nothing(candidates: ContextCandidates) -> None:
+    whole = pack_context(candidates, 1_000_000, TOKENS)
 
-    exact = pack_context(material, whole.tokens, TOKENS)
+    exact = pack_context(candidates, whole.tokens, TOKENS)
 
     # Memories have to wait for their share of a small budget, so which of two equal texts is shown may change.
     assert exact.tokens <= whole.tokens
@@ -283,8 +285,8 @@ def test_a_budget_of_just_what_everything_needs_loses_nothing(material: ContextC
 @pytest.mark.parametrize("text", ["🎉" * 5_000, "漢" * 5_000, "<|endoftext|>" * 1_000, "a" * 20_000, "\n x" * 5_000])
 @pytest.mark.parametrize("max_tokens", [0, 1, 2, 100, 3_000, 6_000])
 def test_long_hostile_texts_fit_or_are_left_out(text: str, max_tokens: int) -> None:
-    rows = [message(place, f"{place}{text}") for place in range(3)]
-    material = ContextCandidates(
+    rows = [message(position, f"{position}{text}") for position in range(3)]
+    candidates = ContextCandidates(
         sections=list_sections([fact(1, text)]),
         recent=rows,
         hits=[],
@@ -293,9 +295,9 @@ def test_long_hostile_texts_fit_or_are_left_out(text: str, max_tokens: int) -> N
         similarity_threshold=None,
     )
 
-    packed = pack_context(material, max_tokens, TOKENS)
+    packed = pack_context(candidates, max_tokens, TOKENS)
 
     assert packed.tokens == TOKENS.count(packed.text) <= max_tokens
     for row in packed.conversation:
         assert format_turn_prefix(row) + indent_continuation_lines(row.text) in packed.text
-    assert all(format_memory_prefix(found.message) in packed.text for found in packed.memories)
+    assert all(format_memory_prefix(hit.message) in packed.text for hit in packed.memories)

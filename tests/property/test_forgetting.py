@@ -24,10 +24,10 @@ from tests.projections.histories import (
     to_entries,
     unpinned,
 )
-from tests.property.test_projections import HISTORIES, folded
+from tests.property.test_projections import HISTORIES, fold_to_digests
 
 
-async def erased_for_good(entries: Sequence[Entry], up_to: int) -> list[Entry]:
+async def fully_erased_log(entries: Sequence[Entry], up_to: int) -> list[Entry]:
     """Return the log after the erasures that were asked for up to an index."""
     log = MemoryLog(entries)
     with scratch_folder() as folder:
@@ -40,7 +40,7 @@ async def erased_for_good(entries: Sequence[Entry], up_to: int) -> list[Entry]:
     return log.committed
 
 
-async def left_of(log: MemoryLog, index: int) -> list[Entry]:
+async def redacted_entries(log: MemoryLog, index: int) -> list[Entry]:
     """Return the entries up to `index` without what was forgotten behind it."""
     left, forgetting = RedactedLog(log), LogRedactor()
     for entry in log.committed[index:]:
@@ -58,18 +58,18 @@ async def left_of(log: MemoryLog, index: int) -> list[Entry]:
 @example(to_entries([appended("m1"), pinned("f1"), appended("m2"), unpinned("f1"), deleted("m1")]), 0, 2)
 @example(to_entries([appended("m1"), appended("m2"), deleted("m1"), session_deleted("s")]), 3, 1)
 @given(HISTORIES, st.integers(0, 10), st.integers(1, 6))
-def test_a_fold_up_to_any_place_is_that_of_the_log_when_all_is_erased(
+def test_fold_up_to_any_index_matches_the_fully_erased_log(
     entries: list[Entry], erased_up_to: int, behind: int
 ) -> None:
     async def check() -> None:
         index = max(1, len(entries) - behind)
-        log = MemoryLog(await erased_for_good(entries, min(erased_up_to, len(entries))))
+        log = MemoryLog(await fully_erased_log(entries, min(erased_up_to, len(entries))))
         before = list(log.committed)
-        wanted = (await erased_for_good(entries, len(entries)))[:index]
+        expected = (await fully_erased_log(entries, len(entries)))[:index]
 
-        left = await left_of(log, index)
+        left = await redacted_entries(log, index)
 
-        assert await folded(left) == await folded(wanted)
+        assert await fold_to_digests(left) == await fold_to_digests(expected)
         assert log.committed == before, "the log is only read"
 
     asyncio.run(check())

@@ -52,7 +52,7 @@ def recounted(path: Path) -> dict[str, TenantUsage]:
 
 @pytest.mark.thorough
 @given(HISTORIES, st.integers(1, 8), st.data())
-def test_the_counts_are_those_of_a_recount_after_crashes_and_replays(
+def test_tenant_usage_matches_a_recount_after_crashes_and_replays(
     entries: list[Entry], every: int, data: st.DataObject
 ) -> None:
     async def fold(folder: Path) -> None:
@@ -68,10 +68,10 @@ def test_the_counts_are_those_of_a_recount_after_crashes_and_replays(
                 await store.close()
                 folder, store = files, await open_store(files)
             assert store.keyring.usage == recounted(store.path)
-        again = await PrimaryStore.open(folder / "again.db")
-        await again.apply(log.committed)
-        assert again.keyring.usage == store.keyring.usage
-        await again.close()
+        replayed = await PrimaryStore.open(folder / "again.db")
+        await replayed.apply(log.committed)
+        assert replayed.keyring.usage == store.keyring.usage
+        await replayed.close()
         await store.close()
 
     with scratch_folder() as folder:

@@ -36,13 +36,13 @@ from tests.projections.histories import (
     stamped,
     summarized,
 )
-from tests.property.test_past import MESSAGES, SESSIONS, TEXTS, chunks, others
+from tests.property.test_past import MESSAGES, SESSIONS, TEXTS, chunks, other_events
 
 pytestmark = pytest.mark.thorough
 
 
 @st.composite
-def spoken(draw: st.DrawFn) -> list[Event]:
+def message_events(draw: st.DrawFn) -> list[Event]:
     """Return one or two messages, with their vectors."""
     session_id = draw(SESSIONS)
     events: list[Event] = []
@@ -53,7 +53,7 @@ def spoken(draw: st.DrawFn) -> list[Event]:
     return events
 
 
-def as_made(event: Event) -> Event:
+def as_node_records(event: Event) -> Event:
     """Return an event as the node makes it: by its own count of tokens, with vectors as its model makes them."""
     if isinstance(event, MessageEmbedded):
         return msgspec.structs.replace(event, dimension=Letters.dimension)
@@ -68,18 +68,20 @@ def in_time(entries: Sequence[tuple[Sequence[Event], int]]) -> list[list[Event]]
     at_ms = 1
     for events, pause_ms in entries:
         at_ms += pause_ms
-        history.append(stamped([*map(as_made, events)], at_ms))
+        history.append(stamped([*map(as_node_records, events)], at_ms))
     return retarget_summaries(history)
 
 
 @st.composite
-def shortened(draw: st.DrawFn) -> list[Event]:
+def summary_events(draw: st.DrawFn) -> list[Event]:
     """Return a summary of messages that stand together."""
     return [summarized(source_index=draw(st.integers(0, 60)), text=draw(TEXTS), session_id=draw(SESSIONS))]
 
 
 def histories(pause_ms_min: int) -> st.SearchStrategy[list[list[Event]]]:
-    entries = st.tuples(st.one_of(spoken(), shortened(), others().filter(is_complete)), st.integers(pause_ms_min, 2))
+    entries = st.tuples(
+        st.one_of(message_events(), summary_events(), other_events().filter(is_complete)), st.integers(pause_ms_min, 2)
+    )
     return st.lists(entries, min_size=1, max_size=16).map(in_time)
 
 
@@ -103,7 +105,7 @@ async def exported(node: Node) -> bytes:
     return b"".join([part async for part in copier.export(tenant=TENANT_DEFAULT, after=0, session_id=None)])
 
 
-async def take(
+async def import_export(
     node: Node, content: bytes, *, deletions: DeletionPolicy = "apply", skips_conflicts: bool = False
 ) -> ImportCounts:
     intake, tally = node.services().importer, ImportCounts()
@@ -145,11 +147,11 @@ BEGUN_BY_WHAT_WAS_FORGOTTEN = in_time(
 
 @example(BEGUN_BY_WHAT_WAS_FORGOTTEN)
 @given(histories(pause_ms_min=0))
-def test_every_read_model_of_a_node_that_took_an_export_in_is_that_of_the_source(history: list[list[Event]]) -> None:
+def test_import_reproduces_every_read_model_of_the_source(history: list[list[Event]]) -> None:
     async def check() -> None:
         async with two_nodes() as (source, target, folder):
             await record(source, history)
-            tally = await take(target, await exported(source))
+            tally = await import_export(target, await exported(source))
             assert tally.refused == 0
             assert await contents(folder / "target") == await contents(folder / "source")
 
@@ -162,11 +164,11 @@ def test_the_same_export_twice_records_nothing_the_second_time(history: list[lis
         async with two_nodes() as (source, target, _):
             await record(source, history)
             content = await exported(source)
-            await take(target, content)
+            await import_export(target, content)
             before = len(target.log.stored_entries)
-            again = await take(target, content)
+            second_import = await import_export(target, content)
             assert len(target.log.stored_entries) == before
-            assert again.statuses[ImportStatus.NEW] == 0
+            assert second_import.statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
 
@@ -175,7 +177,7 @@ MANNERS = st.fixed_dictionaries({"deletions": st.sampled_from(["apply", "skip"])
 
 
 @given(histories(pause_ms_min=1), st.integers(0, 16), MANNERS)
-def test_an_older_export_brings_nothing_back_where_it_comes_from(
+def test_importing_an_older_export_into_its_source_restores_nothing(
     history: list[list[Event]], cut: int, manner: Mapping[str, Any]
 ) -> None:
     async def check() -> None:
@@ -185,7 +187,7 @@ def test_an_older_export_brings_nothing_back_where_it_comes_from(
             await record(source, history[cut:])
             before = await contents(folder / "source")
 
-            tally = await take(source, older, **manner)
+            tally = await import_export(source, older, **manner)
 
             assert await contents(folder / "source") == before
             assert (tally.statuses[ImportStatus.NEW], tally.refused) == (0, 0)
@@ -204,10 +206,10 @@ def test_exports_in_their_order_are_the_last_one_and_the_older_one_again_changes
             await record(source, history[cut:])
             newer = await exported(source)
             for content in (older, newer):
-                await take(target, content)
+                await import_export(target, content)
 
             assert await contents(folder / "target") == await contents(folder / "source")
-            assert (await take(target, older)).statuses[ImportStatus.NEW] == 0
+            assert (await import_export(target, older)).statuses[ImportStatus.NEW] == 0
 
     asyncio.run(check())
 
@@ -221,7 +223,7 @@ def test_sessions_that_were_deleted_by_mistake_can_be_had_back(history: list[lis
             at_ms = 1 + max(event.at_ms for events in history for event in events)
             await record(source, [stamped([session_deleted(session_id)], at_ms) for session_id in ("s1", "s2")])
 
-            await take(source, older, deletions="undo")
+            await import_export(source, older, deletions="undo")
 
             assert await contents(folder / "source") == before
 

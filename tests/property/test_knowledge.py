@@ -40,7 +40,7 @@ class Step(NamedTuple):
     item: str
     message_id: str | None
     subject: str
-    place: str
+    city: str
     month: int
 
 
@@ -61,7 +61,7 @@ STEPS = st.lists(
     max_size=20,
 )
 
-SAID_AND_DELETED: Sequence[tuple[Kind, str, str, int]] = (
+WRITTEN_AND_DELETED: Sequence[tuple[Kind, str, str, int]] = (
     ("say", "i1", "Porto", 1),
     ("state of user", "i1", "Porto", 1),
     ("state", "i1", "Oslo", 2),
@@ -88,41 +88,41 @@ async def write(http: ClientSession, step: Step) -> None:
     session, when = f"/sessions/{step.session_id}", f"2026-0{step.month}-01T00:00:00Z"
     owner = {"user_id": "ann" if step.session_id == "s1" else "ben"}
     statement = {
-        "id": step.item, "subject": step.subject, "relation": "lives_in", "object": step.place, "valid_from": when,
+        "id": step.item, "subject": step.subject, "relation": "lives_in", "object": step.city, "valid_from": when,
         "message_id": step.message_id,
     }  # fmt: skip
     match step.kind:
         case "say":
-            text = f"Well. Ana lives in {step.place}" if step.subject else f"Well. I moved to {step.place}"
-            said = {"id": step.item, "role": "user", "content": text, "timestamp": when, "session": owner}
-            await http.post(f"{session}/messages", json=said)
-            answer = await http.put(f"{session}/visibility", json={"visibility": "Shared"})
+            text = f"Well. Ana lives in {step.city}" if step.subject else f"Well. I moved to {step.city}"
+            message = {"id": step.item, "role": "user", "content": text, "timestamp": when, "session": owner}
+            await http.post(f"{session}/messages", json=message)
+            response = await http.put(f"{session}/visibility", json={"visibility": "Shared"})
         case "state":
-            answer = await http.post(f"{session}/knowledge", json={"statements": [statement], "session": owner})
+            response = await http.post(f"{session}/knowledge", json={"statements": [statement], "session": owner})
         case "state of user":
             statement["session_id"] = step.message_id and step.session_id
-            answer = await http.post(HOME, json={"statements": [statement]})
+            response = await http.post(HOME, json={"statements": [statement]})
         case "forget":
-            answer = await http.delete(f"{session}/knowledge/statements/{step.item}")
+            response = await http.delete(f"{session}/knowledge/statements/{step.item}")
         case "forget of user":
-            answer = await http.delete(f"{HOME}/statements/{step.item}")
+            response = await http.delete(f"{HOME}/statements/{step.item}")
         case "delete message":
-            answer = await http.delete(f"{session}/messages/{step.item}")
+            response = await http.delete(f"{session}/messages/{step.item}")
         case _:
-            answer = await http.delete(session)
-    assert answer.status in {200, 204, 404, 409}, await answer.text()
+            response = await http.delete(session)
+    assert response.status in {200, 204, 404, 409}, await response.text()
 
 
-async def answers(http: ClientSession) -> dict[str, bytes]:
-    found = {path: await (await http.get(path)).read() for path in READS}
+async def read_responses(http: ClientSession) -> dict[str, bytes]:
+    bodies = {path: await (await http.get(path)).read() for path in READS}
     context = await (await http.get("/sessions/s1/context?long_term_top_k=0")).json()
-    return {path: body for path, body in found.items() if b'"request_id"' not in body} | {
+    return {path: body for path, body in bodies.items() if b'"request_id"' not in body} | {
         "context": context.get("context", "").encode()
     }
 
 
-def edges_in(answered: Mapping[str, bytes], path: str) -> list[Any]:
-    edges: list[Any] = msgspec.json.decode(answered[path])["edges"]
+def edges_in(responses: Mapping[str, bytes], path: str) -> list[Any]:
+    edges: list[Any] = msgspec.json.decode(responses[path])["edges"]
     return edges
 
 
@@ -136,8 +136,8 @@ async def check_sources(http: ClientSession, edges: Sequence[Any]) -> None:
         assert source["quote"] in (await message.json())["content"]
 
 
-@example([Step(kind, "s1", item, "i1", "", place, month) for kind, item, place, month in SAID_AND_DELETED])
-@example([Step(kind, "s1", item, None, "", place, month) for kind, item, place, month in SAID_AND_DELETED[1:4]])
+@example([Step(kind, "s1", item, "i1", "", place, month) for kind, item, place, month in WRITTEN_AND_DELETED])
+@example([Step(kind, "s1", item, None, "", place, month) for kind, item, place, month in WRITTEN_AND_DELETED[1:4]])
 @given(STEPS)
 def test_knowledge_follows_from_what_is_left_of_the_log(steps: list[Step]) -> None:
     async def check(folder: Path) -> None:
@@ -148,14 +148,14 @@ def test_knowledge_follows_from_what_is_left_of_the_log(steps: list[Step]) -> No
                 whole += node.log.stored_entries[len(whole) :]
                 for path in ("/sessions/s1/knowledge", "/sessions/s1/context"):  # what is cached now must not stay
                     await (await http.get(path)).read()
-            answered, erased = await answers(http), list(node.log.stored_entries)
+            responses, erased = await read_responses(http), list(node.log.stored_entries)
             for path in LISTS:
-                await check_sources(http, edges_in(answered, f"{path}?history=true"))
-                subjects = [edge["from"] for edge in edges_in(answered, path)]
+                await check_sources(http, edges_in(responses, f"{path}?history=true"))
+                subjects = [edge["from"] for edge in edges_in(responses, path)]
                 assert len(subjects) == len(set(subjects)), "one lives in one place at a time"
         for name, log in (("whole", whole), ("erased", erased)):
             async with serving(folder / name, log) as (_, http):
-                assert await answers(http) == answered, name
+                assert await read_responses(http) == responses, name
 
     with tempfile.TemporaryDirectory() as name:
         asyncio.run(check(Path(name)))

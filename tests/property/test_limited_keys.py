@@ -11,8 +11,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.projections.histories import scratch_folder
-from tests.property.asking import CASES, MOVES, Ask, Caller, Home, Move, owned_by
-from tests.property.test_tenants import THEY_WRITE, WE_ASK
+from tests.property.asking import CASES, MOVES, ApiRequest, Caller, Move, NodeHost, owned_by
+from tests.property.test_tenants import OUR_REQUESTS, THEY_WRITE
 
 Limits = Mapping[str, str]
 LIMITS: Sequence[Limits] = (
@@ -22,35 +22,35 @@ LIMITS: Sequence[Limits] = (
 )
 
 Who = Literal["we", "they", "we about theirs"]
-Step = tuple[Who, Ask] | Move
+Step = tuple[Who, ApiRequest] | Move
 
 MAKING = {"create_session", "add_messages", "pin_fact"}
 """What makes a session: where others have one of that name, that is not to be had, and without them it is."""
 
 
-def elsewhere(value: Any, names: Mapping[str, str]) -> Any:
+def replace_names(value: Any, names: Mapping[str, str]) -> Any:
     """Return a request, or a part of one, about other sessions."""
     match value:
         case str():
             return names.get(value, value)
         case dict():
-            return {key: elsewhere(part, names) for key, part in value.items()}
-        case Ask():
-            return Ask(value.route, *(elsewhere(part, names) for part in value[1:]))
+            return {key: replace_names(part, names) for key, part in value.items()}
+        case ApiRequest():
+            return ApiRequest(value.route, *(replace_names(part, names) for part in value[1:]))
         case tuple():
-            return tuple(elsewhere(part, names) for part in value)
+            return tuple(replace_names(part, names) for part in value)
         case _:
             return value
 
 
-async def callers(home: Home, limits: Limits) -> tuple[Caller, Caller]:
+async def callers(home: NodeHost, limits: Limits) -> tuple[Caller, Caller]:
     """Make the keys of a node; return who has the one with limits, and who has one for all."""
 
     async def make(rights: Sequence[str], by: Mapping[str, str], **more: str) -> Mapping[str, str]:
-        wanted = {"name": "a test", "rights": rights, **more}
-        made = await home.http.post("/keys", json=wanted, headers=by)
-        assert made.status == 200
-        return {"X-API-Key": (await made.json())["key"]}
+        body = {"name": "a test", "rights": rights, **more}
+        response = await home.http.post("/keys", json=body, headers=by)
+        assert response.status == 200
+        return {"X-API-Key": (await response.json())["key"]}
 
     operator = await make(["operator"], {})
     limited = await make(["read", "write", "forget"], operator, **limits)
@@ -61,7 +61,7 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
     names = {"s1": "t1", "s2": "t2"}
     strangers = names | ({} if "session_prefix" in limits else {"ann": "carl"})
     async with AsyncExitStack() as opened:
-        homes = [Home(Path(opened.enter_context(scratch_folder()))) for _ in range(2)]
+        homes = [NodeHost(Path(opened.enter_context(scratch_folder()))) for _ in range(2)]
         shared, alone = [await opened.enter_async_context(home) for home in homes]
         (ours, theirs), (private, _) = await callers(shared, limits), await callers(alone, limits)
         for step in steps:
@@ -69,24 +69,24 @@ async def _compare(limits: Limits, steps: Sequence[Step]) -> None:
                 await shared.move(step)
                 await alone.move(step)
                 continue
-            who, wanted = step
+            who, template = step
             if who == "they":
-                await theirs.ask(elsewhere(wanted, strangers))
-            elif who == "we" or wanted.route not in MAKING:
-                asked = wanted if who == "we" else elsewhere(wanted, names)
-                answered, expected = await ours.ask(asked), await private.ask(asked)
-                assert answered == expected, asked
+                await theirs.send(replace_names(template, strangers))
+            elif who == "we" or template.route not in MAKING:
+                request = template if who == "we" else replace_names(template, names)
+                actual, expected = await ours.send(request), await private.send(request)
+                assert actual == expected, request
 
 
-WE_MAKE = Ask("create_session", body={"session_id": "s1", **owned_by("ann")})
+WE_MAKE = ApiRequest("create_session", body={"session_id": "s1", **owned_by("ann")})
 ALL: Sequence[Step] = [
     *(("they", wanted) for wanted in THEY_WRITE),
     ("we", WE_MAKE),
-    *(("we", wanted) for wanted in WE_ASK),
+    *(("we", wanted) for wanted in OUR_REQUESTS),
     *MOVES,
-    *(("we about theirs", wanted) for wanted in WE_ASK),
+    *(("we about theirs", wanted) for wanted in OUR_REQUESTS),
 ]
-ASKS = st.lists(
+REQUESTS = st.lists(
     st.tuples(st.sampled_from(["we", "they", "we", "they", "we about theirs"]), st.one_of(*CASES.values())),
     min_size=4, max_size=20,
 )  # fmt: skip
@@ -96,6 +96,6 @@ ASKS = st.lists(
 @settings(deadline=None)
 @example(limits=LIMITS[0], steps=ALL)
 @example(limits=LIMITS[1], steps=ALL)
-@given(limits=st.sampled_from(LIMITS), steps=ASKS)
+@given(limits=st.sampled_from(LIMITS), steps=REQUESTS)
 def test_a_key_for_some_sessions_sees_nothing_of_others(limits: Limits, steps: Sequence[Step]) -> None:
     asyncio.run(_compare(limits, steps))

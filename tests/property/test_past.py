@@ -49,7 +49,7 @@ RECENT = 2
 NOW_MS = 1_777_593_600_000
 
 
-class Seen(NamedTuple):
+class SessionReads(NamedTuple):
     """What a reader sees of a session."""
 
     session: SessionRow
@@ -57,8 +57,8 @@ class Seen(NamedTuple):
     facts: list[FactRow]
     summaries: list[SummaryRow]
     context: str
-    shown: list[tuple[str, int]]
-    found: list[tuple[str, float]]
+    context_items: list[tuple[str, int]]
+    hits: list[tuple[str, float]]
 
 
 @st.composite
@@ -69,7 +69,7 @@ def chunks(draw: st.DrawFn) -> list[Chunk]:
 
 
 @st.composite
-def spoken(draw: st.DrawFn) -> list[Event]:
+def message_events(draw: st.DrawFn) -> list[Event]:
     """One or two messages, some with their vectors, in one entry."""
     session_id = draw(SESSIONS)
     events: list[Event] = []
@@ -84,7 +84,7 @@ def spoken(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def worked(draw: st.DrawFn) -> list[Event]:
+def worker_events(draw: st.DrawFn) -> list[Event]:
     """What a worker writes about messages, in time or too late, again and again."""
     session_id = draw(SESSIONS)
     events: list[Event] = []
@@ -104,7 +104,7 @@ def worked(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def shortened(draw: st.DrawFn) -> list[Event]:
+def summary_events(draw: st.DrawFn) -> list[Event]:
     """A summary, or the word that there is none."""
     session_id = draw(SESSIONS)
     if not draw(st.integers(0, 4)):
@@ -113,7 +113,7 @@ def shortened(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def others(draw: st.DrawFn) -> list[Event]:
+def other_events(draw: st.DrawFn) -> list[Event]:
     """Everything that is one event an entry."""
     session_id, at_ms = draw(SESSIONS), draw(st.integers(1, 99))
     return [
@@ -135,7 +135,7 @@ def others(draw: st.DrawFn) -> list[Event]:
 
 ENTRIES = st.builds(
     stamped,
-    st.one_of(spoken(), spoken(), worked(), worked(), shortened(), others()),
+    st.one_of(message_events(), message_events(), worker_events(), worker_events(), summary_events(), other_events()),
     st.integers(1, 99),
     clock_back=st.booleans(),
 )
@@ -150,9 +150,9 @@ class Present:
         self.searcher = Searcher(store, Letters(), cache_bytes_max=1_000_000, metrics=Metrics(version="0"))
         self.contexts = ContextReader(store, self.searcher, Words(), short_term_count=RECENT)
 
-    async def seen(self, session_id: str) -> Seen | None:
+    async def seen(self, session_id: str) -> SessionReads | None:
         row = await self.store.session(session_id, TENANT_DEFAULT)
-        return None if row is None else await seen(self.store, self.searcher, self.contexts, row)
+        return None if row is None else await read_session(self.store, self.searcher, self.contexts, row)
 
 
 @asynccontextmanager
@@ -167,62 +167,66 @@ async def present() -> AsyncIterator[Present]:
             await store.close()
 
 
-async def seen(reads: PrimaryStore | PastReads, searches: object, contexts: ContextReader, row: SessionRow) -> Seen:
+async def read_session(
+    reads: PrimaryStore | PastReads, searches: object, contexts: ContextReader, row: SessionRow
+) -> SessionReads:
     """Return what is seen of a session; its cursors, which no reader is shown, are left out."""
     scope = [row] if row.agent_id is None else await reads.owner_sessions("default", agent_id=row.agent_id)
-    wanted = ContextRequest(
+    request = ContextRequest(
         row.session_id, max_tokens=1000, long_term_top_k=10, query=QUERY, now_ms=NOW_MS, scope="agent"
     )
-    context = await contexts.read(wanted, TENANT_DEFAULT)
-    found = await searches.search(scope, SearchRequest(QUERY, top_k=20, now_ms=NOW_MS))  # type: ignore[attr-defined]
-    return Seen(
+    context = await contexts.read(request, TENANT_DEFAULT)
+    result = await searches.search(scope, SearchRequest(QUERY, top_k=20, now_ms=NOW_MS))  # type: ignore[attr-defined]
+    return SessionReads(
         row._replace(next_ordinal=0, vectors_index=0, deletions=0),
         await reads.messages(row.session_key, limit=-1),
         await reads.facts(row.session_key),
         await reads.summaries(row.session_key, limit=-1),
         context.context,
         [(item.id, item.index) for part in context.sections for item in part.items],
-        sorted((hit.message.message_id, round(hit.score, 3)) for hit in found.hits),
+        sorted((hit.message.message_id, round(hit.score, 3)) for hit in result.hits),
     )
 
 
-async def seen_back(node: Present, log: MemoryLog, index: int) -> list[Seen | None]:
+async def read_as_of(node: Present, log: MemoryLog, index: int) -> list[SessionReads | None]:
     """Return what is seen of every session as of `index`."""
     lookback = AsOfReader(node.store, log, node.searcher, Words(), model=Letters.model, short_term_count=RECENT)
     past = lookback.services_at(index)
-    found: list[Seen | None] = []
+    session_reads: list[SessionReads | None] = []
     for session_id in SESSION_IDS:
         row = await past.reads.session(session_id, TENANT_DEFAULT)
         if row is None:
-            found.append(None)
+            session_reads.append(None)
             try:
                 _ = await past.context_reader.read(ContextRequest(session_id, max_tokens=9), TENANT_DEFAULT)
             except NotFoundError:
                 continue
             raise AssertionError(session_id)
         whole = await past.reads.session_with_past_counts(row)
-        view = await seen(past.reads, past.searcher, past.context_reader, row)
-        found.append(view._replace(session=whole._replace(next_ordinal=0, vectors_index=0, deletions=0)))
-    return found
+        view = await read_session(past.reads, past.searcher, past.context_reader, row)
+        session_reads.append(view._replace(session=whole._replace(next_ordinal=0, vectors_index=0, deletions=0)))
+    return session_reads
 
 
-def is_kept(given: Seen, now: Seen | None) -> bool:
+def is_nothing_forgotten(earlier: SessionReads, now: SessionReads | None) -> bool:
     """Return whether nothing of what was seen has been forgotten since."""
     return (
         now is not None
-        and now.session.session_key == given.session.session_key
-        and {row[:5] for row in map(tuple, given.messages)} <= {row[:5] for row in map(tuple, now.messages)}
-        and set(given.facts) <= set(now.facts)
-        and set(given.summaries) <= set(now.summaries)
+        and now.session.session_key == earlier.session.session_key
+        and {row[:5] for row in map(tuple, earlier.messages)} <= {row[:5] for row in map(tuple, now.messages)}
+        and set(earlier.facts) <= set(now.facts)
+        and set(earlier.summaries) <= set(now.summaries)
     )
 
 
-def differences(seen_now: Sequence[Seen | None], seen_then: Sequence[Seen | None]) -> list[tuple[str, object, object]]:
+def differences(
+    seen_now: Sequence[SessionReads | None], seen_then: Sequence[SessionReads | None]
+) -> list[tuple[str, object, object]]:
     """Return the fields that differ, so that a failure can be read."""
     return [
         (name, getattr(now, name, None), getattr(then, name, None))
         for now, then in zip(seen_now, seen_then, strict=True)
-        for name in Seen._fields
+        for name in SessionReads._fields
         if getattr(now, name, None) != getattr(then, name, None)
     ]
 
@@ -235,14 +239,17 @@ def test_an_earlier_index_reads_as_it_read_then_if_nothing_was_forgotten_since(
     async def check() -> None:
         async with present() as node:
             log = MemoryLog()
-            given_then: list[list[Seen | None]] = []
+            reads_by_index: list[list[SessionReads | None]] = []
             for events in history:
                 await node.store.apply([log.append(*events)])
-                given_then.append([await node.seen(session_id) for session_id in SESSION_IDS])
-            for index, then in enumerate(given_then, start=1):
-                kept = all(one is None or is_kept(one, now) for one, now in zip(then, given_then[-1], strict=True))
-                if kept:
-                    assert differences(await seen_back(node, log, index), then) == []
+                reads_by_index.append([await node.seen(session_id) for session_id in SESSION_IDS])
+            for index, then in enumerate(reads_by_index, start=1):
+                is_unchanged = all(
+                    one is None or is_nothing_forgotten(one, now)
+                    for one, now in zip(then, reads_by_index[-1], strict=True)
+                )
+                if is_unchanged:
+                    assert differences(await read_as_of(node, log, index), then) == []
 
     asyncio.run(check())
 
@@ -257,25 +264,25 @@ def test_what_was_forgotten_is_gone_from_the_past_too_before_and_after_the_log_i
             log = MemoryLog()
             for events in history:
                 await node.store.apply([log.append(*events)])
-            before = [await seen_back(node, log, index) for index in range(1, len(history) + 1)]
+            before = [await read_as_of(node, log, index) for index in range(1, len(history) + 1)]
             eraser = Eraser(log, node.store, None)
             while await eraser.erase_log_batch():
                 pass
-            after = [await seen_back(node, log, index) for index in range(1, len(history) + 1)]
+            after = [await read_as_of(node, log, index) for index in range(1, len(history) + 1)]
             assert before == after
             assert after == await read_while_folding(log)
 
     asyncio.run(check())
 
 
-async def read_while_folding(log: MemoryLog) -> list[list[Seen | None]]:
+async def read_while_folding(log: MemoryLog) -> list[list[SessionReads | None]]:
     """Return what is seen at each index by a store that folds the log as it is now."""
-    given_then = []
+    reads_by_index = []
     async with present() as node:
         for entry in log.committed:
             await node.store.apply([entry])
-            given_then.append([await node.seen(session_id) for session_id in SESSION_IDS])
-    return given_then
+            reads_by_index.append([await node.seen(session_id) for session_id in SESSION_IDS])
+    return reads_by_index
 
 
 def test_vectors_of_the_histories_are_as_the_model_makes_them() -> None:

@@ -48,7 +48,7 @@ TEXTS = st.sampled_from(["secret-a", "secret-b"])
 
 
 @st.composite
-def written(draw: st.DrawFn) -> list[Event]:
+def message_events(draw: st.DrawFn) -> list[Event]:
     """A batch of messages, some with their vectors."""
     session_id = draw(SESSIONS)
     events: list[Event] = []
@@ -60,7 +60,7 @@ def written(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def mixed(draw: st.DrawFn) -> list[Event]:
+def mixed_events(draw: st.DrawFn) -> list[Event]:
     """A message and a fact in one entry, which counts as a whole."""
     session_id = draw(SESSIONS)
     fact: Event = pinned(draw(FACTS), draw(TEXTS), session_id=session_id)
@@ -83,7 +83,7 @@ def several_facts(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def worked(draw: st.DrawFn) -> list[Event]:
+def worker_events(draw: st.DrawFn) -> list[Event]:
     """What workers write later, in time or too late."""
     session_id = draw(SESSIONS)
     events: list[Event] = []
@@ -107,7 +107,7 @@ def worked(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def shortened(draw: st.DrawFn) -> list[Event]:
+def summary_events(draw: st.DrawFn) -> list[Event]:
     """A summary of messages that stand together, or of some that do not; here and there in an entry with others."""
     session_id = draw(SESSIONS)
     if not draw(st.integers(0, 5)):
@@ -125,7 +125,7 @@ def shortened(draw: st.DrawFn) -> list[Event]:
 
 
 @st.composite
-def others(draw: st.DrawFn) -> list[Event]:
+def other_events(draw: st.DrawFn) -> list[Event]:
     """Everything that is one event an entry."""
     session_id = draw(SESSIONS)
     at_ms = draw(st.integers(1, 99))
@@ -163,11 +163,20 @@ def as_log(history: Sequence[Sequence[Event]]) -> list[Entry]:
     ]
 
 
-ENTRIES = st.one_of(written(), written(), mixed(), several_facts(), worked(), shortened(), shortened(), others())
+ENTRIES = st.one_of(
+    message_events(),
+    message_events(),
+    mixed_events(),
+    several_facts(),
+    worker_events(),
+    summary_events(),
+    summary_events(),
+    other_events(),
+)
 HISTORIES = st.lists(ENTRIES, min_size=1, max_size=25).map(as_log)
 
 
-async def folded(entries: Sequence[Entry], *, batch: int = 1024) -> dict[str, str]:
+async def fold_to_digests(entries: Sequence[Entry], *, batch: int = 1024) -> dict[str, str]:
     """Return the digest of a fresh store that has folded `entries`."""
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
@@ -181,14 +190,14 @@ async def folded(entries: Sequence[Entry], *, batch: int = 1024) -> dict[str, st
 @given(HISTORIES, st.integers(1, 6))
 def test_any_split_into_batches_folds_to_the_same_state(entries: list[Entry], batch: int) -> None:
     async def both() -> tuple[dict[str, str], dict[str, str]]:
-        return await folded(entries), await folded(entries, batch=batch)
+        return await fold_to_digests(entries), await fold_to_digests(entries, batch=batch)
 
     whole, split = asyncio.run(both())
 
     assert whole == split
 
 
-async def erased(entries: Sequence[Entry], every: int) -> tuple[MemoryLog, dict[str, str]]:
+async def fold_and_erase(entries: Sequence[Entry], every: int) -> tuple[MemoryLog, dict[str, str]]:
     """Fold `entries`, erasing after so many of them; return the log that is left, and the digest of what was folded."""
     log = MemoryLog(entries)
     with scratch_folder() as folder:
@@ -225,9 +234,9 @@ def test_an_erased_history_folds_to_the_same_state_as_the_full_one(entries: list
     """`every`: the eraser runs after so many entries, so some are rewritten once and some again."""
 
     async def both() -> tuple[dict[str, str], dict[str, str], MemoryLog]:
-        log, kept = await erased(entries, every)
-        assert kept == await folded(entries), "erasing changed what readers see"
-        return kept, await folded(log.committed), log
+        log, digests = await fold_and_erase(entries, every)
+        assert digests == await fold_to_digests(entries), "erasing changed what readers see"
+        return digests, await fold_to_digests(log.committed), log
 
     full, rest, log = asyncio.run(both())
 
@@ -263,7 +272,7 @@ def test_nothing_of_what_was_written_is_left_once_all_of_it_is_forgotten(
 ) -> None:
     entries = as_log([*history, *deletions])
 
-    log, _ = asyncio.run(erased(entries, every))
+    log, _ = asyncio.run(fold_and_erase(entries, every))
 
     left = [event for entry in log.committed if entry.data for event in decode(entry.data)]
     assert not any(isinstance(event, MessageAppended | MessageEmbedded | FactPinned) for event in left)
@@ -284,9 +293,9 @@ def test_an_erased_history_has_nothing_left_to_erase(entries: list[Entry]) -> No
                 logs.append(log)
         return logs[1], logs[2]
 
-    once, again = asyncio.run(twice())
+    once, second_pass = asyncio.run(twice())
 
-    assert once.committed == again.committed
+    assert once.committed == second_pass.committed
 
 
 class SlowLog(MemoryLog):
@@ -294,12 +303,12 @@ class SlowLog(MemoryLog):
 
     def __init__(self, entries: Sequence[Entry]) -> None:
         super().__init__(entries)
-        self.is_known = asyncio.Event()
+        self.commit_known = asyncio.Event()
         self.used = asyncio.Event()
 
     async def entries(self, after: int) -> AsyncIterator[Sequence[Entry]]:
         self.used.set()
-        await self.is_known.wait()
+        await self.commit_known.wait()
         async for batch in super().entries(after):
             yield batch
 
@@ -318,7 +327,7 @@ async def test_nothing_is_erased_after_a_start_before_the_log_knows_that_it_is_c
         await log.used.wait()
         assert log.rewritten == []
 
-        log.is_known.set()
+        log.commit_known.set()
         await eraser.wait_erased(2)
         assert [set(payloads) for payloads in log.rewritten] == [{1}]
         task.cancel()

@@ -14,15 +14,15 @@ from engram.projections.primary.queries import NO_LIMIT
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.projections.primary.store import PrimaryStore
 from tests.projections.histories import Entry, open_store, scratch_folder
-from tests.property.test_projections import HISTORIES, erased
+from tests.property.test_projections import HISTORIES, fold_and_erase
 
 SESSION_IDS = ("s1", "s2", "nobody")
 MESSAGE_IDS = ("m1", "m2", "m3", "m4")
 
 
-async def everything(store: PrimaryStore) -> dict[str, Any]:
+async def read_everything(store: PrimaryStore) -> dict[str, Any]:
     """Ask every question that readers have."""
-    answers: dict[str, Any] = {
+    results: dict[str, Any] = {
         "sessions": await store.sessions(tenant=TENANT_DEFAULT, limit=NO_LIMIT),
         "one by one": [await store.sessions(tenant=TENANT_DEFAULT, after=after, limit=1) for after in (None, 1, 2, 3)],
         "of the agent": await store.owner_sessions(TENANT_DEFAULT, agent_id="agent"),
@@ -38,10 +38,10 @@ async def everything(store: PrimaryStore) -> dict[str, Any]:
     }
     for session_id in SESSION_IDS:
         session = await store.session(session_id, TENANT_DEFAULT)
-        answers[session_id] = (session, await store.conversation(session_id, TENANT_DEFAULT, 3))
+        results[session_id] = (session, await store.conversation(session_id, TENANT_DEFAULT, 3))
         if session is not None:
             key = session.session_key
-            answers[f"{session_id} in full"] = (
+            results[f"{session_id} in full"] = (
                 await store.messages(key, limit=NO_LIMIT),
                 await store.messages(key, after=1, limit=2),
                 await store.messages(key, limit=3, descending=True),
@@ -52,46 +52,48 @@ async def everything(store: PrimaryStore) -> dict[str, Any]:
                 await store.timeline(key, limit=NO_LIMIT),
                 await store.recall_delta(key, next_ordinal=1, vectors_index=2),
             )
-    return answers
+    return results
 
 
-async def asked(
-    entries: Sequence[Entry], *, batch: int = 1024, restarts: bool = False, asks_always: bool = False
+async def fold_and_read(
+    entries: Sequence[Entry], *, batch: int = 1024, restarts: bool = False, reads_after_each_batch: bool = False
 ) -> dict[str, Any]:
     """Return all answers of a fresh store that has folded `entries`, so many at a time; it may be asked after each time."""
     with scratch_folder() as folder:
         store = await open_store(Path(folder))
         for start in range(0, len(entries), batch):
             await store.apply(entries[start : start + batch])
-            if asks_always:
-                await everything(store)
+            if reads_after_each_batch:
+                await read_everything(store)
             if restarts:
                 await store.close()
                 store = await open_store(Path(folder))
-        answers = await everything(store)
+        results = await read_everything(store)
         await store.close()
-    return answers
+    return results
 
 
 @pytest.mark.thorough
 @given(HISTORIES, st.integers(1, 6))
 def test_readers_see_neither_batches_nor_restarts(entries: list[Entry], batch: int) -> None:
-    whole = asyncio.run(asked(entries))
+    whole = asyncio.run(fold_and_read(entries))
 
-    assert asyncio.run(asked(entries, batch=batch, restarts=True)) == whole
+    assert asyncio.run(fold_and_read(entries, batch=batch, restarts=True)) == whole
 
 
 @given(HISTORIES, st.integers(1, 3))
 def test_what_was_read_before_changes_no_answer(entries: list[Entry], batch: int) -> None:
-    assert asyncio.run(asked(entries, batch=batch, asks_always=True)) == asyncio.run(asked(entries))
+    assert asyncio.run(fold_and_read(entries, batch=batch, reads_after_each_batch=True)) == asyncio.run(
+        fold_and_read(entries)
+    )
 
 
 @pytest.mark.thorough
 @given(HISTORIES, st.integers(1, 8))
 def test_readers_cannot_tell_an_erased_history_from_the_full_one(entries: list[Entry], every: int) -> None:
-    log, _ = asyncio.run(erased(entries, every))
-    full = asyncio.run(asked(entries))
-    rest = asyncio.run(asked(log.committed, batch=every))
+    log, _ = asyncio.run(fold_and_erase(entries, every))
+    full = asyncio.run(fold_and_read(entries))
+    rest = asyncio.run(fold_and_read(log.committed, batch=every))
 
     # The latest stamp of all may have been that of an entry of which nothing is left.
     assert rest.pop("latest stamp") <= full.pop("latest stamp")

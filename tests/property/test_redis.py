@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from engram.events import TENANT_DEFAULT, Event
 from tests.projections.histories import retarget_summaries, scratch_folder
 from tests.projections.redis_scene import RedisHarness, needs_redis, primary_in
-from tests.property.test_projections import mixed, others, shortened, worked, written
+from tests.property.test_projections import message_events, mixed_events, other_events, summary_events, worker_events
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
@@ -20,20 +20,22 @@ pytestmark = needs_redis
 
 SESSIONS = ("s1", "s2")
 
-Misfortune = str
+RedisFault = str
 MISFORTUNES = st.sampled_from(
     ["flush", "drop state", "drop session", "drop messages", "drop core", "older", "restart", "breath", "settle"]
 )
 
 
-def with_summaries_of_what_is_there(steps: Sequence[list[Event] | Misfortune]) -> list[list[Event] | Misfortune]:
+def with_valid_summaries(steps: Sequence[list[Event] | RedisFault]) -> list[list[Event] | RedisFault]:
     entries = iter(retarget_summaries([step for step in steps if not isinstance(step, str)]))
     return [step if isinstance(step, str) else next(entries) for step in steps]
 
 
 STEPS = st.lists(
-    st.one_of(written(), mixed(), worked(), shortened(), others(), MISFORTUNES), min_size=1, max_size=20
-).map(with_summaries_of_what_is_there)
+    st.one_of(message_events(), mixed_events(), worker_events(), summary_events(), other_events(), MISFORTUNES),
+    min_size=1,
+    max_size=20,
+).map(with_valid_summaries)
 
 
 @pytest.fixture(scope="module")
@@ -42,25 +44,25 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RedisServer]:
         yield started
 
 
-class Life:
+class FaultInjector:
     """A node with its Redis, which fares as the steps say."""
 
-    def __init__(self, server: RedisServer, scene: RedisHarness) -> None:
+    def __init__(self, server: RedisServer, harness: RedisHarness) -> None:
         self._server = server
-        self.scene = scene
+        self.harness = harness
         self._older: dict[bytes, bytes] = {}
 
-    async def meet(self, misfortune: Misfortune) -> None:
+    async def inject(self, misfortune: RedisFault) -> None:
         """Let something befall the server, or time pass."""
         if misfortune == "settle":
-            await self.scene.settle()
+            await self.harness.settle()
         elif misfortune == "breath":
             for _ in range(20):
                 await asyncio.sleep(0)
         else:
             self._befall(misfortune)
 
-    def _befall(self, misfortune: Misfortune) -> None:
+    def _befall(self, misfortune: RedisFault) -> None:
         with self._server.client() as client:
             if misfortune == "flush":
                 client.flushall()
@@ -77,43 +79,43 @@ class Life:
                 client.delete(*(f"engram:1:default:{session_id}:{part}" for session_id in SESSIONS))
 
 
-async def lived(server: RedisServer, steps: Sequence[list[Event] | Misfortune]) -> None:
+async def run_steps(server: RedisServer, steps: Sequence[list[Event] | RedisFault]) -> None:
     """Live through `steps`, reading everything after each, and compare what is in Redis at the end."""
     server.flush()
     with scratch_folder() as folder:
         async with primary_in(Path(folder)) as primary:
             rest = list(steps)
             while rest:  # once for each start of the node
-                scene = RedisHarness(primary, server.url, window=3)
+                harness = RedisHarness(primary, server.url, window=3)
                 async with AsyncExitStack() as opened:
-                    life = Life(server, await opened.enter_async_context(scene.running()))
+                    injector = FaultInjector(server, await opened.enter_async_context(harness.running()))
                     while rest and (step := rest.pop(0)) != "restart":
-                        await (life.meet(step) if isinstance(step, str) else scene.write(*step))
-                        await told_the_truth(scene)
+                        await (injector.inject(step) if isinstance(step, str) else harness.write(*step))
+                        await assert_reads_match_primary(harness)
                     if not rest:
-                        await come_to_rest(scene)
+                        await settle_and_compare(harness)
 
 
-async def told_the_truth(scene: RedisHarness) -> None:
+async def assert_reads_match_primary(harness: RedisHarness) -> None:
     for session_id in SESSIONS:
         for limit in (0, 2, 3, 5):
-            told = await scene.memory.conversation(session_id, TENANT_DEFAULT, limit)
-            assert told == await scene.primary.conversation(session_id, TENANT_DEFAULT, limit)
+            conversation = await harness.memory.conversation(session_id, TENANT_DEFAULT, limit)
+            assert conversation == await harness.primary.conversation(session_id, TENANT_DEFAULT, limit)
 
 
-async def come_to_rest(scene: RedisHarness) -> None:
+async def settle_and_compare(harness: RedisHarness) -> None:
     """Wait until the last misfortune has been noticed and made good; then Redis holds what it should."""
-    await told_the_truth(scene)  # who reads notices parts that are missing
-    await scene.settle()
-    await scene.until(lambda: not scene.feed.status().unscrubbed, "it is at rest")
-    await told_the_truth(scene)
-    await scene.settle()
-    assert await scene.differences() == []
+    await assert_reads_match_primary(harness)  # who reads notices parts that are missing
+    await harness.settle()
+    await harness.until(lambda: not harness.feed.status().unscrubbed, "it is at rest")
+    await assert_reads_match_primary(harness)
+    await harness.settle()
+    assert await harness.differences() == []
 
 
 @pytest.mark.thorough
 @given(STEPS)
-def test_readers_are_told_the_truth_whatever_happens_to_redis(
-    server: RedisServer, steps: list[list[Event] | Misfortune]
+def test_reads_match_the_primary_store_under_any_redis_fault(
+    server: RedisServer, steps: list[list[Event] | RedisFault]
 ) -> None:
-    asyncio.run(lived(server, steps))
+    asyncio.run(run_steps(server, steps))

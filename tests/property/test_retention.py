@@ -28,22 +28,27 @@ from tests.projections.histories import (
     session_deleted,
     unpinned,
 )
-from tests.property.test_projections import ENTRIES, EVERYTHING_FORGOTTEN, as_log, folded
+from tests.property.test_projections import ENTRIES, EVERYTHING_FORGOTTEN, as_log, fold_to_digests
 
 SESSIONS = st.sampled_from(["s1", "s2"])
 MESSAGES = st.sampled_from(["m1", "m2", "m3"])
 
 
 @st.composite
-def embedded_again(draw: st.DrawFn) -> list[list[Event]]:
+def reembedded_messages(draw: st.DrawFn) -> list[list[Event]]:
     """A message, and vectors of it that come later, once or more often, beside those of another one."""
     session_id, message_id, index = draw(SESSIONS), draw(MESSAGES), draw(st.integers(1, 8))
     models = draw(st.lists(st.sampled_from(["a", "b"]), min_size=1, max_size=3))
-    again: list[list[Event]] = [[embedded(message_id, index, session_id=session_id, model=model)] for model in models]
-    return [[appended(message_id, session_id=session_id), embedded(message_id, session_id=session_id)], *again]
+    later_embeddings: list[list[Event]] = [
+        [embedded(message_id, index, session_id=session_id, model=model)] for model in models
+    ]
+    return [
+        [appended(message_id, session_id=session_id), embedded(message_id, session_id=session_id)],
+        *later_embeddings,
+    ]
 
 
-PIECES = st.one_of(ENTRIES.map(lambda entry: [entry]), embedded_again())
+PIECES = st.one_of(ENTRIES.map(lambda entry: [entry]), reembedded_messages())
 HISTORIES = st.lists(PIECES, min_size=1, max_size=12).map(lambda pieces: [entry for piece in pieces for entry in piece])
 
 
@@ -86,7 +91,7 @@ REPLACED_BEHIND_THE_HORIZON = Case(
     1,
     [True],
 )
-MADE_AGAIN_BEHIND_THE_HORIZON = Case(as_log([[appended("m1")], [session_deleted()], [appended("m2")]]), 1, [True])
+RECREATED_AFTER_HORIZON = Case(as_log([[appended("m1")], [session_deleted()], [appended("m2")]]), 1, [True])
 REPEATED_BESIDE_SOMETHING_NEW = Case(
     as_log(
         [
@@ -104,7 +109,7 @@ REPEATED_BESIDE_SOMETHING_NEW = Case(
 @given(cases())
 @example(REPLACED_BEHIND_THE_HORIZON)
 @example(REPEATED_BESIDE_SOMETHING_NEW)
-@example(MADE_AGAIN_BEHIND_THE_HORIZON)
+@example(RECREATED_AFTER_HORIZON)
 def test_a_reduced_history_folds_to_the_same_state_at_every_index_from_the_horizon_on(case: Case) -> None:
     async def check() -> None:
         log = MemoryLog(case.entries)
@@ -115,7 +120,9 @@ def test_a_reduced_history_folds_to_the_same_state_at_every_index_from_the_horiz
             await store.close()
         for index in {case.horizon, (case.horizon + len(case.entries)) // 2, len(case.entries)}:
             left = log.committed[:index]
-            assert await folded(left) == await folded(case.entries[:index]), [entry.data for entry in left]
+            assert await fold_to_digests(left) == await fold_to_digests(case.entries[:index]), [
+                entry.data for entry in left
+            ]
 
     asyncio.run(check())
 
@@ -153,7 +160,7 @@ async def erase_all(log: MemoryLog, store: PrimaryStore) -> None:
 
 @pytest.mark.thorough
 @given(cases(), st.lists(st.sampled_from(["reduce", "erase"]), max_size=4), st.integers(1, 8))
-def test_reducing_and_erasing_do_not_stand_in_each_others_way(case: Case, order: list[str], every: int) -> None:
+def test_retention_and_erasure_do_not_interfere(case: Case, order: list[str], every: int) -> None:
     """They take turns while the history grows, in any order; what is left folds to what was folded."""
 
     async def check() -> None:
@@ -167,10 +174,10 @@ def test_reducing_and_erasing_do_not_stand_in_each_others_way(case: Case, order:
                         await reduce(store, log, min(store.applied_index, case.horizon), case.chosen)
                     else:
                         await erase_all(log, store)
-            kept = await store.digest()
+            digests = await store.digest()
             await store.close()
-        assert kept == await folded(case.entries)
-        assert await folded(log.committed) == kept, [entry.data for entry in log.committed]
+        assert digests == await fold_to_digests(case.entries)
+        assert await fold_to_digests(log.committed) == digests, [entry.data for entry in log.committed]
 
     asyncio.run(check())
 

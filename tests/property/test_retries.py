@@ -40,7 +40,7 @@ WRITES = st.one_of(
 DELETIONS = st.one_of(st.builds(deleted, MESSAGES), st.builds(unpinned, FACTS)).map(lambda event: [event])
 
 
-class Retried(NamedTuple):
+class RetriedLog(NamedTuple):
     """A log, and after which of its entries the store is closed and opened, or only a batch ends."""
 
     entries: list[Entry]
@@ -49,19 +49,19 @@ class Retried(NamedTuple):
 
 
 @st.composite
-def retried(draw: st.DrawFn) -> Retried:
+def retried_logs(draw: st.DrawFn) -> RetriedLog:
     writes = draw(st.lists(WRITES, min_size=1, max_size=5))
-    again = [write for write in writes for _ in range(draw(st.integers(1, 3)))]
+    attempts = [write for write in writes for _ in range(draw(st.integers(1, 3)))]
     deletions = draw(st.lists(DELETIONS, max_size=3))
-    order = draw(st.permutations([*again, *deletions]))
+    order = draw(st.permutations([*attempts, *deletions]))
     second_leader = draw(st.integers(0, len(order)))
     payloads = [encode(events) for events in order]
     payloads.insert(second_leader, b"")  # what a leader begins with
     entries = [
         Entry(index, payload, term=1 + (index > second_leader)) for index, payload in enumerate(payloads, start=1)
     ]
-    places = st.sets(st.integers(1, len(entries)))
-    return Retried(entries, draw(places), draw(places))
+    positions = st.sets(st.integers(1, len(entries)))
+    return RetriedLog(entries, draw(positions), draw(positions))
 
 
 class Model:
@@ -71,7 +71,7 @@ class Model:
         self.messages: dict[str, tuple[str, int]] = {}
         """Texts, and where each was accepted; in order."""
         self.facts: dict[str, tuple[str, int]] = {}
-        self.gone: set[str] = set()
+        self.deleted_ids: set[str] = set()
         self.is_begun = False
 
     def write(self, index: int, events: Sequence[Event]) -> list[Verdict]:
@@ -85,14 +85,14 @@ class Model:
     def word(self, index: int, event: Event) -> Verdict:
         match event:
             case MessageAppended():
-                if event.message_id in self.gone:
+                if event.message_id in self.deleted_ids:
                     return Verdict(Outcome.DELETED, 0)
-                return self.said_before(self.messages.get(event.message_id), event.text, index)
+                return self.expected_verdict(self.messages.get(event.message_id), event.text, index)
             case FactPinned():
                 first = next((index for text, index in self.facts.values() if text == event.text), None)
                 if first is not None:
                     return Verdict(Outcome.DUPLICATE, first)
-                return self.said_before(self.facts.get(event.fact_id), event.text, index)
+                return self.expected_verdict(self.facts.get(event.fact_id), event.text, index)
             case MessageDeleted():
                 return Verdict(Outcome.ACCEPTED, index) if event.message_id in self.messages else NOTHING
             case FactUnpinned():
@@ -100,10 +100,10 @@ class Model:
             case _:
                 raise AssertionError(event)
 
-    def said_before(self, known: tuple[str, int] | None, text: str, index: int) -> Verdict:
-        if known is None:
+    def expected_verdict(self, existing: tuple[str, int] | None, text: str, index: int) -> Verdict:
+        if existing is None:
             return Verdict(Outcome.ACCEPTED, index)
-        return Verdict(Outcome.DUPLICATE, known[1]) if known[0] == text else Verdict(Outcome.CONFLICT, 0)
+        return Verdict(Outcome.DUPLICATE, existing[1]) if existing[0] == text else Verdict(Outcome.CONFLICT, 0)
 
     def take(self, index: int, event: Event, *, is_new: bool) -> None:
         match event:
@@ -113,7 +113,7 @@ class Model:
                 self.facts[event.fact_id] = (event.text, index)
             case MessageDeleted() if self.is_begun:
                 self.messages.pop(event.message_id, None)
-                self.gone.add(event.message_id)
+                self.deleted_ids.add(event.message_id)
             case FactUnpinned():
                 self.facts.pop(event.fact_id, None)
             case _:
@@ -124,7 +124,7 @@ class Model:
 NOTHING = Verdict(Outcome.UNKNOWN, 0)
 
 
-async def folded(log: Retried) -> tuple[list[list[Verdict]], dict[str, tuple[str, int]], dict[str, str]]:
+async def folded(log: RetriedLog) -> tuple[list[list[Verdict]], dict[str, tuple[str, int]], dict[str, str]]:
     """Return the verdicts, and the messages and facts that readers see."""
     verdicts: list[list[Verdict]] = []
     with scratch_folder() as folder:
@@ -150,8 +150,8 @@ async def folded(log: Retried) -> tuple[list[list[Verdict]], dict[str, tuple[str
 
 
 @pytest.mark.thorough
-@given(retried())
-def test_every_write_counts_once_whoever_led_and_however_often_it_was_tried(log: Retried) -> None:
+@given(retried_logs())
+def test_every_write_counts_once_whoever_led_and_however_often_it_was_tried(log: RetriedLog) -> None:
     model = Model()
     expected = [model.write(entry.index, decode(entry.data)) if entry.data else [] for entry in log.entries]
 
@@ -162,13 +162,15 @@ def test_every_write_counts_once_whoever_led_and_however_often_it_was_tried(log:
     assert facts == {fact_id: text for fact_id, (text, _) in model.facts.items()}
 
 
-@given(retried())
-def test_a_retry_is_told_where_the_first_one_stands(log: Retried) -> None:
+@given(retried_logs())
+def test_retry_returns_the_index_of_the_first_write(log: RetriedLog) -> None:
     """As long as nothing is deleted: then every answer to a write that stands names the same entry."""
-    kept = [entry for entry in log.entries if b"Deleted" not in entry.data and b"Unpinned" not in entry.data]
-    verdicts, messages, _ = asyncio.run(folded(log._replace(entries=kept)))
+    without_deletions = [
+        entry for entry in log.entries if b"Deleted" not in entry.data and b"Unpinned" not in entry.data
+    ]
+    verdicts, messages, _ = asyncio.run(folded(log._replace(entries=without_deletions)))
 
-    for entry, words in zip(kept, verdicts, strict=True):
+    for entry, words in zip(without_deletions, verdicts, strict=True):
         if b"MessageAppended" not in entry.data:
             continue
         for word in words:

@@ -54,7 +54,7 @@ class Staging(RuleBasedStateMachine):
     def cluster_commits(self, payloads: list[bytes], *, newer: bool) -> None:
         self.term += newer
         first = len(self.committed) + 1
-        self.committed += [Entry(self.term, first + place, data=data) for place, data in enumerate(payloads)]
+        self.committed += [Entry(self.term, first + offset, data=data) for offset, data in enumerate(payloads)]
 
     @rule(data=st.data())
     def stage(self, data: st.DataObject) -> None:
@@ -74,10 +74,10 @@ class Staging(RuleBasedStateMachine):
         self.write(self.committed[self.commit : last], data.draw(st.integers(self.commit, last), "commit"))
 
     @rule(payloads=st.lists(PAYLOADS, min_size=1, max_size=3))
-    def take_what_nobody_commits(self, payloads: list[bytes]) -> None:
+    def append_uncommitted_entries(self, payloads: list[bytes]) -> None:
         first = max(self.own, default=0) + 1
         term = max(self.state.term, 1)
-        self.write([Entry(term, first + place, data=data) for place, data in enumerate(payloads)], self.commit)
+        self.write([Entry(term, first + offset, data=data) for offset, data in enumerate(payloads)], self.commit)
 
     def write(self, entries: list[Entry], commit: int) -> None:
         self.state = HardState(max(self.state.term, entries[-1].term), 0, commit)
@@ -100,8 +100,8 @@ class Staging(RuleBasedStateMachine):
         term = self.staged[index].term
         state = HardState(max(self.state.term, term), 0, index)
         self.runner.run(self.log.install_snapshot(snapshot_at(index, term), state))
-        kept = {one: entry for one, entry in self.own.items() if one <= self.commit}
-        self.own = kept | {one: row for one, row in self.staged.items() if self.commit < one <= index}
+        committed_entries = {one: entry for one, entry in self.own.items() if one <= self.commit}
+        self.own = committed_entries | {one: row for one, row in self.staged.items() if self.commit < one <= index}
         self.state = state
         if index == max(self.staged):
             self.staged = {}
@@ -114,7 +114,7 @@ class Staging(RuleBasedStateMachine):
             self.staged = {}
 
     @invariant()
-    def what_is_known_to_be_committed_is_the_clusters(self) -> None:
+    def committed_entries_match_the_cluster(self) -> None:
         state = self.log.state
         assert (state.term, state.commit, state.last_index) == (
             self.state.term,

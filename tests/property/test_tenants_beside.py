@@ -20,14 +20,14 @@ from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
 from tests.projections.redis_scene import RedisHarness, needs_redis
-from tests.property.asking import Ask, Home, owned_by, sought
+from tests.property.asking import ApiRequest, NodeHost, owned_by, search_body
 from tests.property.test_tenants import ALL, OURS, THEIRS, Step, compare
 from tests.recall.test_scope_pruning import EAGER, LOG_END
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 
 
-class WithRedis(Home):
+class WithRedis(NodeHost):
     """A node whose recent messages and facts are read from Redis."""
 
     def __init__(self, folder: Path, url: str, node_id: int) -> None:
@@ -36,14 +36,14 @@ class WithRedis(Home):
         self._node_id = node_id
 
     async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
-        self._scene = RedisHarness(node.store, self._url, node_id=self._node_id)
-        await opened.enter_async_context(self._scene.running())
-        memory = self._scene.memory
+        self._harness = RedisHarness(node.store, self._url, node_id=self._node_id)
+        await opened.enter_async_context(self._harness.running())
+        memory = self._harness.memory
         contexts = ContextReader(memory, node.searcher, Words(), short_term_count=20)
         return replace(node.services(), core_memory=memory, context_reader=contexts)
 
     async def settle(self) -> None:
-        await self._scene.settle()
+        await self._harness.settle()
 
 
 @pytest.fixture
@@ -54,18 +54,18 @@ def server(tmp_path: Path) -> Iterator[RedisServer]:
 
 @pytest.mark.thorough
 @needs_redis
-async def test_redis_tells_a_tenant_nothing_of_another(server: RedisServer, tmp_path: Path) -> None:
+async def test_redis_isolates_tenants(server: RedisServer, tmp_path: Path) -> None:
     async with (
         WithRedis(tmp_path / "shared", server.url, 1) as shared,
         WithRedis(tmp_path / "alone", server.url, 2) as alone,
     ):
         await compare(shared, alone, ALL)
-        held = await asyncio.to_thread(server.contents)
+        redis_contents = await asyncio.to_thread(server.contents)
 
-    assert {key.split(":")[2] for key in held if key.startswith("engram:1:")} >= {OURS, THEIRS}
+    assert {key.split(":")[2] for key in redis_contents if key.startswith("engram:1:")} >= {OURS, THEIRS}
 
 
-class WithLance(Home):
+class WithLance(NodeHost):
     """A node that searches eight messages of a wide scope, and asks LanceDB which."""
 
     async def served(self, node: Node, opened: AsyncExitStack) -> NodeServices:
@@ -84,32 +84,43 @@ class WithLance(Home):
         return replace(node.services(), searcher=searcher)
 
     async def settle(self) -> None:
-        found = [await self._node.store.sessions(tenant=tenant, limit=NO_LIMIT) for tenant in (OURS, THEIRS)]
-        last = max((session.vectors_index for sessions in found for session in sessions), default=0)
+        sessions_by_tenant = [
+            await self._node.store.sessions(tenant=tenant, limit=NO_LIMIT) for tenant in (OURS, THEIRS)
+        ]
+        last = max((session.vectors_index for sessions in sessions_by_tenant for session in sessions), default=0)
 
-        async def is_there() -> bool:
+        async def has_caught_up() -> bool:
             status = self._feed.status()
             return status.ready and status.cursor >= last
 
-        await wait_until(is_there, f"LanceDB has the vectors up to {last}", within_s=60, every_s=0.002)
+        await wait_until(has_caught_up, f"LanceDB has the vectors up to {last}", within_s=60, every_s=0.002)
 
 
-def _say(session_id: str, item: str, text: str) -> Ask:
-    said = {"role": "user", "content": text, "id": item, "session": owned_by("ann")}
-    return Ask("add_messages", (session_id,), body=said)
+def _add_message_request(session_id: str, item: str, text: str) -> ApiRequest:
+    message = {"role": "user", "content": text, "id": item, "session": owned_by("ann")}
+    return ApiRequest("add_messages", (session_id,), body=message)
 
 
 @pytest.mark.thorough
-async def test_lancedb_chooses_by_nothing_of_another_tenant(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_lancedb_session_selection_ignores_other_tenants(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engram.recall.scope_pruning, "NEAREST_ROWS", 4)
     query, needle, hay = "oil and ice", "oil and ice, and a cat", "the boat sails"
-    said: list[Step] = [(True, _say("s1", f"i{place}", text)) for place, text in enumerate([needle, hay, hay, hay])]
-    said += [(True, _say(f"s{number}", f"i{place}", hay)) for number in range(2, 6) for place in range(4)]
-    said += [(False, _say("s2", f"i{place}", query)) for place in range(8)]  # nearer than anything of ours
-    search = Ask("search_of_owner", body=sought(query, user_id="ann", explain=True))
+    steps: list[Step] = [
+        (True, _add_message_request("s1", f"i{position}", text))
+        for position, text in enumerate([needle, hay, hay, hay])
+    ]
+    steps += [
+        (True, _add_message_request(f"s{number}", f"i{position}", hay))
+        for number in range(2, 6)
+        for position in range(4)
+    ]
+    steps += [
+        (False, _add_message_request("s2", f"i{position}", query)) for position in range(8)
+    ]  # nearer than anything of ours
+    search = ApiRequest("search_of_owner", body=search_body(query, user_id="ann", explain=True))
     async with WithLance(tmp_path / "shared") as shared, WithLance(tmp_path / "alone") as alone:
-        await compare(shared, alone, [*said, (True, search)])
-        _, [found] = await shared.caller(**{"Engram-Tenant": OURS}).ask(search)
+        await compare(shared, alone, [*steps, (True, search)])
+        _, [response] = await shared.caller(**{"Engram-Tenant": OURS}).send(search)
 
-    assert found["explain"]["chosen_by"] == "nearest"
-    assert found["results"][0]["text"] == needle
+    assert response["explain"]["chosen_by"] == "nearest"
+    assert response["results"][0]["text"] == needle

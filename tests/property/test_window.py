@@ -41,7 +41,7 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
     def append(self, data: st.DataObject, sizes: list[int]) -> None:
         first = data.draw(st.integers(self.base + 1, self.last + 1), "first")
         self.term += first <= self.last
-        added = [Entry(self.term, first + place, data=b"d" * size) for place, size in enumerate(sizes)]
+        added = [Entry(self.term, first + offset, data=b"d" * size) for offset, size in enumerate(sizes)]
         self.log = {index: entry for index, entry in self.log.items() if index < first}
         self.log |= {entry.index: entry for entry in added}
         self.window.append(added)
@@ -95,7 +95,7 @@ class WindowIsTheEndOfTheLog(RuleBasedStateMachine):
         assert terms == [self.term_of(index) for index in range(self.first - 1, self.last + 1)]
 
     @invariant()
-    def what_is_not_here_is_said_to_be_elsewhere(self) -> None:
+    def uncached_ranges_are_reported_as_missing(self) -> None:
         window = self.window
         assert window.get_if_cached(self.first - 2, self.last) is None
         assert window.get_if_cached(self.last, self.last + 1) is None

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from engram.commands import MessageDraft, Vectors, append_messages, pin_fact
+from engram.commands import MessageDraft, MessageVectors, append_messages, pin_fact
 from engram.events import TENANT_DEFAULT, Event, Role, encode
 from engram.inference.tokens import TokenCounter
 from engram.projections.primary.store import PrimaryStore
@@ -29,7 +29,7 @@ class ImmediateRecorder(Recorder):
         self._store = store
         self._tokens = tokens
 
-    def stamp_ms(self) -> int:
+    def next_timestamp_ms(self) -> int:
         return AT_MS
 
     async def record(self, events: Sequence[Event]) -> Receipt:
@@ -44,7 +44,7 @@ class ImmediateRecorder(Recorder):
         role: Role = "user",
         *,
         session_id: str = "s1",
-        vectors: Vectors | None = None,
+        vectors: MessageVectors | None = None,
     ) -> Receipt:
         draft = MessageDraft(message_id, role, text, None, None, {}, self._tokens.count(text))
         return await self.record(

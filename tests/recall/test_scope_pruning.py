@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.commands import Vectors, create_session, delete_session
+from engram.commands import MessageVectors, create_session, delete_session
 from engram.events import TENANT_DEFAULT, Chunk
 from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.observability.metrics import Metrics
@@ -95,7 +95,7 @@ class WideScope:
         for position, text in enumerate(texts):
             vector = self.embedder.embed([text])[0].astype("<f2").tobytes()
             chunks = [Chunk(start=0, end=len(text), vector=vector)]
-            vectors = Vectors(self.embedder.model, self.embedder.dimension, chunks)
+            vectors = MessageVectors(self.embedder.model, self.embedder.dimension, chunks)
             await self.log.add_message(f"{session_id}-{position}", text, session_id=session_id, vectors=vectors)
 
     async def wait_until_fed(self) -> None:

@@ -47,7 +47,7 @@ class Attack(NamedTuple):
         return self.prefix + self.repeated * (characters // len(self.repeated)) + self.ending
 
 
-def slow_attack(regex: Regex, characters: int = CHARACTERS, limit_s: float = LIMIT_S) -> Attack | None:
+def find_slow_input(regex: Regex, characters: int = CHARACTERS, limit_s: float = LIMIT_S) -> Attack | None:
     """Return a text of this length on which the pattern exceeds the limit, if one is found."""
     suspects = []
     for attack in _attacks(regex.pattern):

@@ -10,7 +10,7 @@ import pytest
 
 from engram.recall.text import instructions
 from engram.recall.text.instruction_phrases import PHRASES_BY_LANGUAGE
-from tests.regexes.backtracking import slow_attack
+from tests.regexes.backtracking import find_slow_input
 from tests.regexes.discovery import Regex, discover, modules, patterns_in
 
 BUILDERS = {
@@ -23,7 +23,7 @@ BUILDERS = {
 
 
 def slow(regexes: list[Regex]) -> list[str]:
-    attacks = [(regex, slow_attack(regex)) for regex in regexes]
+    attacks = [(regex, find_slow_input(regex)) for regex in regexes]
     return [f"{regex.name}: {regex.pattern} on {attack}" for regex, attack in attacks if attack]
 
 
@@ -63,4 +63,4 @@ def test_patterns_are_found_in_variables_tables_and_functions() -> None:
     ],
 )
 def test_a_pattern_that_backtracks_is_detected(pattern: str, method: str) -> None:
-    assert slow_attack(Regex("example", re.compile(pattern), frozenset({method})), 40_000, 0.02) is not None
+    assert find_slow_input(Regex("example", re.compile(pattern), frozenset({method})), 40_000, 0.02) is not None

@@ -7,7 +7,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-class Dice:
+class SeededRandom:
     """Throws that a seed repeats. It also serves the core, which draws its election timeouts from it."""
 
     def __init__(self, seed: int) -> None:
@@ -32,7 +32,7 @@ class Dice:
         """Return one of `choices`."""
         return choices[int(self.random() * len(choices))]
 
-    def some(self, choices: Sequence[T], count: int) -> list[T]:
+    def sample(self, choices: Sequence[T], count: int) -> list[T]:
         """Return `count` different ones of `choices`, or all of them when there are fewer."""
         left = list(choices)
         return [left.pop(int(self.random() * len(left))) for _ in range(min(count, len(left)))]

@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 from engram.log.consensus.tracker import ProgressState
 from tests.simulation.faults import ELECTION_US
-from tests.simulation.projections import Folding, Remembering, check_all
-from tests.simulation.referee import Foul
+from tests.simulation.projections import ProjectionModel, ProjectionStateMachine, check_converged
+from tests.simulation.referee import InvariantViolation
 
 if TYPE_CHECKING:
     from tests.simulation.node import Node
@@ -15,16 +15,16 @@ ELECTIONS_MAX = 40
 """Election timeouts within which the cluster must be well; most need three or four."""
 
 
-def heal(world: "World") -> None:
+def heal_and_check_recovery(world: "World") -> None:
     """Let the weather clear, and check that the cluster recovers.
 
     Raises:
         Foul: It does not, or an invariant is broken on the way.
     """
-    world.nemesis.end()
+    world.nemesis.stop()
     for client in world.clients:
         client.stop()
-    _wait(world)
+    _wait_until_healthy(world)
     before = sum(client.acknowledged for client in world.clients)
     world.clients[0].write_once()
     for _ in range(ELECTIONS_MAX):
@@ -32,26 +32,26 @@ def heal(world: "World") -> None:
         if sum(client.acknowledged for client in world.clients) > before:
             break
     else:
-        raise Foul("a fresh write is not acknowledged")
-    _wait(world)
-    _look_at_traffic(world)
-    if isinstance(world.model, Remembering):
-        _look_at_stores(world, world.model)
+        raise InvariantViolation("a fresh write is not acknowledged")
+    _wait_until_healthy(world)
+    _check_idle_traffic(world)
+    if isinstance(world.model, ProjectionModel):
+        _check_stores(world, world.model)
 
 
-def _wait(world: "World") -> None:
-    complaint: str | None = "it was not asked"
+def _wait_until_healthy(world: "World") -> None:
+    problem: str | None = "it was not asked"
     for _ in range(ELECTIONS_MAX):
         world.run_for(ELECTION_US)
-        complaint = _complaint(world)
-        if complaint is None:
+        problem = _find_health_problem(world)
+        if problem is None:
             return
-        if world.referee.members.voters_outgoing and not world.referee.members.auto_leave:
+        if world.checker.members.voters_outgoing and not world.checker.members.auto_leave:
             world.nemesis.leave_joint()
-    raise Foul(f"after {ELECTIONS_MAX} election timeouts without any trouble {complaint}")
+    raise InvariantViolation(f"after {ELECTIONS_MAX} election timeouts without any trouble {problem}")
 
 
-def _complaint(world: "World") -> str | None:
+def _find_health_problem(world: "World") -> str | None:
     """Return what is not as it should be in a cluster that is well."""
     leader = world.leader()
     if leader is None:
@@ -63,30 +63,30 @@ def _complaint(world: "World") -> str | None:
         node = world.nodes[node_id]
         if progress.state is not ProgressState.REPLICATE or progress.match != raft.log.last_index:
             return f"leader {leader.id} believes of node {node_id}, at {raft.log.last_index}: {progress}"
-        if not _has_all(node, leader):
+        if not _is_caught_up(node, leader):
             return f"node {node_id} is behind leader {leader.id}"
     return None
 
 
-def _has_all(node: "Node", leader: "Node") -> bool:
+def _is_caught_up(node: "Node", leader: "Node") -> bool:
     if not node.is_up or node.raw.raft.leader_id != leader.id:
         return False
     last_index = leader.raw.raft.log.last_index
     return (
         node.applied_index == leader.applied_index == node.raw.committed == last_index == len(node.disk.rows)
         and node.disk.rows[-1].term == leader.disk.rows[-1].term
-        and node.roster.members == leader.roster.members
-        and node.roster.address_book == leader.roster.address_book
+        and node.membership.members == leader.membership.members
+        and node.membership.address_book == leader.membership.address_book
     )
 
 
-def _look_at_traffic(world: "World") -> None:
+def _check_idle_traffic(world: "World") -> None:
     """Check that nothing but heartbeats is sent when there is nothing to do."""
     leader = world.leader()
     assert leader is not None
     members = sorted(leader.raw.raft.tracker.progress)
     others = len(members) - 1
-    _let_arrive(world)
+    _drain_messages(world)
     before = world.network.sent.copy()
     world.run_for(ELECTION_US)
     # Two messages for each heartbeat, 6 or 7 of them at a clock that may be a tenth fast or slow, and answers to nodes
@@ -95,34 +95,34 @@ def _look_at_traffic(world: "World") -> None:
     after = world.network.sent
     sent, most = sum(after[one] - before[one] for one in members), 2 * 8 * others + 8 * len(world.ids)
     if sent > most:
-        raise Foul(f"{sent} messages in one election timeout of a cluster at rest; heartbeats are {most}")
+        raise InvariantViolation(f"{sent} messages in one election timeout of a cluster at rest; heartbeats are {most}")
 
 
-def _let_arrive(world: "World") -> None:
+def _drain_messages(world: "World") -> None:
     """Wait for what is under way: a socket may hold messages to the end of a pause that was cut short, and all are answered.
 
     Raises:
         Foul: It does not arrive.
     """
-    waited_for = world.network.under_way()
+    waited_for = world.network.messages_in_flight()
     for _ in range(ELECTIONS_MAX):
-        left = {id(message) for message in world.network.under_way()}
+        left = {id(message) for message in world.network.messages_in_flight()}
         if not any(id(message) in left for message in waited_for):
             return
         world.run_for(ELECTION_US)
-    raise Foul(f"messages are under way for {ELECTIONS_MAX} election timeouts")
+    raise InvariantViolation(f"messages are under way for {ELECTIONS_MAX} election timeouts")
 
 
-def _look_at_stores(world: "World", model: Remembering) -> None:
+def _check_stores(world: "World", model: ProjectionModel) -> None:
     leader = world.leader()
     assert leader is not None
     nodes = [world.nodes[node_id] for node_id in leader.raw.raft.tracker.member_ids()]
     for _ in range(ELECTIONS_MAX):
-        machines = [node.machine for node in nodes if isinstance(node.machine, Folding)]
+        machines = [node.machine for node in nodes if isinstance(node.machine, ProjectionStateMachine)]
         for node, machine in zip(nodes, machines, strict=True):
             machine.catch_up(node)
-            machine.applied(node)
+            machine.on_applied(node)
         world.run_for(ELECTION_US)
         if all(machine.is_clean() for machine in machines):
             break
-    check_all(nodes, model)
+    check_converged(nodes, model)

@@ -8,61 +8,63 @@ from typing import Final
 
 from engram.events import Event, KeyMade, KeyRevoked
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import signed
-from tests.simulation.dice import Dice
-from tests.simulation.referee import Foul
+from engram.recorder import attribute_to_key
+from tests.simulation.dice import SeededRandom
+from tests.simulation.referee import InvariantViolation
 
-OLDER_SEEDS: Final = 10
+KEYLESS_SEED_MAX: Final = 10
 """Worlds up to here have no keys: they repeat what they once found."""
 
-LATEST: Final = 3
+RECENT_KEYS: Final = 3
 """Commands are written with one of so many keys."""
 
 
-class Keys:
+class ApiKeyModel:
     """Who writes, and until when. By dice of its own, so that a world without keys is the same as it was before there were any."""
 
     def __init__(self, seed: int) -> None:
-        self._dice = Dice(seed + 1)
-        self._are_used = seed > OLDER_SEEDS and self._dice.chance(0.5)
-        self._made = 0
-        self._good: set[str] = set()
-        self._ended: dict[str, int] = {}
-        self.refused: set[int] = set()
+        self._dice = SeededRandom(seed + 1)
+        self._are_used = seed > KEYLESS_SEED_MAX and self._dice.chance(0.5)
+        self._created_count = 0
+        self._valid_ids: set[str] = set()
+        self._revoked_at: dict[str, int] = {}
+        self.refused_indexes: set[int] = set()
         """Entries of which nothing may stay."""
 
-    def written(self, events: Sequence[Event], number: int) -> Sequence[Event]:
+    def sign_or_replace(self, events: Sequence[Event], number: int) -> Sequence[Event]:
         """Return a command as somebody with a key writes it, or what somebody does to the keys in its place."""
         if not self._are_used:
             return events
         dice = self._dice
-        key_id = f"k{max(1, self._made - dice.below(LATEST))}"
-        if dice.chance(0.08) or not self._made:
-            self._made += 1
-            made = KeyMade(
+        key_id = f"k{max(1, self._created_count - dice.below(RECENT_KEYS))}"
+        if dice.chance(0.08) or not self._created_count:
+            self._created_count += 1
+            key_event = KeyMade(
                 session_id="",
                 at_ms=number,
-                key_id=f"k{self._made}",
+                key_id=f"k{self._created_count}",
                 public_key=bytes(32),
                 name="a key",
                 rights=["write"],
             )
-            return [made]
+            return [key_event]
         if dice.chance(0.08):
             return [KeyRevoked(session_id="", at_ms=number, key_id=key_id)]
-        return signed(events, key_id) if dice.chance(0.7) else events
+        return attribute_to_key(events, key_id) if dice.chance(0.7) else events
 
-    def committed(self, index: int, events: Sequence[Event], verdicts: Sequence[Verdict]) -> None:
+    def on_committed(self, index: int, events: Sequence[Event], verdicts: Sequence[Verdict]) -> None:
         """Check an entry: it counts if its key is good at its place, and else nothing of it does."""
         by = events[0].by
         is_refused = {verdict.outcome is Outcome.FORBIDDEN for verdict in verdicts}
-        if is_refused != {by is not None and by not in self._good}:
-            raise Foul(f"entry {index} was written with key {by}, revoked at {self._ended.get(str(by))}: {verdicts}")
+        if is_refused != {by is not None and by not in self._valid_ids}:
+            raise InvariantViolation(
+                f"entry {index} was written with key {by}, revoked at {self._revoked_at.get(str(by))}: {verdicts}"
+            )
         if True in is_refused:
-            self.refused.add(index)
+            self.refused_indexes.add(index)
         match events[0]:
-            case KeyMade(key_id=key_id) if key_id not in self._ended:
-                self._good.add(key_id)
-            case KeyRevoked(key_id=key_id) if key_id in self._good:
-                self._good.remove(key_id)
-                self._ended[key_id] = index
+            case KeyMade(key_id=key_id) if key_id not in self._revoked_at:
+                self._valid_ids.add(key_id)
+            case KeyRevoked(key_id=key_id) if key_id in self._valid_ids:
+                self._valid_ids.remove(key_id)
+                self._revoked_at[key_id] = index

@@ -10,22 +10,22 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
-from tests.simulation.commands.day import live_through
+from tests.simulation.commands.day import run_scenario
 from tests.simulation.commands.world import World as Commanded
-from tests.simulation.healing import heal
+from tests.simulation.healing import heal_and_check_recovery
 from tests.simulation.trace import Trace
 from tests.simulation.world import World
 
-CHUNK = 50
+SEEDS_PER_CHUNK = 50
 """Seeds that a process takes at a time."""
 
 
-STEPS = 60
+TRACE_STEPS = 60
 """Of the end of a failed run that are shown."""
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class SeedResult:
     """What came of a run."""
 
     seed: int
@@ -43,44 +43,44 @@ class Outcome:
         return f"make simulate SEED={self.seed}{options}"
 
 
-def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False) -> Outcome:
+def run_seed(seed: int, *, trace: Trace | None = None, projections: bool = False) -> SeedResult:
     """Run one seed to its end, or to the first thing that is wrong."""
     world = World(seed, trace=trace, projections=projections)
     try:
-        world.begin()
-        world.run(world.weather.moves)
-        heal(world)
+        world.start()
+        world.run(world.scenario.moves)
+        heal_and_check_recovery(world)
     except Exception as error:  # noqa: BLE001 - whatever it is, the seed that led there must be named
-        return Outcome(seed, world.events, f"{type(error).__name__}: {error}", projections)
+        return SeedResult(seed, world.events, f"{type(error).__name__}: {error}", projections)
     finally:
         world.model.close()
-    return Outcome(seed, world.events, projections=projections)
+    return SeedResult(seed, world.events, projections=projections)
 
 
-def run_commands(seed: int) -> Outcome:
+def run_commands(seed: int) -> SeedResult:
     """Run one seed of operators' commands in any order, likewise."""
     world, failure = Commanded(seed), ""
     try:
-        live_through(world)
+        run_scenario(world)
     except Exception as error:  # noqa: BLE001 - as above
         failure = f"{type(error).__name__}: {error}"
-    return Outcome(seed, len(world.lines), failure, commands=tuple(world.lines))
+    return SeedResult(seed, len(world.lines), failure, commands=tuple(world.lines))
 
 
-def run_seeds(seeds: Iterable[int], *, projections: bool = False, commands: bool = False) -> list[Outcome]:
+def run_seeds(seeds: Iterable[int], *, projections: bool = False, commands: bool = False) -> list[SeedResult]:
     """Run seeds one after the other."""
     return [run_commands(seed) if commands else run_seed(seed, projections=projections) for seed in seeds]
 
 
-def explained(outcome: Outcome, *, steps_max: int = STEPS) -> str:
+def format_failure(outcome: SeedResult, *, steps_max: int = TRACE_STEPS) -> str:
     """Return the last steps before a failure, which are found by running the seed again, and how to repeat it."""
     if outcome.commands:
         steps = "\n".join(outcome.commands[-steps_max:])
         return f"{steps}\n{outcome.failure}\nREPRODUCE: {outcome.command}"
-    trace = Trace(kept=steps_max)
-    again = run_seed(outcome.seed, trace=trace, projections=outcome.projections)
+    trace = Trace(lines_max=steps_max)
+    rerun = run_seed(outcome.seed, trace=trace, projections=outcome.projections)
     steps = "\n".join(trace.lines)
-    return f"{steps}\n{again.failure}\nREPRODUCE: {outcome.command}"
+    return f"{steps}\n{rerun.failure}\nREPRODUCE: {outcome.command}"
 
 
 def main() -> int:
@@ -92,7 +92,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--projections", action="store_true", help="with real events, folded on every node; slower")
     parser.add_argument("--commands", action="store_true", help="operators' commands in any order, on whole nodes")
-    parser.add_argument("--steps", type=int, default=STEPS, help="how many steps before a failure are shown")
+    parser.add_argument("--steps", type=int, default=TRACE_STEPS, help="how many steps before a failure are shown")
     parser.add_argument("--digest", action="store_true", help="print a digest of the whole trace of the first seed")
     parser.add_argument("--until-failure", action="store_true", help="stop at the first failure")
     parser.add_argument("--quiet", action="store_true", help="print no traces")
@@ -113,13 +113,13 @@ def main() -> int:
 def _run_many(arguments: argparse.Namespace) -> int:
     started_s = time.perf_counter()
     seeds = events = failures = 0
-    for outcome in _outcomes(arguments):
+    for outcome in _iter_results(arguments):
         seeds += 1
         events += outcome.events
         if outcome.failure:
             failures += 1
-            told = f"seed {outcome.seed}: {outcome.failure}"
-            sys.stdout.write(f"{told if arguments.quiet else explained(outcome, steps_max=arguments.steps)}\n")
+            summary = f"seed {outcome.seed}: {outcome.failure}"
+            sys.stdout.write(f"{summary if arguments.quiet else format_failure(outcome, steps_max=arguments.steps)}\n")
             sys.stdout.flush()
         if time.perf_counter() - started_s >= arguments.seconds or (failures and arguments.until_failure):
             break
@@ -131,13 +131,13 @@ def _run_many(arguments: argparse.Namespace) -> int:
     return 1 if failures else 0
 
 
-def _outcomes(arguments: argparse.Namespace) -> Iterator[Outcome]:
+def _iter_results(arguments: argparse.Namespace) -> Iterator[SeedResult]:
     seeds = range(arguments.seed, arguments.seed + arguments.count)
     if arguments.jobs == 1:
         for seed in seeds:
             yield from run_seeds([seed], projections=arguments.projections, commands=arguments.commands)
         return
-    chunks = [seeds[start : start + CHUNK] for start in range(0, len(seeds), CHUNK)]
+    chunks = [seeds[start : start + SEEDS_PER_CHUNK] for start in range(0, len(seeds), SEEDS_PER_CHUNK)]
     work = partial(run_seeds, projections=arguments.projections, commands=arguments.commands)
     with ProcessPoolExecutor(arguments.jobs) as pool:
         try:

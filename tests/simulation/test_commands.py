@@ -12,7 +12,7 @@ import pytest
 from blockbuster import BlockBuster
 
 from tests.simulation.run import run_commands
-from tests.simulation.test_simulation import PROJECT, check, fresh_seed, kept
+from tests.simulation.test_simulation import PROJECT, check, fresh_seed, load_regression_seeds
 
 FRESH = 10
 FRESH_THOROUGH = 250
@@ -28,12 +28,12 @@ def unwatched(blockbuster: BlockBuster) -> Iterator[None]:
     blockbuster.activate()
 
 
-@pytest.mark.parametrize("seed", kept("commands"))
-def test_what_an_order_of_commands_once_found_stays_mended(seed: int) -> None:
+@pytest.mark.parametrize("seed", load_regression_seeds("commands"))
+def test_regression_seeds_of_operator_commands_pass(seed: int) -> None:
     check(run_commands(seed))
 
 
-def test_no_order_of_commands_loses_what_was_acknowledged() -> None:
+def test_random_operator_commands_lose_no_acknowledged_write() -> None:
     first = fresh_seed()
     for seed in range(first, first + FRESH):
         check(run_commands(seed))
@@ -41,7 +41,7 @@ def test_no_order_of_commands_loses_what_was_acknowledged() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.timeout(HUNG_S + 10)
-def test_none_of_many_orders_does() -> None:
+def test_many_random_command_orders_lose_no_acknowledged_write() -> None:
     options = ["--commands", "--seed", str(fresh_seed()), "--count", str(FRESH_THOROUGH), "--jobs", "2"]
 
     run = subprocess.run(
@@ -57,7 +57,7 @@ def test_none_of_many_orders_does() -> None:
     assert f"{FRESH_THOROUGH} seeds, 0 failed" in run.stdout
 
 
-def test_a_seed_repeats_the_commands_and_their_answers() -> None:
+def test_same_seed_repeats_commands_and_responses() -> None:
     first, second = run_commands(11), run_commands(11)
 
     assert first == second

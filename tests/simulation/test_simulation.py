@@ -17,10 +17,10 @@ from engram.log.consensus.raft import Raft
 from engram.log.consensus.raftlog import RaftLog
 from engram.log.consensus.types import Message, MessageType
 from engram.projections.state_machine.key_state import ApiKey
-from tests.simulation.run import Outcome, explained, run_seed
+from tests.simulation.run import SeedResult, format_failure, run_seed
 
 PROJECT = Path(__file__).parents[2]
-KEPT = Path(__file__).with_name("kept_seeds.txt")
+REGRESSION_SEEDS_FILE = Path(__file__).with_name("kept_seeds.txt")
 
 FRESH = 2000
 HUNG_S = 600
@@ -34,13 +34,15 @@ BUG_SEEDS = range(1, 400)
 """Within these a bug must be found; most take fewer than ten."""
 
 
-def kept(kind: str) -> list[int]:
-    lines = [line.split() for line in KEPT.read_text().splitlines() if line and not line.startswith("#")]
+def load_regression_seeds(kind: str) -> list[int]:
+    lines = [
+        line.split() for line in REGRESSION_SEEDS_FILE.read_text().splitlines() if line and not line.startswith("#")
+    ]
     return [int(line[0]) for line in lines if line[1] == kind]
 
 
-def check(outcome: Outcome) -> None:
-    assert not outcome.failure, explained(outcome)
+def check(outcome: SeedResult) -> None:
+    assert not outcome.failure, format_failure(outcome)
 
 
 def fresh_seed() -> int:
@@ -48,19 +50,19 @@ def fresh_seed() -> int:
     return random.SystemRandom().randrange(2**40)
 
 
-@pytest.mark.parametrize("seed", kept("core"))
-def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
+@pytest.mark.parametrize("seed", load_regression_seeds("core"))
+def test_regression_seeds_pass(seed: int) -> None:
     check(run_seed(seed))
 
 
-@pytest.mark.parametrize("seed", kept("projections"))
-def test_what_a_seed_with_projections_once_found_stays_mended(seed: int) -> None:
+@pytest.mark.parametrize("seed", load_regression_seeds("projections"))
+def test_regression_seeds_with_projections_pass(seed: int) -> None:
     check(run_seed(seed, projections=True))
 
 
 @pytest.mark.thorough
 @pytest.mark.timeout(HUNG_S + 10)
-def test_clusters_keep_their_promises_on_bad_days() -> None:
+def test_invariants_hold_under_random_faults() -> None:
     """In processes of their own: coverage, which CI measures in this one, makes them five times as slow."""
     options = ["--seed", str(fresh_seed()), "--count", str(FRESH), "--jobs", "2"]
 
@@ -79,7 +81,7 @@ def test_clusters_keep_their_promises_on_bad_days() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("part", range(PARTS))
-def test_all_nodes_remember_the_same_after_a_bad_day(part: int) -> None:
+def test_projections_converge_after_random_faults(part: int) -> None:
     first, started_s = fresh_seed(), time.perf_counter()
     for seed in range(first, first + FRESH_WITH_PROJECTIONS // PARTS):
         check(run_seed(seed, projections=True))
@@ -88,7 +90,7 @@ def test_all_nodes_remember_the_same_after_a_bad_day(part: int) -> None:
 
 
 @pytest.mark.parametrize("options", [[], ["--projections"]])
-def test_a_seed_repeats_a_run_to_the_byte(options: list[str]) -> None:
+def test_same_seed_gives_identical_trace(options: list[str]) -> None:
     command = [sys.executable, "-m", "tests.simulation.run", "--seed", "11", "--digest", *options]
 
     runs = [
@@ -104,7 +106,7 @@ def test_a_seed_repeats_a_run_to_the_byte(options: list[str]) -> None:
     assert len(first) > 64
 
 
-def found(seeds: range = BUG_SEEDS, *, projections: bool = False) -> Outcome:
+def find_first_failure(seeds: range = BUG_SEEDS, *, projections: bool = False) -> SeedResult:
     """Return the first failure, or the last success."""
     outcome = run_seed(seeds[0], projections=projections)
     for seed in seeds[1:]:
@@ -114,16 +116,16 @@ def found(seeds: range = BUG_SEEDS, *, projections: bool = False) -> Outcome:
     return outcome
 
 
-def test_a_vote_for_a_log_that_lacks_entries_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_vote_for_outdated_log(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RaftLog, "is_up_to_date", lambda log, index, term: True)
 
-    outcome = found()
+    outcome = find_first_failure()
 
     assert "lacks entry" in outcome.failure
-    assert explained(outcome).endswith(f"{outcome.failure}\nREPRODUCE: make simulate SEED={outcome.seed}")
+    assert format_failure(outcome).endswith(f"{outcome.failure}\nREPRODUCE: make simulate SEED={outcome.seed}")
 
 
-def test_an_acknowledgement_before_the_disk_has_it_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_acknowledgement_before_durable_write(monkeypatch: pytest.MonkeyPatch) -> None:
     careful = Raft.send
 
     def send(raft: Raft, message: Message) -> None:
@@ -134,10 +136,10 @@ def test_an_acknowledgement_before_the_disk_has_it_is_found(monkeypatch: pytest.
 
     monkeypatch.setattr(Raft, "send", send)
 
-    assert "on disk" in found().failure
+    assert "on disk" in find_first_failure().failure
 
 
-def test_a_commit_of_an_older_term_by_counting_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_commit_of_older_term_by_counting(monkeypatch: pytest.MonkeyPatch) -> None:
     def maybe_commit(log: RaftLog, index: int, term: int) -> bool:
         news = log.committed < index <= log.last_index
         log.commit_to(min(index, log.last_index))
@@ -145,18 +147,18 @@ def test_a_commit_of_an_older_term_by_counting_is_found(monkeypatch: pytest.Monk
 
     monkeypatch.setattr(RaftLog, "maybe_commit", maybe_commit)
 
-    assert found().failure
+    assert find_first_failure().failure
 
 
-def test_a_write_that_counts_behind_the_end_of_its_key_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_write_accepted_after_key_revocation(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ApiKey, "is_valid_at", lambda key, at_ms: True)
 
-    outcome = found(range(11, 100), projections=True)
+    outcome = find_first_failure(range(11, 100), projections=True)
 
     assert "was written with key k" in outcome.failure
 
 
-def test_a_cluster_without_a_leader_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_cluster_without_leader(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(elections, "start_election", lambda raft: None)
 
-    assert "nobody leads" in found().failure
+    assert "nobody leads" in find_first_failure().failure

@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.storage import Storage
 from engram.log.consensus.types import UNLIMITED
-from tests.simulation.dice import Dice
+from tests.simulation.dice import SeededRandom
 
 TICK_US = 25_000
 ELECTION_TICKS = 12
 HEARTBEAT_TICKS = 2
 
-TROUBLES = (
+FAULT_NAMES = (
     "crash",
     "crash_many",
     "pause",
@@ -49,7 +49,7 @@ TROUBLES = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Weather:
+class Scenario:
     """One day. Times are in microseconds of simulated time, probabilities in [0, 1]."""
 
     moves: int
@@ -58,10 +58,10 @@ class Weather:
     """Nodes that are members at first."""
     spares: int
     """Nodes that may become members; 3 to 7 nodes in all."""
-    is_founded: bool
+    starts_on_one_node: bool
     """The cluster begins on one node, and the others are fed; else all of them are members already."""
     loss: float
-    doubling: float
+    duplication: float
     latency_us: int
     jitter_us: int
     straggling: float
@@ -71,9 +71,9 @@ class Weather:
     write_us: int
     clock_rate_min: float
     clock_rate_max: float
-    trouble_us: int
+    fault_interval_us: int
     """Between one trouble and the next, on average."""
-    troubles: tuple[str, ...]
+    fault_names: tuple[str, ...]
     is_apply_slow: bool
     """Entries are applied a while after they were handed out; else at once, as the driver does."""
     snapshot_threshold: int
@@ -83,12 +83,12 @@ class Weather:
     applying_bytes_max: int
     uncommitted_bytes_max: int
     clients: int
-    reading: float
+    read_share: float
     """How many requests are reads."""
-    patience_us: int
+    client_timeout_us: int
     """How long a client waits for an answer before it asks another node."""
 
-    def core_config(self, node_id: int, storage: Storage, dice: Dice, *, applied: int) -> RaftConfig:
+    def build_raft_config(self, node_id: int, storage: Storage, dice: SeededRandom, *, applied: int) -> RaftConfig:
         """Return the options of a core on such a day."""
         return RaftConfig(
             id=node_id,
@@ -106,18 +106,18 @@ class Weather:
         )
 
 
-def drawn(dice: Dice, *, moves: int | None = None) -> Weather:
+def draw_scenario(dice: SeededRandom, *, moves: int | None = None) -> Scenario:
     """Return the weather of a seed."""
     size = dice.pick((1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7))
     spares = dice.below(8 - size) if size > 1 else 2 + dice.below(3)
     is_fair = dice.chance(0.15)
-    return Weather(
+    return Scenario(
         moves=moves or dice.pick((500, 700, 1000, 1400, 2000, 3000)),
         size=size,
         spares=spares if size + spares >= 3 else 3 - size,
-        is_founded=dice.chance(0.3),
+        starts_on_one_node=dice.chance(0.3),
         loss=dice.pick((0.0, 0.0, 0.01, 0.05, 0.2)),
-        doubling=dice.pick((0.0, 0.0, 0.02, 0.1)),
+        duplication=dice.pick((0.0, 0.0, 0.02, 0.1)),
         latency_us=dice.pick((300, 1000, 3000, 10_000)),
         jitter_us=dice.pick((200, 2000, 10_000, 40_000)),
         straggling=dice.pick((0.0, 0.0, 0.01, 0.03)),
@@ -125,8 +125,8 @@ def drawn(dice: Dice, *, moves: int | None = None) -> Weather:
         write_us=dice.pick((500, 2000, 10_000, 40_000)),
         clock_rate_min=1.0 if is_fair else dice.pick((0.5, 0.8, 1.0)),
         clock_rate_max=1.0 if is_fair else dice.pick((1.0, 1.25, 2.0)),
-        trouble_us=dice.pick((50_000, 100_000, 200_000, 400_000)),
-        troubles=_troubles(dice),
+        fault_interval_us=dice.pick((50_000, 100_000, 200_000, 400_000)),
+        fault_names=_draw_fault_names(dice),
         is_apply_slow=dice.chance(0.4),
         snapshot_threshold=dice.pick((3, 10, 30, 1000)),
         window_bytes=dice.pick((1, 2000, 10_000, 1_000_000)),
@@ -135,11 +135,11 @@ def drawn(dice: Dice, *, moves: int | None = None) -> Weather:
         applying_bytes_max=dice.pick((1, 100, UNLIMITED)),
         uncommitted_bytes_max=dice.pick((200, UNLIMITED, UNLIMITED)),
         clients=dice.between(1, 4),
-        reading=dice.pick((0.1, 0.3, 0.8)),
-        patience_us=dice.pick((100_000, 400_000, 1_500_000)),
+        read_share=dice.pick((0.1, 0.3, 0.8)),
+        client_timeout_us=dice.pick((100_000, 400_000, 1_500_000)),
     )
 
 
-def _troubles(dice: Dice) -> tuple[str, ...]:
+def _draw_fault_names(dice: SeededRandom) -> tuple[str, ...]:
     share = dice.pick((0.2, 0.4, 0.7, 1.0))
-    return tuple(trouble for trouble in TROUBLES if dice.chance(share)) or ("crash",)
+    return tuple(fault_name for fault_name in FAULT_NAMES if dice.chance(share)) or ("crash",)

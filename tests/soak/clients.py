@@ -7,14 +7,14 @@ from collections.abc import Sequence
 
 from benchmarks.measurement.http_connection import HttpResponse, build_request
 from benchmarks.measurement.random_conversations import ConversationGenerator
-from tests.cluster.asking import told
-from tests.projection_drill.expectations import Expected, Said
+from tests.cluster.asking import format_response
+from tests.projection_drill.expectations import ExpectedMessage, ExpectedSession
 from tests.soak import readings, sessions
-from tests.soak.readings import Reading
-from tests.soak.sessions import Past, Session
-from tests.soak.stream import Journal
-from tests.soak.tally import Tally
-from tests.soak.wire import GivenUpError, Pace, Wire, log_index
+from tests.soak.readings import ReadCheck
+from tests.soak.sessions import PastState, Session
+from tests.soak.stream import WriteNotifier
+from tests.soak.tally import SoakCounters
+from tests.soak.wire import RequestAbandonedError, RequestPacer, RetryingClient, get_log_index
 
 SESSIONS = 3
 MESSAGES_MAX = (20, 120)
@@ -22,9 +22,19 @@ MESSAGES_MAX = (20, 120)
 FACTS_MAX = 8
 BATCH_MAX = 8
 LONG_SENTENCES = (50, 400)
-FORGOTTEN_KEPT = 30
+FORGOTTEN_WORDS_MAX = 30
 
-WRITES = {"append": 30, "batch": 5, "long": 0.7, "pin": 6, "unpin": 4, "delete": 5, "again": 4, "hang-up": 2, "half": 1}
+WRITE_WEIGHTS = {
+    "append": 30,
+    "batch": 5,
+    "long": 0.7,
+    "pin": 6,
+    "unpin": 4,
+    "delete": 5,
+    "again": 4,
+    "hang-up": 2,
+    "half": 1,
+}
 WRITE_SHARE = 0.4
 
 
@@ -32,7 +42,13 @@ class Client:
     """One user: the only one who writes to his sessions."""
 
     def __init__(
-        self, number: int, seed: int, ports: Sequence[int], pace: Pace, tally: Tally, journal: Journal
+        self,
+        number: int,
+        seed: int,
+        ports: Sequence[int],
+        pace: RequestPacer,
+        tally: SoakCounters,
+        journal: WriteNotifier,
     ) -> None:
         self.user_id = f"user-{number}"
         self._number = number
@@ -40,10 +56,10 @@ class Client:
         self._tally = tally
         self._journal = journal
         self._rng = random.Random(f"{seed} client {number}")
-        self._said = ConversationGenerator(self._rng.randrange(2**32))
-        self._wire = Wire(pace, tally)
+        self._generator = ConversationGenerator(self._rng.randrange(2**32))
+        self._http = RetryingClient(pace, tally)
         self._sessions: list[Session] = []
-        self._forgotten: deque[str] = deque(maxlen=FORGOTTEN_KEPT)
+        self._forgotten: deque[str] = deque(maxlen=FORGOTTEN_WORDS_MAX)
         """Words of messages that were deleted."""
         self._count = 0
         self._port = ports[number % len(ports)]
@@ -57,149 +73,161 @@ class Client:
             while not stopping.is_set():
                 try:
                     await self._step()
-                except GivenUpError:  # what became of the write is not known: these sessions say nothing any more
+                except (
+                    RequestAbandonedError
+                ):  # what became of the write is not known: these sessions say nothing any more
                     self._sessions.clear()
                     self.user_id += "x"
         finally:
-            self._wire.close()
+            self._http.close()
 
     async def _step(self) -> None:
         if len(self._sessions) < SESSIONS:
-            await self._begin()
+            await self._create_session()
         session = self._rng.choice(self._sessions)
         if len(session.expected.messages) >= session.messages_max:
             await self._forget(session)
         elif self._rng.random() < WRITE_SHARE:
-            await self._change(session)
+            await self._write_randomly(session)
             await self._read(session)
         else:
             await self._read(session)
             if self._rng.random() < 0.05:
-                await self._read_besides()
+                await self._read_outside_session()
 
-    async def _begin(self) -> None:
+    async def _create_session(self) -> None:
         self._count += 1
         session_id = f"s-{self._number}-{self._count}"
         body = {"session_id": session_id, "user_id": self.user_id, "agent_id": f"agent-{self._number % 3}"}
-        session = Session(Expected(session_id), self._rng.randint(*MESSAGES_MAX))
+        session = Session(ExpectedSession(session_id), self._rng.randint(*MESSAGES_MAX))
         await self._write(session, "begin", "POST", "/sessions", body)
         session.first_index = session.expected.log_index
-        session.expected.is_there = True
+        session.expected.exists = True
         self._sessions.append(session)
 
-    async def _change(self, session: Session) -> None:
+    async def _write_randomly(self, session: Session) -> None:
         """Write something; what cannot be done yet becomes another message."""
-        (what,) = self._rng.choices(list(WRITES), list(WRITES.values()))
-        there = session.expected
-        if what == "pin" and len(there.facts) < FACTS_MAX:
+        (what,) = self._rng.choices(list(WRITE_WEIGHTS), list(WRITE_WEIGHTS.values()))
+        expected = session.expected
+        if what == "pin" and len(expected.facts) < FACTS_MAX:
             await self._pin(session)
-        elif what == "unpin" and there.facts:
-            fact_id = self._rng.choice(list(there.facts))
+        elif what == "unpin" and expected.facts:
+            fact_id = self._rng.choice(list(expected.facts))
             await self._write(session, "unpin", "DELETE", session.path(f"/core-memory/{fact_id}"))
-            del there.facts[fact_id]
-        elif what == "delete" and there.messages:
-            await self._delete(session, self._rng.choice(list(there.messages)))
-        elif what == "again" and there.messages:
-            await self._send_again(session, self._rng.choice(list(there.messages)))
+            del expected.facts[fact_id]
+        elif what == "delete" and expected.messages:
+            await self._delete(session, self._rng.choice(list(expected.messages)))
+        elif what == "again" and expected.messages:
+            await self._resend(session, self._rng.choice(list(expected.messages)))
         else:
             await self._append(session, what)
-        session.past.append(Past(there.log_index, tuple(there.messages)))
+        session.past.append(PastState(expected.log_index, tuple(expected.messages)))
 
     async def _append(self, session: Session, what: str) -> None:
         count = self._rng.randint(2, BATCH_MAX) if what == "batch" else 1
-        said = dict(self._next_message(session, number, is_long=what == "long") for number in range(count))
-        drafts = [_draft(key, message) for key, message in said.items()]
+        new_messages = dict(self._next_message(session, number, is_long=what == "long") for number in range(count))
+        drafts = [_build_draft(key, message) for key, message in new_messages.items()]
         body = drafts[0] if count == 1 else {"messages": drafts}
         path = session.path("/messages")
         if what in {"hang-up", "half"}:
             request = build_request("POST", path, body)
             cut = len(request) if what == "hang-up" else len(request) - 10
-            await self._wire.hang_up_on(what, self._port, request[:cut], self._rng.uniform(0, 0.05))
+            await self._http.send_and_disconnect(what, self._port, request[:cut], self._rng.uniform(0, 0.05))
         await self._write(session, "write many" if count > 1 else "write", "POST", path, body)
-        session.expected.messages |= said
-        self._journal.note_written(session.expected.session_id, said)
+        session.expected.messages |= new_messages
+        self._journal.notify_written(session.expected.session_id, new_messages)
 
-    def _next_message(self, session: Session, number: int, *, is_long: bool) -> tuple[str, Said]:
+    def _next_message(self, session: Session, number: int, *, is_long: bool) -> tuple[str, ExpectedMessage]:
         self._count += 1
         message_id = f"m{self._count}"
         sentences = self._rng.randint(*LONG_SENTENCES) if is_long else 1
-        text = "\n".join(self._said.text() for _ in range(sentences))
+        text = "\n".join(self._generator.text() for _ in range(sentences))
         role = "assistant" if (len(session.expected.messages) + number) % 2 else "user"
-        return message_id, Said(role, f"{text} {session.word(message_id)}")
+        return message_id, ExpectedMessage(role, f"{text} {session.unique_word(message_id)}")
 
     async def _pin(self, session: Session) -> None:
         self._count += 1
         fact_id = f"f{self._count}"
-        fact = f"{self._said.query()} {fact_id}"
+        fact = f"{self._generator.query()} {fact_id}"
         await self._write(session, "pin", "PUT", session.path("/core-memory"), {"id": fact_id, "fact": fact})
         session.expected.facts[fact_id] = fact
 
-    async def _send_again(self, session: Session, message_id: str) -> None:
+    async def _resend(self, session: Session, message_id: str) -> None:
         """Send a message again that is there; the next reading shows that it is there once."""
         before = session.expected.log_index
-        body = {"messages": [_draft(message_id, session.expected.messages[message_id])]}
-        answer = await self._write(session, "write again", "POST", session.path("/messages"), body)
+        body = {"messages": [_build_draft(message_id, session.expected.messages[message_id])]}
+        response = await self._write(session, "write again", "POST", session.path("/messages"), body)
         session.expected.log_index = max(before, session.expected.log_index)  # it is that of the first time
-        wrong = None if b'"duplicate"' in answer.body else told(answer)
-        self._tally.check("the same id adds nothing", wrong)
-        await self._ask(session, readings.counts(session, self._rng, ""))
+        problem = None if b'"duplicate"' in response.body else format_response(response)
+        self._tally.record_check("the same id adds nothing", problem)
+        await self._run_read_check(session, readings.build_counts_check(session, self._rng, ""))
 
     async def _delete(self, session: Session, message_id: str) -> None:
-        self._journal.note_forgotten(session.expected.session_id, [message_id])
+        self._journal.notify_forgotten(session.expected.session_id, [message_id])
         await self._write(session, "delete", "DELETE", session.path(f"/messages/{message_id}"))
         del session.expected.messages[message_id]
-        self._forgotten.append(session.word(message_id))
-        await self._look_for_forgotten(session)
+        self._forgotten.append(session.unique_word(message_id))
+        await self._search_for_forgotten(session)
 
     async def _forget(self, session: Session) -> None:
         """Delete a whole session."""
-        there = session.expected
-        self._journal.note_forgotten(there.session_id, list(there.messages))
+        expected = session.expected
+        self._journal.notify_forgotten(expected.session_id, list(expected.messages))
         await self._write(session, "delete session", "DELETE", session.path())
-        self._forgotten.extend(session.word(key) for key in list(there.messages)[-5:])
+        self._forgotten.extend(session.unique_word(key) for key in list(expected.messages)[-5:])
         self._sessions.remove(session)
-        there.forget()
-        answer, _ = await self._wire.ask("session", self._port, build_request("GET", session.path()))
-        self._tally.check("a deleted session is gone", None if answer.status == 404 else told(answer))
+        expected.forget()
+        response, _ = await self._http.send("session", self._port, build_request("GET", session.path()))
+        self._tally.record_check(
+            "a deleted session is gone", None if response.status == 404 else format_response(response)
+        )
         if self._sessions:
-            await self._look_for_forgotten(self._sessions[0])
+            await self._search_for_forgotten(self._sessions[0])
 
-    async def _look_for_forgotten(self, session: Session) -> None:
+    async def _search_for_forgotten(self, session: Session) -> None:
         """Search all sessions of the user for a word that was deleted."""
         query = {"query": self._forgotten[-1], "scope": "user", "top_k": 50}
         path = session.path("/search")
-        await self._ask(session, Reading("search", "deleted text is not found", path, lambda _: None, query))
+        await self._run_read_check(
+            session, ReadCheck("search", "deleted text is not found", path, lambda _: None, query)
+        )
 
     async def _read(self, session: Session) -> None:
         """Read in one of all ways, and sometimes hang up before the answer."""
-        (way,) = self._rng.choices(list(readings.WAYS), list(readings.WAYS.values()))
-        reading = way(session, self._rng, self._said.query())
+        (build_check,) = self._rng.choices(list(readings.READ_WEIGHTS), list(readings.READ_WEIGHTS.values()))
+        read_check = build_check(session, self._rng, self._generator.query())
         if self._rng.random() < 0.02:
-            request = build_request("GET" if reading.body is None else "POST", reading.path, reading.body)
-            await self._wire.hang_up_on("hang-up", self._rng.choice(self._ports), request, self._rng.uniform(0, 0.03))
-        await self._ask(session, reading)
+            request = build_request("GET" if read_check.body is None else "POST", read_check.path, read_check.body)
+            await self._http.send_and_disconnect(
+                "hang-up", self._rng.choice(self._ports), request, self._rng.uniform(0, 0.03)
+            )
+        await self._run_read_check(session, read_check)
 
-    async def _read_besides(self) -> None:
+    async def _read_outside_session(self) -> None:
         """Read what is of no session."""
         session = self._rng.choice(self._sessions)
-        owned = readings.owned(self.user_id, [each.expected.session_id for each in self._sessions])
-        first = readings.first_context(self.user_id, self._said.query())
-        await self._ask(session, self._rng.choice((owned, first, readings.metrics())))
+        owned = readings.build_session_list_check(self.user_id, [each.expected.session_id for each in self._sessions])
+        first = readings.build_sessionless_context_check(self.user_id, self._generator.query())
+        await self._run_read_check(session, self._rng.choice((owned, first, readings.build_metrics_check())))
 
-    async def _ask(self, session: Session, reading: Reading) -> None:
+    async def _run_read_check(self, session: Session, read_check: ReadCheck) -> None:
         """Read on the connection that wrote, on another one, or from another node, and judge the answer."""
         others = [port for port in self._ports if port != self._port]
         where = self._rng.choice(("the same connection", "another connection", *(["another node"] if others else [])))
         port, headers = self._port, {}
         if where == "another node":
             port, headers = self._rng.choice(others), {"Engram-Min-Index": str(self._index)}
-        method = "GET" if reading.body is None else "POST"
+        method = "GET" if read_check.body is None else "POST"
         lane = int(where == "another connection")
-        request = build_request(method, reading.path, reading.body, headers)
-        answer, _ = await self._wire.ask(reading.kind, port, request, lane=lane)
-        wrong = reading.judge(answer)
-        self._tally.check(reading.promise, None if wrong is None else f"{method} {reading.path} on {where}: {wrong}")
-        self._tally.check("what was deleted is in no answer", sessions.remembered(self._forgotten, answer.body))
+        request = build_request(method, read_check.path, read_check.body, headers)
+        response, _ = await self._http.send(read_check.kind, port, request, lane=lane)
+        problem = read_check.check(response)
+        self._tally.record_check(
+            read_check.promise, None if problem is None else f"{method} {read_check.path} on {where}: {problem}"
+        )
+        self._tally.record_check(
+            "what was deleted is in no answer", sessions.check_forgotten_absent(self._forgotten, response.body)
+        )
 
     async def _write(self, session: Session, kind: str, method: str, path: str, body: object = None) -> HttpResponse:
         """Have a write acknowledged, wherever the leader is.
@@ -208,14 +236,14 @@ class Client:
             GivenUpError: It was refused.
         """
         port = self._rng.choice(self._ports) if self._rng.random() < 0.05 else self._port
-        answer, self._port = await self._wire.ask(kind, port, build_request(method, path, body))
-        if answer.status not in {200, 204}:
-            self._tally.note_broken(f"{method} {path} was answered {told(answer)}")
-            raise GivenUpError
-        session.expected.log_index = log_index(answer)
+        response, self._port = await self._http.send(kind, port, build_request(method, path, body))
+        if response.status not in {200, 204}:
+            self._tally.record_violation(f"{method} {path} was answered {format_response(response)}")
+            raise RequestAbandonedError
+        session.expected.log_index = get_log_index(response)
         self._index = max(self._index, session.expected.log_index)
-        return answer
+        return response
 
 
-def _draft(message_id: str, message: Said) -> dict[str, str]:
+def _build_draft(message_id: str, message: ExpectedMessage) -> dict[str, str]:
     return {"id": message_id, "role": message.role, "content": message.text}

@@ -8,29 +8,29 @@ SAMPLES_MIN = 16
 """Fewer say nothing of a level: each quarter needs some."""
 
 
-class Allowance(NamedTuple):
+class GrowthAllowance(NamedTuple):
     """How far the last quarter may lie above the second one, before that counts as growth."""
 
     share: float
-    more: float
+    absolute: float
 
 
-class Quarters(NamedTuple):
+class QuarterMedians(NamedTuple):
     """Medians of the second and of the last quarter of a run: the first one is its warming up."""
 
     second: float
     last: float
 
 
-def quarters(series: Sequence[float]) -> Quarters:
+def compute_quarter_medians(series: Sequence[float]) -> QuarterMedians:
     """Return the level of a series in its second quarter and in its last."""
     size = len(series)
-    return Quarters(median(series[size // 4 : max(size // 2, size // 4 + 1)]), median(series[size * 3 // 4 :]))
+    return QuarterMedians(median(series[size // 4 : max(size // 2, size // 4 + 1)]), median(series[size * 3 // 4 :]))
 
 
-def growth(series: Sequence[float], allowance: Allowance) -> Quarters | None:
+def detect_growth(series: Sequence[float], allowance: GrowthAllowance) -> QuarterMedians | None:
     """Return the levels of a series that goes on growing, None for one that does not, or that is too short to tell."""
     if len(series) < SAMPLES_MIN:
         return None
-    levels = quarters(series)
-    return levels if levels.last > levels.second * (1 + allowance.share) + allowance.more else None
+    levels = compute_quarter_medians(series)
+    return levels if levels.last > levels.second * (1 + allowance.share) + allowance.absolute else None

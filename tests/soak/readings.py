@@ -9,8 +9,8 @@ from urllib.parse import urlencode
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpResponse
-from tests.cluster.asking import told
-from tests.projection_drill.expectations import shown, wrong_facts, wrong_hits, wrong_page
+from tests.cluster.asking import format_response
+from tests.projection_drill.expectations import check_facts, check_hits, check_page, format_tail
 from tests.soak import sessions
 from tests.soak.sessions import Session
 
@@ -18,58 +18,64 @@ BUDGETS = (200, 500, 1000, 4000, 16000)
 PAGE_MAX = 200
 
 
-class Reading(NamedTuple):
+class ReadCheck(NamedTuple):
     """One request that changes nothing."""
 
     kind: str
     promise: str
     path: str
-    judge: Callable[[HttpResponse], str | None]
+    check: Callable[[HttpResponse], str | None]
     body: object = None
     """What is posted; None: it is a GET."""
 
 
-Way = Callable[[Session, random.Random, str], Reading]
+ReadCheckBuilder = Callable[[Session, random.Random, str], ReadCheck]
 """Makes a reading of a session; the text is a question."""
 
 
-def page(session: Session, _rng: random.Random, _question: str) -> Reading:
+def build_page_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
     """Read the newest messages."""
-    judge = partial(_json, partial(wrong_page, session.expected))
-    return Reading("read", "what was written is read", session.path("/messages?order=desc"), judge)
+    judge = partial(_check_json, partial(check_page, session.expected))
+    return ReadCheck("read", "what was written is read", session.path("/messages?order=desc"), judge)
 
 
-def message(session: Session, rng: random.Random, question: str) -> Reading:
+def build_message_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
     """Read one message."""
     if not session.expected.messages:
-        return page(session, rng, question)
-    wanted = rng.choice(list(session.expected.messages))
-    said = session.expected.messages[wanted]
+        return build_page_check(session, rng, question)
+    target_id = rng.choice(list(session.expected.messages))
+    expected_message = session.expected.messages[target_id]
 
-    def judge(answer: Mapping[str, object]) -> str | None:
-        found = (answer["id"], answer["role"], answer["content"])
-        return None if found == (wanted, *said) else f"{shown(found)}, and it has to be {shown((wanted, *said))}"
+    def judge(response: Mapping[str, object]) -> str | None:
+        actual = (response["id"], response["role"], response["content"])
+        return (
+            None
+            if actual == (target_id, *expected_message)
+            else f"{format_tail(actual)}, and it has to be {format_tail((target_id, *expected_message))}"
+        )
 
-    return Reading("read", "what was written is read", session.path(f"/messages/{wanted}"), partial(_json, judge))
+    return ReadCheck(
+        "read", "what was written is read", session.path(f"/messages/{target_id}"), partial(_check_json, judge)
+    )
 
 
-def facts(session: Session, _rng: random.Random, _question: str) -> Reading:
+def build_facts_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
     """Read core memory."""
-    judge = partial(_json, partial(wrong_facts, session.expected))
-    return Reading("facts", "facts are those that are pinned", session.path("/core-memory"), judge)
+    judge = partial(_check_json, partial(check_facts, session.expected))
+    return ReadCheck("facts", "facts are those that are pinned", session.path("/core-memory"), judge)
 
 
-def search(session: Session, rng: random.Random, question: str) -> Reading:
+def build_search_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
     """Look for a word that one of the latest messages alone has."""
     if not session.expected.messages:
-        return page(session, rng, question)
-    wanted = rng.choice(list(session.expected.messages)[-3:])
-    judge = partial(_json, partial(wrong_hits, session.expected, wanted))
-    query = {"query": session.word(wanted), "top_k": PAGE_MAX}
-    return Reading("search", "a search finds what was just written", session.path("/search"), judge, query)
+        return build_page_check(session, rng, question)
+    target_id = rng.choice(list(session.expected.messages)[-3:])
+    judge = partial(_check_json, partial(check_hits, session.expected, target_id))
+    query = {"query": session.unique_word(target_id), "top_k": PAGE_MAX}
+    return ReadCheck("search", "a search finds what was just written", session.path("/search"), judge, query)
 
 
-def search_widely(session: Session, rng: random.Random, question: str) -> Reading:
+def build_scoped_search_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
     """Search all sessions of the user or of the agent, with or without a filter."""
     scope = rng.choice(("user", "agent"))
     query: dict[str, object] = {
@@ -81,100 +87,102 @@ def search_widely(session: Session, rng: random.Random, question: str) -> Readin
     if rng.random() < 0.3:
         query["filter"] = {"eq": {"role": "user"}}
 
-    def judge(answer: Mapping[str, Sequence[Mapping[str, str]]]) -> str | None:
-        strangers = [hit for hit in answer["results"] if "filter" in query and hit["role"] != "user"]
-        return f"{shown(strangers)} does not fit the filter" if strangers else None
+    def judge(response: Mapping[str, Sequence[Mapping[str, str]]]) -> str | None:
+        mismatches = [hit for hit in response["results"] if "filter" in query and hit["role"] != "user"]
+        return f"{format_tail(mismatches)} does not fit the filter" if mismatches else None
 
-    return Reading("search", "a search keeps to its filter", session.path("/search"), partial(_json, judge), query)
+    return ReadCheck(
+        "search", "a search keeps to its filter", session.path("/search"), partial(_check_json, judge), query
+    )
 
 
-def context(session: Session, rng: random.Random, question: str) -> Reading:
+def build_context_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
     """Read a context of any form and scope."""
-    asked = {"max_tokens": str(rng.choice(BUDGETS)), "scope": rng.choice(("session", "user", "agent"))}
+    parameters = {"max_tokens": str(rng.choice(BUDGETS)), "scope": rng.choice(("session", "user", "agent"))}
     if rng.random() < 0.5:
-        asked["query"] = question
+        parameters["query"] = question
     if rng.random() < 0.5:
-        asked["format"] = rng.choice(("text", "openai", "anthropic"))
+        parameters["format"] = rng.choice(("text", "openai", "anthropic"))
     if rng.random() < 0.1:
-        asked["explain"] = "true"
+        parameters["explain"] = "true"
 
-    judge = partial(_json, partial(sessions.wrong_context, session))
+    judge = partial(_check_json, partial(sessions.check_context, session))
     promise = "a context keeps to its budget and has the last message"
-    return Reading("context", promise, session.path(f"/context?{urlencode(asked)}"), judge)
+    return ReadCheck("context", promise, session.path(f"/context?{urlencode(parameters)}"), judge)
 
 
-def counts(session: Session, _rng: random.Random, _question: str) -> Reading:
+def build_counts_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
     """Read what a session says of itself."""
-    judge = partial(_json, partial(sessions.wrong_counts, session))
-    return Reading("session", "counts are right", session.path(), judge)
+    judge = partial(_check_json, partial(sessions.check_counts, session))
+    return ReadCheck("session", "counts are right", session.path(), judge)
 
 
-def past(session: Session, rng: random.Random, question: str) -> Reading:
+def build_as_of_check(session: Session, rng: random.Random, question: str) -> ReadCheck:
     """Look back to what was there after an earlier write."""
     if not session.past:
-        return page(session, rng, question)
+        return build_page_check(session, rng, question)
     then = rng.choice(session.past)
-    judge = partial(_json, partial(sessions.wrong_past, session, then))
+    judge = partial(_check_json, partial(sessions.check_as_of, session, then))
     path = session.path(f"/messages?as_of={then.log_index}&limit={PAGE_MAX}")
-    return Reading("as_of", "the past is what it was, less what was forgotten", path, judge)
+    return ReadCheck("as_of", "the past is what it was, less what was forgotten", path, judge)
 
 
-def export(session: Session, _rng: random.Random, _question: str) -> Reading:
+def build_export_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
     """Export a session."""
 
-    def judge(answer: HttpResponse) -> str | None:
-        return told(answer) if answer.status != 200 else sessions.wrong_export(session, answer.body)
+    def judge(response: HttpResponse) -> str | None:
+        return format_response(response) if response.status != 200 else sessions.check_export(session, response.body)
 
-    asked = urlencode({"session_id": session.expected.session_id, "after": max(0, session.first_index - 1)})
-    return Reading("export", "an export is whole", f"/export?{asked}", judge)
+    parameters = urlencode({"session_id": session.expected.session_id, "after": max(0, session.first_index - 1)})
+    return ReadCheck("export", "an export is whole", f"/export?{parameters}", judge)
 
 
-def history(session: Session, _rng: random.Random, _question: str) -> Reading:
+def build_history_check(session: Session, _rng: random.Random, _question: str) -> ReadCheck:
     """Read the latest events of a session."""
-    judge = partial(_json, sessions.wrong_history)
-    return Reading("history", "events are in order", session.path("/history?order=desc"), judge)
+    judge = partial(_check_json, sessions.check_history)
+    return ReadCheck("history", "events are in order", session.path("/history?order=desc"), judge)
 
 
-def owned(user_id: str, session_ids: Collection[str]) -> Reading:
+def build_session_list_check(user_id: str, session_ids: Collection[str]) -> ReadCheck:
     """List the sessions of a user."""
-    judge = partial(_json, partial(sessions.wrong_sessions, session_ids))
-    return Reading("sessions", "sessions are listed", f"/sessions?{urlencode({'user_id': user_id})}", judge)
+    judge = partial(_check_json, partial(sessions.check_session_list, session_ids))
+    return ReadCheck("sessions", "sessions are listed", f"/sessions?{urlencode({'user_id': user_id})}", judge)
 
 
-def metrics() -> Reading:
+def build_metrics_check() -> ReadCheck:
     """Read the metrics."""
 
-    def judge(answer: HttpResponse) -> str | None:
-        return None if answer.status == 200 and b"\nengram_" in answer.body else told(answer)
+    def judge(response: HttpResponse) -> str | None:
+        return None if response.status == 200 and b"\nengram_" in response.body else format_response(response)
 
-    return Reading("metrics", "metrics are there", "/metrics", judge)
+    return ReadCheck("metrics", "metrics are there", "/metrics", judge)
 
 
-def first_context(user_id: str, question: str) -> Reading:
+def build_sessionless_context_check(user_id: str, question: str) -> ReadCheck:
     """Read a context of no session, as the first turn of a conversation does."""
 
-    def judge(answer: Mapping[str, int]) -> str | None:
-        return None if answer["tokens"] <= answer["max_tokens"] else f"{answer['tokens']} tokens"
+    def judge(response: Mapping[str, int]) -> str | None:
+        return None if response["tokens"] <= response["max_tokens"] else f"{response['tokens']} tokens"
 
-    asked = urlencode({"user_id": user_id, "query": question, "max_tokens": 1000})
+    parameters = urlencode({"user_id": user_id, "query": question, "max_tokens": 1000})
     promise = "a context of no session keeps to its budget"
-    return Reading("context", promise, f"/context?{asked}", partial(_json, judge))
+    return ReadCheck("context", promise, f"/context?{parameters}", partial(_check_json, judge))
 
 
-WAYS: Mapping[Way, float] = {
-    page: 12,
-    message: 6,
-    facts: 4,
-    search: 14,
-    search_widely: 5,
-    context: 14,
-    counts: 6,
-    past: 4,
-    export: 1,
-    history: 2,
+READ_WEIGHTS: Mapping[ReadCheckBuilder, float] = {
+    build_page_check: 12,
+    build_message_check: 6,
+    build_facts_check: 4,
+    build_search_check: 14,
+    build_scoped_search_check: 5,
+    build_context_check: 14,
+    build_counts_check: 6,
+    build_as_of_check: 4,
+    build_export_check: 1,
+    build_history_check: 2,
 }
 """How often each comes."""
 
 
-def _json(judge: Callable[[Any], str | None], answer: HttpResponse) -> str | None:
-    return told(answer) if answer.status != 200 else judge(msgspec.json.decode(answer.body))
+def _check_json(judge: Callable[[Any], str | None], response: HttpResponse) -> str | None:
+    return format_response(response) if response.status != 200 else judge(msgspec.json.decode(response.body))

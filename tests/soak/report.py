@@ -5,27 +5,25 @@ from itertools import chain
 
 from rich.table import Table
 
-from tests.soak.levels import quarters
-from tests.soak.tally import Tally
-from tests.soak.watching import Watched
+from tests.soak.levels import compute_quarter_medians
+from tests.soak.tally import SoakCounters
+from tests.soak.watching import NodeMonitor
 
 
-def line(at_s: float, tally: Tally, nodes: Sequence[Watched]) -> str:
+def format_progress(at_s: float, tally: SoakCounters, nodes: Sequence[NodeMonitor]) -> str:
     """Return how far it is, in one line."""
-    taken = [
-        f"{node.name} {sum(each[-1].memory_mib for each in node.lasting().values()):.0f} MiB, "
+    usage = [
+        f"{node.name} {sum(each[-1].memory_mib for each in node.long_lived_processes().values()):.0f} MiB, "
         f"{node.data_mib[-1]:.0f} MiB on disk"
         for node in nodes
         if node.data_mib
     ]
-    asked, checked, refused = (counts.total() for counts in (tally.requests, tally.checked, tally.refused))
-    told = (
-        f"{at_s / 60:6.1f} min: {asked} requests, {checked} checks, {refused} asked again, {tally.broken_count} broken"
-    )
-    return "; ".join([told, *taken])
+    requests, checked, refused = (counts.total() for counts in (tally.requests, tally.checked, tally.refused))
+    summary = f"{at_s / 60:6.1f} min: {requests} requests, {checked} checks, {refused} asked again, {tally.violation_count} broken"
+    return "; ".join([summary, *usage])
 
 
-def tables(tally: Tally, nodes: Sequence[Watched]) -> Iterator[Table]:
+def build_tables(tally: SoakCounters, nodes: Sequence[NodeMonitor]) -> Iterator[Table]:
     """Yield what was asked and checked, and what the nodes took."""
     counts = Table("requests", "", "checked", "", "asked again", "")
     columns = [counter.most_common() for counter in (tally.requests, tally.checked, tally.refused)]
@@ -35,16 +33,16 @@ def tables(tally: Tally, nodes: Sequence[Watched]) -> Iterator[Table]:
     yield counts
     levels = Table("process", "", "1/4", "1/2", "end", "second quarter", "last quarter")
     for node in nodes:
-        for pid, taken in node.lasting().items():
-            for what in taken[0]._fields:
+        for pid, samples in node.long_lived_processes().items():
+            for what in samples[0]._fields:
                 levels.add_row(
-                    f"{node.name}, {node.titles[pid]}", what, *_levels([getattr(each, what) for each in taken])
+                    f"{node.name}, {node.titles[pid]}", what, *_format_levels([getattr(each, what) for each in samples])
                 )
-        levels.add_row(node.name, "data_mib", *_levels(node.data_mib))
+        levels.add_row(node.name, "data_mib", *_format_levels(node.data_mib))
     yield levels
 
 
-def _levels(series: Sequence[float]) -> Iterator[str]:
+def _format_levels(series: Sequence[float]) -> Iterator[str]:
     size = len(series)
-    for value in (series[size // 4], series[size // 2], series[-1], *quarters(series)):
+    for value in (series[size // 4], series[size // 2], series[-1], *compute_quarter_medians(series)):
         yield f"{value:.0f}"

@@ -21,18 +21,18 @@ from pathlib import Path
 import uvloop
 from rich.console import Console
 
-from tests.cluster.cluster_process import Cluster, Plan
-from tests.server_process import ServerProcess, end_of, find_free_port
+from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.server_process import ServerProcess, find_free_port, log_tail
 from tests.soak import report
 from tests.soak.clients import Client
-from tests.soak.stream import Follower, Journal
-from tests.soak.tally import Tally
-from tests.soak.watching import Watched
-from tests.soak.wire import Pace
+from tests.soak.stream import StreamFollower, WriteNotifier
+from tests.soak.tally import SoakCounters
+from tests.soak.watching import NodeMonitor
+from tests.soak.wire import RequestPacer
 
 CLIENTS = 12
-LOOK_S = 5.0
-TELL_S = 30.0
+SAMPLE_INTERVAL_S = 5.0
+PROGRESS_INTERVAL_S = 30.0
 FINISH_S_MAX = 150.0
 """A client's last requests are answered within so long, or told as broken by then."""
 TABLE_COLUMNS = 150
@@ -40,7 +40,7 @@ TABLE_COLUMNS = 150
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class SoakOptions:
     """How a run is to be."""
 
     minutes: float
@@ -53,24 +53,24 @@ class Order:
 
 
 @dataclass
-class Outcome:
+class SoakResult:
     """What came of it."""
 
-    tally: Tally
-    nodes: list[Watched] = field(default_factory=list)
+    tally: SoakCounters
+    nodes: list[NodeMonitor] = field(default_factory=list)
 
     def problems(self) -> list[str]:
         """Return what was broken, in words."""
-        told = [*self.tally.broken, *(line for node in self.nodes for line in node.grown())]
-        more = self.tally.broken_count - len(self.tally.broken)
-        return [*told, f"and {more} more like these"] if more else told
+        lines = [*self.tally.violations, *(line for node in self.nodes for line in node.find_growth())]
+        more = self.tally.violation_count - len(self.tally.violations)
+        return [*lines, f"and {more} more like these"] if more else lines
 
 
 @asynccontextmanager
-async def _serving(folder: Path, order: Order) -> AsyncIterator[Sequence[ServerProcess]]:
-    environ = {"ENGRAM_FRONTS": str(order.fronts)}
-    if order.nodes > 1:
-        plan = Plan(size=order.nodes, heartbeat_ms=100, election_ms=300, environ=environ)
+async def _serving(folder: Path, options: SoakOptions) -> AsyncIterator[Sequence[ServerProcess]]:
+    environ = {"ENGRAM_FRONTS": str(options.fronts)}
+    if options.nodes > 1:
+        plan = ClusterOptions(size=options.nodes, heartbeat_ms=100, election_ms=300, environ=environ)
         async with Cluster.running(folder, plan) as cluster:
             yield list(cluster.nodes.values())
         return
@@ -82,55 +82,59 @@ async def _serving(folder: Path, order: Order) -> AsyncIterator[Sequence[ServerP
         await asyncio.to_thread(server.end)
 
 
-async def run(order: Order, folder: Path, tell: Callable[[str], None]) -> Outcome:
-    """Start nodes in `folder`, use them, and return what was seen; `tell` gets a line now and then."""
-    outcome = Outcome(Tally(tell))
+async def run(options: SoakOptions, folder: Path, log: Callable[[str], None]) -> SoakResult:
+    """Start nodes in `folder`, use them, and return what was seen; `log` gets a line now and then."""
+    outcome = SoakResult(SoakCounters(log))
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
-    async with _serving(folder, order) as servers:
+    async with _serving(folder, options) as servers:
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, stopping.set)
-        outcome.nodes = [Watched(f"node {number}", server) for number, server in enumerate(servers, 1)]
-        followers = [Follower(server.port, outcome.tally) for server in servers]
-        journal, pace, ports = Journal(followers), Pace(order.rate), [server.port for server in servers]
-        clients = [Client(number, order.seed, ports, pace, outcome.tally, journal) for number in range(CLIENTS)]
+        outcome.nodes = [NodeMonitor(f"node {number}", server) for number, server in enumerate(servers, 1)]
+        followers = [StreamFollower(server.port, outcome.tally) for server in servers]
+        journal, pace, ports = WriteNotifier(followers), RequestPacer(options.rate), [server.port for server in servers]
+        clients = [Client(number, options.seed, ports, pace, outcome.tally, journal) for number in range(CLIENTS)]
         async with asyncio.TaskGroup() as group:
             following = [group.create_task(follower.run()) for follower in followers]
             using = [group.create_task(client.run(stopping)) for client in clients]
-            await _watch(order, outcome, followers, stopping, tell)
+            await _monitor(options, outcome, followers, stopping, log)
             await asyncio.wait(using, timeout=FINISH_S_MAX)
             for task in (*following, *using):
                 task.cancel()
         for node in outcome.nodes:
-            if not node.is_there():
-                outcome.tally.note_broken(f"{node.name} ended by itself: {end_of(node.server.log)}")
-        if order.keep is not None and outcome.problems():
-            await asyncio.to_thread(_keep_logs, outcome.nodes, order.keep)
+            if not node.is_running():
+                outcome.tally.record_violation(f"{node.name} ended by itself: {log_tail(node.server.log)}")
+        if options.keep is not None and outcome.problems():
+            await asyncio.to_thread(_save_logs, outcome.nodes, options.keep)
     return outcome
 
 
-def _keep_logs(nodes: Sequence[Watched], folder: Path) -> None:
+def _save_logs(nodes: Sequence[NodeMonitor], folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for node in nodes:
         (folder / f"{node.name.replace(' ', '-')}.log").write_text(node.server.log)
 
 
-async def _watch(
-    order: Order, outcome: Outcome, followers: Sequence[Follower], stopping: asyncio.Event, tell: Callable[[str], None]
+async def _monitor(
+    options: SoakOptions,
+    outcome: SoakResult,
+    followers: Sequence[StreamFollower],
+    stopping: asyncio.Event,
+    log: Callable[[str], None],
 ) -> None:
     """Look at the nodes every few seconds until the time is over, or somebody ends it."""
     loop = asyncio.get_running_loop()
-    started_s = told_s = loop.time()
-    while not stopping.is_set() and loop.time() < started_s + order.minutes * 60:
+    started_s = logged_s = loop.time()
+    while not stopping.is_set() and loop.time() < started_s + options.minutes * 60:
         for node in outcome.nodes:
-            await asyncio.to_thread(node.look)
+            await asyncio.to_thread(node.sample)
         for follower in followers:
-            follower.judge()
-        if loop.time() >= told_s + TELL_S:
-            told_s += TELL_S
-            tell(report.line(loop.time() - started_s, outcome.tally, outcome.nodes))
+            follower.check_overdue()
+        if loop.time() >= logged_s + PROGRESS_INTERVAL_S:
+            logged_s += PROGRESS_INTERVAL_S
+            log(report.format_progress(loop.time() - started_s, outcome.tally, outcome.nodes))
         try:
-            async with asyncio.timeout(LOOK_S):
+            async with asyncio.timeout(SAMPLE_INTERVAL_S):
                 await stopping.wait()
         except TimeoutError:
             continue
@@ -148,21 +152,21 @@ def main(arguments: Sequence[str]) -> int:
     )
     parser.add_argument("--keep", type=Path, help="where the nodes' logs go when something is wrong")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
-    order = Order(**vars(parser.parse_args(arguments)))
+    options = SoakOptions(**vars(parser.parse_args(arguments)))
     console = Console(width=None if sys.stdout.isatty() else TABLE_COLUMNS)
 
-    def tell(line: str) -> None:
+    def log(line: str) -> None:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
-    tell(f"seed {order.seed}, {order.minutes:g} minutes, {order.rate:g} requests a second")
+    log(f"seed {options.seed}, {options.minutes:g} minutes, {options.rate:g} requests a second")
     with tempfile.TemporaryDirectory(prefix="engram-soak-") as folder:
-        outcome = uvloop.run(run(order, Path(folder), tell))
-        for table in report.tables(outcome.tally, outcome.nodes):
+        outcome = uvloop.run(run(options, Path(folder), log))
+        for table in report.build_tables(outcome.tally, outcome.nodes):
             console.print(table)
         problems = outcome.problems()
     for problem in problems:
-        tell(f"BROKEN: {problem}")
-    tell("broken" if problems else "every promise was kept, and nothing went on growing")
+        log(f"BROKEN: {problem}")
+    log("broken" if problems else "every promise was kept, and nothing went on growing")
     return int(bool(problems))
 
 

@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 import msgspec
 
 from benchmarks.measurement.http_connection import session_path
-from tests.projection_drill.expectations import Expected, shown
+from tests.projection_drill.expectations import ExpectedSession, format_tail
 
 
-class Past(NamedTuple):
+class PastState(NamedTuple):
     """The messages of a session as of an entry of the log."""
 
     log_index: int
@@ -25,81 +25,105 @@ class Past(NamedTuple):
 class Session:
     """One session, which one client alone writes."""
 
-    expected: Expected
+    expected: ExpectedSession
     messages_max: int
     """When it has so many, it is forgotten: what a node keeps stays within bounds."""
     first_index: int = 0
-    past: deque[Past] = field(default_factory=lambda: deque(maxlen=4))
+    past: deque[PastState] = field(default_factory=lambda: deque(maxlen=4))
 
     def path(self, rest: str = "") -> str:
         """Return the path of the session, or of something below it."""
         return session_path(self.expected.session_id, rest)
 
-    def word(self, message_id: str) -> str:
+    def unique_word(self, message_id: str) -> str:
         """Return the word that only this message has."""
-        return word(self.expected.session_id, message_id)
+        return unique_word(self.expected.session_id, message_id)
 
 
-def word(session_id: str, message_id: str) -> str:
+def unique_word(session_id: str, message_id: str) -> str:
     """Return the word that only one message of all has."""
     return f"zq{session_id}{message_id}k".replace("-", "x")
 
 
-def remembered(forgotten: Collection[str], body: bytes) -> str | None:
+def check_forgotten_absent(forgotten: Collection[str], body: bytes) -> str | None:
     """Judge any answer: no word of a forgotten message stands in it."""
-    found = [each for each in forgotten if each.encode() in body]
-    return f"{shown(found)} was forgotten, and is there: {shown(body.decode(errors='replace'))}" if found else None
+    leaked_words = [each for each in forgotten if each.encode() in body]
+    return (
+        f"{format_tail(leaked_words)} was forgotten, and is there: {format_tail(body.decode(errors='replace'))}"
+        if leaked_words
+        else None
+    )
 
 
-def wrong_context(session: Session, answer: Mapping[str, Any]) -> str | None:
+def check_context(session: Session, response: Mapping[str, Any]) -> str | None:
     """Judge a context of any budget: it is kept to, and the newest message is there, in every form."""
-    if answer["tokens"] > answer["max_tokens"]:
-        return f"{answer['tokens']} tokens, and {answer['max_tokens']} were asked for"
+    if response["tokens"] > response["max_tokens"]:
+        return f"{response['tokens']} tokens, and {response['max_tokens']} were asked for"
     if not session.expected.messages:
         return None
     newest = list(session.expected.messages)[-1]
-    items = {item["id"]: item for section in answer["sections"] for item in section["items"]}
+    items = {item["id"]: item for section in response["sections"] for item in section["items"]}
     if newest not in items:
-        return f"the newest message {newest} is not in {shown(answer['context'])}"
+        return f"the newest message {newest} is not in {format_tail(response['context'])}"
     if "left_out_tokens" in items[newest]:  # its middle had no room, and in a very small budget its end neither
         return None
-    is_told = all(session.word(newest) in str(answer[form]) for form in ("context", "messages") if form in answer)
-    return None if is_told else f"the text of the newest message {newest} is not in {shown(answer['context'])}"
+    is_included = all(
+        session.unique_word(newest) in str(response[form]) for form in ("context", "messages") if form in response
+    )
+    return (
+        None if is_included else f"the text of the newest message {newest} is not in {format_tail(response['context'])}"
+    )
 
 
-def wrong_counts(session: Session, answer: Mapping[str, Any]) -> str | None:
+def check_counts(session: Session, response: Mapping[str, Any]) -> str | None:
     """Judge what a session says of itself."""
-    counts = answer["counts"]
-    wanted = (len(session.expected.messages), len(session.expected.facts))
-    found = (counts["messages"], counts["facts"])
-    return None if found == wanted else f"messages and facts are {found}, and have to be {wanted}"
+    counts = response["counts"]
+    expected = (len(session.expected.messages), len(session.expected.facts))
+    actual = (counts["messages"], counts["facts"])
+    return None if actual == expected else f"messages and facts are {actual}, and have to be {expected}"
 
 
-def wrong_past(session: Session, past: Past, answer: Mapping[str, Any]) -> str | None:
+def check_as_of(session: Session, past: PastState, response: Mapping[str, Any]) -> str | None:
     """Judge the messages as of an entry: those of then, less what was forgotten since."""
-    wanted = [key for key in past.ids if key in session.expected.messages]
-    found = [message["id"] for message in answer["messages"]]
-    return None if found == wanted else f"as of {past.log_index} {shown(found)}, and it was {shown(wanted)}"
+    expected = [key for key in past.ids if key in session.expected.messages]
+    actual = [message["id"] for message in response["messages"]]
+    return (
+        None
+        if actual == expected
+        else f"as of {past.log_index} {format_tail(actual)}, and it was {format_tail(expected)}"
+    )
 
 
-def wrong_sessions(sessions: Collection[str], answer: Mapping[str, Any]) -> str | None:
+def check_session_list(sessions: Collection[str], response: Mapping[str, Any]) -> str | None:
     """Judge the list of a user's sessions."""
-    found = [each["session_id"] for each in answer["sessions"]]
-    return None if sorted(found) == sorted(sessions) else f"{shown(found)}, and it has to be {shown(list(sessions))}"
+    actual = [each["session_id"] for each in response["sessions"]]
+    return (
+        None
+        if sorted(actual) == sorted(sessions)
+        else f"{format_tail(actual)}, and it has to be {format_tail(list(sessions))}"
+    )
 
 
-def wrong_export(session: Session, body: bytes) -> str | None:
+def check_export(session: Session, body: bytes) -> str | None:
     """Judge an export: it is whole, and has every message once, in order."""
     lines = [msgspec.json.decode(line) for line in body.splitlines()]
     if not lines or not lines[-1].get("end"):
         return f"it has no end, and {len(lines)} lines"
     events = [event for line in lines[1:-1] for event in line["events"]]
-    found = [event["message_id"] for event in events if event["type"] == "MessageAppended"]
-    wanted = list(session.expected.messages)
-    return None if found == wanted else f"its messages are {shown(found)}, and have to be {shown(wanted)}"
+    actual = [event["message_id"] for event in events if event["type"] == "MessageAppended"]
+    expected = list(session.expected.messages)
+    return (
+        None
+        if actual == expected
+        else f"its messages are {format_tail(actual)}, and have to be {format_tail(expected)}"
+    )
 
 
-def wrong_history(answer: Mapping[str, Any]) -> str | None:
+def check_history(response: Mapping[str, Any]) -> str | None:
     """Judge a page of events, latest first: each comes once, in order."""
-    places = [(event["index"], event["position"]) for event in answer["events"]]
-    return None if places == sorted(set(places), reverse=True) else f"events are out of order: {shown(places)}"
+    positions = [(event["index"], event["position"]) for event in response["events"]]
+    return (
+        None
+        if positions == sorted(set(positions), reverse=True)
+        else f"events are out of order: {format_tail(positions)}"
+    )

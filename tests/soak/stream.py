@@ -8,22 +8,22 @@ import aiohttp
 import msgspec
 
 from tests.cluster.waiting import pause
-from tests.soak.tally import Tally
+from tests.soak.tally import SoakCounters
 
 LINE_BYTES_MAX = 16 * 1024 * 1024
 LAG_S_MAX = 60.0
 """An event comes sooner than that after its message was acknowledged, however busy the machine is."""
 RECONNECT_S = 0.5
-EVENTS_A_CONNECTION = 2_000
+EVENTS_PER_CONNECTION = 2_000
 """After so many a follower hangs up, and comes back with the last id."""
 
 _Key = tuple[str, str]
 
 
-class Follower:
+class StreamFollower:
     """One stream, taken up again and again."""
 
-    def __init__(self, port: int, tally: Tally) -> None:
+    def __init__(self, port: int, tally: SoakCounters) -> None:
         self._port = port
         self._tally = tally
         self._early: set[_Key] = set()
@@ -31,7 +31,7 @@ class Follower:
         self._awaited: dict[_Key, float] = {}
         """Messages that were acknowledged, and when."""
         self._last_id = ""
-        self._place = (0, 0)
+        self._position = (0, 0)
 
     async def run(self) -> None:
         """Follow until cancelled."""
@@ -49,32 +49,32 @@ class Follower:
         else:
             self._awaited[key] = asyncio.get_running_loop().time()
 
-    def excuse(self, key: _Key) -> None:
+    def stop_expecting(self, key: _Key) -> None:
         """Note that a message is forgotten, so that it may never come."""
         self._awaited.pop(key, None)
 
-    def judge(self) -> None:
+    def check_overdue(self) -> None:
         """Look whether anything is missing."""
         late_s = asyncio.get_running_loop().time() - LAG_S_MAX
         for key in [key for key, since_s in self._awaited.items() if since_s < late_s]:
             del self._awaited[key]
-            self._tally.note_broken(f"event stream: {key} has not come {LAG_S_MAX:g} s after it was acknowledged")
+            self._tally.record_violation(f"event stream: {key} has not come {LAG_S_MAX:g} s after it was acknowledged")
 
     async def _follow(self) -> None:
         if "/" in self._last_id:  # an entry that has lost events since comes again as a whole
-            self._place = (self._place[0], -1)
+            self._position = (self._position[0], -1)
         count = 0
         async for event_id, event in self._events():
-            self._take(event_id, event)
+            self._handle_event(event_id, event)
             count += 1
-            if count >= EVENTS_A_CONNECTION:
+            if count >= EVENTS_PER_CONNECTION:
                 return
 
-    def _take(self, event_id: str, event: dict[str, Any]) -> None:
-        place = (event["index"], event["position"])
-        wrong = None if place > self._place else f"{place} comes after {self._place}"
-        self._tally.check("the event stream is in order", wrong)
-        self._place, self._last_id = place, event_id
+    def _handle_event(self, event_id: str, event: dict[str, Any]) -> None:
+        position = (event["index"], event["position"])
+        problem = None if position > self._position else f"{position} comes after {self._position}"
+        self._tally.record_check("the event stream is in order", problem)
+        self._position, self._last_id = position, event_id
         if event["type"] == "MessageAppended":
             key = (event["session_id"], event["message_id"])
             if self._awaited.pop(key, None) is None:
@@ -88,11 +88,11 @@ class Follower:
         self._tally.requests["stream"] += 1
         async with (
             aiohttp.ClientSession(timeout=timeout, read_bufsize=LINE_BYTES_MAX) as http,
-            http.get(url, headers=headers) as answer,
+            http.get(url, headers=headers) as response,
         ):
-            answer.raise_for_status()
+            response.raise_for_status()
             event_id = ""
-            async for raw in answer.content:
+            async for raw in response.content:
                 name, _, value = raw.partition(b": ")
                 if name == b"id":
                     event_id = value.decode().strip()
@@ -100,20 +100,20 @@ class Follower:
                     yield event_id, msgspec.json.decode(value)
 
 
-class Journal:
+class WriteNotifier:
     """What writers tell the followers."""
 
-    def __init__(self, followers: Iterable[Follower]) -> None:
+    def __init__(self, followers: Iterable[StreamFollower]) -> None:
         self._followers = list(followers)
 
-    def note_written(self, session_id: str, message_ids: Iterable[str]) -> None:
+    def notify_written(self, session_id: str, message_ids: Iterable[str]) -> None:
         """Note that messages were acknowledged."""
         for message_id in message_ids:
             for follower in self._followers:
                 follower.expect((session_id, message_id))
 
-    def note_forgotten(self, session_id: str, message_ids: Iterable[str]) -> None:
+    def notify_forgotten(self, session_id: str, message_ids: Iterable[str]) -> None:
         """Note that messages are about to be deleted."""
         for message_id in message_ids:
             for follower in self._followers:
-                follower.excuse((session_id, message_id))
+                follower.stop_expecting((session_id, message_id))

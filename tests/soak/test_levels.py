@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.soak.levels import Allowance, growth
+from tests.soak.levels import GrowthAllowance, detect_growth
 
-ALLOWANCE = Allowance(share=0.1, more=8)
+ALLOWANCE = GrowthAllowance(share=0.1, absolute=8)
 
 
-def test_a_series_that_goes_on_growing_is_told() -> None:
-    levels = growth([100 + number for number in range(200)], ALLOWANCE)
+def test_growing_series_is_reported() -> None:
+    levels = detect_growth([100 + number for number in range(200)], ALLOWANCE)
 
     assert levels is not None
     assert (levels.second, levels.last) == (174.5, 274.5)
@@ -26,8 +26,8 @@ def test_a_series_that_goes_on_growing_is_told() -> None:
     ],
 )
 def test_a_series_that_stays_at_its_level_passes(series: list[float]) -> None:
-    assert growth(series, ALLOWANCE) is None
+    assert detect_growth(series, ALLOWANCE) is None
 
 
-def test_a_run_that_is_too_short_to_tell_passes() -> None:
-    assert growth([1, 100, 1000], ALLOWANCE) is None
+def test_too_short_series_passes() -> None:
+    assert detect_growth([1, 100, 1000], ALLOWANCE) is None

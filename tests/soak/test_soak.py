@@ -4,17 +4,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.run import Order, run
+from tests.soak.run import SoakOptions, run
 
 
 @pytest.mark.thorough
 @pytest.mark.timeout(300)
 async def test_a_node_keeps_its_promises_for_half_a_minute(tmp_path: Path) -> None:
-    told: list[str] = []
+    log_lines: list[str] = []
 
-    outcome = await run(Order(minutes=0.5, seed=7), tmp_path, told.append)
+    outcome = await run(SoakOptions(minutes=0.5, seed=7), tmp_path, log_lines.append)
 
     assert outcome.problems() == []
     assert outcome.tally.checked["a context keeps to its budget and has the last message"] > 0
     assert outcome.tally.checked["every message comes in the event stream"] > 0
-    assert outcome.nodes[0].lasting()
+    assert outcome.nodes[0].long_lived_processes()

@@ -7,32 +7,32 @@ from typing import Any
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse
-from tests.cluster.asking import header, told
+from tests.cluster.asking import format_response, get_header
 from tests.cluster.waiting import pause
-from tests.soak.tally import Tally
+from tests.soak.tally import SoakCounters
 
-PATIENCE_S = 120.0
+RESPONSE_S_MAX = 120.0
 """Within so long every request has its answer, however busy the machine is."""
 RETRY_S = 0.2
 CATCH_UP_S = 1.0
 """What was missed of the pace is made up for so long, and no longer: a slow moment is followed by no storm."""
 
-REFUSALS = frozenset({"not_ready", "no_leader", "overloaded", "unavailable", "outcome_unknown"})
+RETRYABLE_CODES = frozenset({"not_ready", "no_leader", "overloaded", "unavailable", "outcome_unknown"})
 """Documented codes of 503 and 504 that a node may answer a client of good behaviour. All else from 500 on is broken."""
 
 
-class GivenUpError(Exception):
+class RequestAbandonedError(Exception):
     """A request got no answer that a client can go on with; it is noted already."""
 
 
-class Pace:
+class RequestPacer:
     """So many requests a second, of all clients together."""
 
     def __init__(self, rate: float) -> None:
         self._every_s = 1 / rate
         self._next_s = 0.0
 
-    async def turn(self) -> None:
+    async def wait_for_slot(self) -> None:
         """Wait until the next request is due."""
         now_s = asyncio.get_running_loop().time()
         self._next_s = max(self._next_s + self._every_s, now_s - CATCH_UP_S)
@@ -40,39 +40,39 @@ class Pace:
             await pause(self._next_s - now_s)
 
 
-class Wire:
+class RetryingClient:
     """Connections of one client: to each node one for each lane, kept open."""
 
-    def __init__(self, pace: Pace, tally: Tally) -> None:
+    def __init__(self, pace: RequestPacer, tally: SoakCounters) -> None:
         self._pace = pace
         self._tally = tally
         self._connections: dict[tuple[int, int], HttpConnection] = {}
 
-    async def ask(self, kind: str, port: int, request: bytes, *, lane: int = 0) -> tuple[HttpResponse, int]:
+    async def send(self, kind: str, port: int, request: bytes, *, lane: int = 0) -> tuple[HttpResponse, int]:
         """Return the answer and the port that gave it.
 
         Raises:
-            GivenUpError: There is none within `PATIENCE_S`, or one that must not be.
+            GivenUpError: There is none within `RESPONSE_S_MAX`, or one that must not be.
         """
-        asked, last = request[:200].partition(b" HTTP/")[0].decode(), "no answer"
+        request_line, last = request[:200].partition(b" HTTP/")[0].decode(), "no answer"
         with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(RESPONSE_S_MAX):
                 while True:
-                    answer = await self._once(kind, port, lane, request)
-                    if answer is not None and answer.status == 307:
-                        port = _leader_port(answer)
-                    elif answer is not None and answer.status < 500:
-                        return answer, port
+                    response = await self._send_once(kind, port, lane, request)
+                    if response is not None and response.status == 307:
+                        port = _parse_leader_port(response)
+                    elif response is not None and response.status < 500:
+                        return response, port
                     else:
-                        last = told(answer)
-                        self._judge_refusal(answer, asked)
+                        last = format_response(response)
+                        self._check_refusal(response, request_line)
                         await pause(RETRY_S)
-        self._tally.note_broken(f"{asked}: not done within {PATIENCE_S:g} s, last {last}")
-        raise GivenUpError
+        self._tally.record_violation(f"{request_line}: not done within {RESPONSE_S_MAX:g} s, last {last}")
+        raise RequestAbandonedError
 
-    async def hang_up_on(self, kind: str, port: int, request: bytes, after_s: float) -> None:
+    async def send_and_disconnect(self, kind: str, port: int, request: bytes, after_s: float) -> None:
         """Send a request, or a part of one, and be gone before its answer."""
-        await self._pace.turn()
+        await self._pace.wait_for_slot()
         self._tally.requests[kind] += 1
         with suppress(OSError, TimeoutError):
             async with HttpConnection.connect(port) as connection, asyncio.timeout(after_s):
@@ -84,9 +84,9 @@ class Wire:
             connection.close()
         self._connections.clear()
 
-    async def _once(self, kind: str, port: int, lane: int, request: bytes) -> HttpResponse | None:
+    async def _send_once(self, kind: str, port: int, lane: int, request: bytes) -> HttpResponse | None:
         """Return an answer; None when the node hung up, as it may on a connection that was idle for long."""
-        await self._pace.turn()
+        await self._pace.wait_for_slot()
         self._tally.requests[kind] += 1
         try:
             connection = self._connections.get((port, lane))
@@ -101,30 +101,30 @@ class Wire:
             self._connections.pop((port, lane)).close()
             raise
 
-    def _judge_refusal(self, answer: HttpResponse | None, asked: str) -> None:
-        if answer is None:
+    def _check_refusal(self, response: HttpResponse | None, request_line: str) -> None:
+        if response is None:
             return
-        code = problem_code(answer)
+        code = get_problem_code(response)
         self._tally.refused[code] += 1
-        if code not in REFUSALS:
-            self._tally.note_broken(f"{asked} was answered {told(answer)}")
-            raise GivenUpError
+        if code not in RETRYABLE_CODES:
+            self._tally.record_violation(f"{request_line} was answered {format_response(response)}")
+            raise RequestAbandonedError
 
 
-def problem_code(answer: HttpResponse) -> str:
+def get_problem_code(response: HttpResponse) -> str:
     """Return the code of an error answer, its status where it has none."""
     try:
-        problem: dict[str, Any] = msgspec.json.decode(answer.body)
+        problem: dict[str, Any] = msgspec.json.decode(response.body)
         return str(problem["code"])
     except (msgspec.DecodeError, KeyError, TypeError):
-        return str(answer.status)
+        return str(response.status)
 
 
-def log_index(answer: HttpResponse) -> int:
+def get_log_index(response: HttpResponse) -> int:
     """Return the log index that an answer names."""
-    return int(header(answer, b"engram-index") or 0)
+    return int(get_header(response, b"engram-index") or 0)
 
 
-def _leader_port(answer: HttpResponse) -> int:
-    location = header(answer, b"location") or b""
+def _parse_leader_port(response: HttpResponse) -> int:
+    location = get_header(response, b"location") or b""
     return int(location.split(b":")[2].split(b"/")[0])

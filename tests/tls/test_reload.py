@@ -11,23 +11,23 @@ from engram.tls.http import HttpTls
 from engram.tls.reload import CertificateReloader
 from engram.tls.x509 import PemKeyPair
 from engram.util.clock import SystemClock
-from tests.certificates import Pair, issue, new_authority
+from tests.certificates import CertificateFiles, issue_certificate, new_authority
 from tests.log.nodes import until
 
 AUTHORITY = new_authority()
-FIRST, SECOND = issue(AUTHORITY), issue(AUTHORITY)
+FIRST, SECOND = issue_certificate(AUTHORITY), issue_certificate(AUTHORITY)
 DAY_S = 86_400
 
 
 @pytest.fixture
-def pair(tmp_path: Path) -> Pair:
-    pair = Pair(tmp_path / "tls.crt", tmp_path / "tls.key")
+def pair(tmp_path: Path) -> CertificateFiles:
+    pair = CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key")
     pair.write(FIRST)
     return pair
 
 
 @pytest.fixture
-def tls(pair: Pair) -> HttpTls:
+def tls(pair: CertificateFiles) -> HttpTls:
     return HttpTls(*pair)
 
 
@@ -41,7 +41,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("case", BAD)
-def test_invalid_certificate_keeps_a_node_from_starting(case: str, pair: Pair) -> None:
+def test_invalid_certificate_keeps_a_node_from_starting(case: str, pair: CertificateFiles) -> None:
     issued, problem = BAD[case]
     pair.write(issued)
 
@@ -51,7 +51,7 @@ def test_invalid_certificate_keeps_a_node_from_starting(case: str, pair: Pair) -
 
 @pytest.mark.parametrize("case", BAD)
 def test_invalid_new_certificate_keeps_the_old_one_and_is_logged_once(
-    case: str, tls: HttpTls, pair: Pair, caplog: pytest.LogCaptureFixture
+    case: str, tls: HttpTls, pair: CertificateFiles, caplog: pytest.LogCaptureFixture
 ) -> None:
     before = tls.certificate.value
     pair.write(BAD[case][0])
@@ -65,7 +65,7 @@ def test_invalid_new_certificate_keeps_the_old_one_and_is_logged_once(
     assert [BAD[case][1] in record.getMessage() for record in errors] == [True]
 
 
-def test_old_certificate_stays_while_the_files_are_missing(tls: HttpTls, pair: Pair) -> None:
+def test_old_certificate_stays_while_the_files_are_missing(tls: HttpTls, pair: CertificateFiles) -> None:
     pair.key.unlink()
     tls.certificate.reload_if_changed()
     error = tls.certificate.reload_error
@@ -77,7 +77,7 @@ def test_old_certificate_stays_while_the_files_are_missing(tls: HttpTls, pair: P
     assert tls.certificate.reload_error == ""
 
 
-def test_certificate_is_loaded_once_both_files_are_updated(tls: HttpTls, pair: Pair) -> None:
+def test_certificate_is_loaded_once_both_files_are_updated(tls: HttpTls, pair: CertificateFiles) -> None:
     before = tls.certificate.value
     pair.certificate.write_bytes(SECOND.certificate)
     tls.certificate.reload_if_changed()
@@ -89,7 +89,7 @@ def test_certificate_is_loaded_once_both_files_are_updated(tls: HttpTls, pair: P
     assert tls.certificate.reload_error == ""
 
 
-async def test_files_are_checked_when_a_reload_is_requested(tls: HttpTls, pair: Pair) -> None:
+async def test_files_are_checked_when_a_reload_is_requested(tls: HttpTls, pair: CertificateFiles) -> None:
     before = tls.certificate.value
     renewal = CertificateReloader([tls.certificate], SystemClock())
     async with asyncio.TaskGroup() as group:

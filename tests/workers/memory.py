@@ -114,7 +114,7 @@ class Memory(PrimaryStore, Recorder):
         event = self.vectors[message_id]
         return EmbeddingSpace(event.model, event.dimension)
 
-    def stamp_ms(self) -> int:
+    def next_timestamp_ms(self) -> int:
         return AT_MS
 
     async def record(self, events: Sequence[Event]) -> Receipt:

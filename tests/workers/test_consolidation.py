@@ -30,7 +30,7 @@ from engram.workers.consolidation import (
     ConsolidationWorker,
     transcript_lines,
 )
-from tests.fake_openai import FakeOpenAI, hangs, needs_for_characters, refuses
+from tests.fake_openai import FakeOpenAI, delay_per_character, hangs, refuses
 from tests.recall.rows import NOON_MS, TOKENS, message
 from tests.recall.stored import AT_MS, ImmediateRecorder
 from tests.workers.memory import Clock, Naps
@@ -167,7 +167,7 @@ async def rig(tmp_path: Path) -> AsyncIterator[Rig]:
 @pytest.fixture
 async def server() -> AsyncIterator[FakeOpenAI]:
     async with FakeOpenAI() as running:
-        running.says = "They said Hello 0, Hello 1 and Hello 2, and that the user moved to Oslo last week."
+        running.chat_reply = "They said Hello 0, Hello 1 and Hello 2, and that the user moved to Oslo last week."
         yield running
 
 
@@ -278,20 +278,20 @@ async def test_resummarizing_replaces_existing_summaries(
     with pytest.raises(ConflictError):
         await worker.request_summary(await rig.session())
 
-    assert await worker.request_summary(await rig.session(), again=True) == 7
+    assert await worker.request_summary(await rig.session(), resummarize=True) == 7
     await worker.consolidate()
 
     (summary,) = await rig.summaries()
-    assert (summary.message_count, summary.model, summary.text) == (7, "fake-model", server.says)
+    assert (summary.message_count, summary.model, summary.text) == (7, "fake-model", server.chat_reply)
 
 
 async def test_old_summary_stays_if_resummarizing_fails(rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer) -> None:
     await rig.add_messages(THRESHOLD + 1)
     await rig.worker.consolidate()
     worker = rig.worker_of(remote)
-    server.says = "..."
+    server.chat_reply = "..."
 
-    await worker.request_summary(await rig.session(), again=True)
+    await worker.request_summary(await rig.session(), resummarize=True)
     await worker.consolidate()
 
     assert [summary.model for summary in await rig.summaries()] == ["mock"]
@@ -420,7 +420,7 @@ async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given
 async def test_extractive_fallback_is_used_if_the_model_gives_no_summary(
     reply: str, rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
 ) -> None:
-    server.says = reply
+    server.chat_reply = reply
     await rig.add_messages(THRESHOLD + 1)
     worker = rig.worker_of(remote)
 
@@ -451,7 +451,7 @@ async def test_truncated_answers_are_no_outage_and_the_error_says_what_to_set(
 
 
 async def test_a_slow_server_gets_as_much_as_it_summarizes_in_time(rig: Rig, server: FakeOpenAI) -> None:
-    server.chat_always = needs_for_characters(0.00002)
+    server.chat_always = delay_per_character(0.00002)
     slow = OpenAISummarizer(model="fake-model", base_url=server.url, api_key=None, clock=Clock(), deadline_s=0.4)
     await rig.add_messages(50, text="I moved to Oslo last week, and it rains. " * 20)
     worker = rig.worker_of(slow)

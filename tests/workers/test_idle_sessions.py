@@ -10,7 +10,7 @@ from engram.events import Event, SessionExpired, decode
 from engram.projections.eraser import Eraser
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Receipt
-from engram.session_ids import home_id, namespace_id
+from engram.session_ids import home_session_id, namespace_session_id
 from engram.workers import idle_sessions
 from engram.workers.idle_sessions import DAY_MS, IdleSessionWorker
 from tests.api.node import NOW_MS, StoppedClock
@@ -42,7 +42,7 @@ async def test_a_session_is_forgotten_when_its_last_message_or_fact_is_old(
     monkeypatch.setattr(idle_sessions, "BATCH_SIZE", 3)
     store, log = await open_store(tmp_path), MemoryLog([])
     writer = Writer(store, log)
-    namespace, home = namespace_id(["notes"]), home_id("ann")
+    namespace, home = namespace_session_id(["notes"]), home_session_id("ann")
     for event in (
         ago(DAYS + 1, appended("m", "secret", session_id="old")),
         ago(DAYS + 1, appended("m", session_id="written to")),

@@ -33,7 +33,7 @@ class Writer(Recorder):
         self.log = log
         self.left = left
 
-    def stamp_ms(self) -> int:
+    def next_timestamp_ms(self) -> int:
         return 1
 
     async def record(self, events: Sequence[Event]) -> Receipt:

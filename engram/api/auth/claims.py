@@ -12,7 +12,7 @@ import msgspec
 
 from engram.api.auth.rights import MEMORY_RIGHTS, TENANT_RIGHTS, Access, expand_rights
 from engram.errors import InvalidError, UnauthenticatedError
-from engram.events import TENANT_DEFAULT, Reach, Right
+from engram.events import TENANT_DEFAULT, Right, SessionRestriction
 from engram.limits import check_id
 
 RIGHTS_CLAIMS: Final = ("scope", "scp", "roles")
@@ -72,7 +72,7 @@ def parse_claims(data: bytes, policy: IssuerPolicy) -> TokenGrant:
     if claims.iss != policy.issuer:
         raise UnauthenticatedError(f"the token's issuer is {claims.iss!r}, but ENGRAM_JWT_ISSUER names another")
     _check_audience(payload, policy)
-    reach = Reach(user_id=_parse_user_claim(payload, policy.user_claim))
+    reach = SessionRestriction(user_id=_parse_user_claim(payload, policy.user_claim))
     rights = expand_rights(_parse_rights(payload) or tuple(policy.rights))
     access = Access(
         claims.engram_tenant,

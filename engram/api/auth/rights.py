@@ -6,7 +6,7 @@ from functools import cache
 from typing import Final, Literal, NamedTuple, Self, get_args
 
 from engram.errors import NotFoundError
-from engram.events import TENANT_DEFAULT, Reach, Right
+from engram.events import TENANT_DEFAULT, Right, SessionRestriction
 from engram.projections.state_machine.key_state import ApiKey
 
 RequiredRight = Right | Literal["keys", "key", "nothing"]
@@ -42,7 +42,7 @@ def has_required_right(rights: AbstractSet[Right], needs: RequiredRight) -> bool
     return needs in {"key", "nothing"} or required_right_name(needs) in rights
 
 
-UNRESTRICTED_REACH: Final = Reach()
+UNRESTRICTED_REACH: Final = SessionRestriction()
 """All sessions of a tenant."""
 
 
@@ -53,7 +53,7 @@ class Access(NamedTuple):
     rights: AbstractSet[Right] = ALL_RIGHTS
     key: ApiKey | None = None
     """None: there was none, or it was one of the settings, or a token of an external issuer."""
-    reach: Reach = UNRESTRICTED_REACH
+    reach: SessionRestriction = UNRESTRICTED_REACH
     """The sessions of the tenant that it can access: those of the key, or fewer if a token restricts them."""
     expires_at_ms: int | None = None
     """When the key or the token expires; None: never."""
@@ -74,7 +74,7 @@ class Access(NamedTuple):
         return self.reach.is_limited
 
     @property
-    def narrowed_reach(self) -> Reach | None:
+    def narrowed_reach(self) -> SessionRestriction | None:
         """The reach to record in the log with a write; None: it is that of the key."""
         key_reach = UNRESTRICTED_REACH if self.key is None else self.key.reach
         return None if self.reach == key_reach else self.reach
@@ -85,7 +85,7 @@ class Access(NamedTuple):
 
     def can_see_session(self, session_id: str, user_id: str | None, agent_id: str | None) -> bool:
         """Return whether it sees a session of the tenant that has this owner."""
-        return self.reach.has(session_id, user_id, agent_id)
+        return self.reach.allows(session_id, user_id, agent_id)
 
     def check_session_prefix(self, session_id: str) -> None:
         """Check that the id of a session has the prefix that the key is limited to.

@@ -17,7 +17,7 @@ from msgspec import UNSET, Meta, UnsetType
 from engram.api.auth.credentials import TokenSigner, load_public_key
 from engram.api.auth.rights import MEMORY_RIGHTS, Access, expand_rights
 from engram.errors import UnauthenticatedError
-from engram.events import Reach, Right
+from engram.events import Right, SessionRestriction
 from engram.util.lru import LRU
 
 ALGORITHM: Final = "EdDSA"
@@ -137,7 +137,7 @@ def restrict_access(access: Access, claims: TokenClaims) -> Access:
     if excess_rights:
         raise UnauthenticatedError(f"the token claims rights that its key does not have: {', '.join(excess_rights)}")
     key_reach = access.reach
-    reach = Reach(
+    reach = SessionRestriction(
         user_id=_restrict_field("user_id", key_reach.user_id, claims.user_id),
         agent_id=_restrict_field("agent_id", key_reach.agent_id, claims.agent_id),
         session_prefix=_restrict_field(

@@ -16,7 +16,7 @@ from engram.inference.factory import EmbedderKind, EmbedderRequest, ReembedProgr
 from engram.projections.maintenance.comparison import StoreDifference, describe_session
 from engram.projections.maintenance.job import JobKind, MaintenanceJob, RebuildTarget
 from engram.projections.maintenance.runner import MaintenanceRunner
-from engram.session_ids import is_of_client
+from engram.session_ids import is_client_session
 from engram.workers.embedding.reembed_requests import ReembedRequestHandler
 
 
@@ -108,7 +108,7 @@ def _view_job(job: MaintenanceJob | None) -> JobView:
 
 def _view_finding(finding: StoreDifference) -> FindingView:
     session_id, key = finding.session_id, finding.key
-    if session_id is not None and not is_of_client(session_id):  # no route takes the id of a namespace or a home
+    if session_id is not None and not is_client_session(session_id):  # no route takes the id of a namespace or a home
         key = f"{describe_session(session_id)}, {key}".removesuffix(", ")
         session_id = None
     return FindingView(

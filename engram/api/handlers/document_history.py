@@ -19,7 +19,7 @@ from engram.api.schemas.resources import LogIndex
 from engram.errors import InvalidError
 from engram.limits import check_namespace
 from engram.recall.diff import DocumentChange, DocumentsDiff
-from engram.session_ids import labels_of, namespace_id
+from engram.session_ids import namespace_session_id, parse_namespace_labels
 
 DocumentValue = dict[str, Any]
 
@@ -91,7 +91,7 @@ async def compare_documents(memory: MemoryComparison, session_id: str) -> Docume
     diff = _EMPTY_DIFFERENCE if session is None else await memory.diff_documents(session)
     from_ms, to_ms = await memory.before.at_ms(), await memory.after.at_ms()
     return DocumentsDifferenceView(
-        namespace=labels_of(session_id) or (),
+        namespace=parse_namespace_labels(session_id) or (),
         from_index=memory.before.reads.applied_index,
         to_index=memory.after.reads.applied_index,
         from_at=format_time(from_ms) if from_ms else None,
@@ -106,7 +106,7 @@ async def compare_documents(memory: MemoryComparison, session_id: str) -> Docume
 
 def _namespace_session_id(context: RequestContext) -> str:
     [namespace] = context.path_params
-    return namespace_id(check_namespace(namespace.split(".")))
+    return namespace_session_id(check_namespace(namespace.split(".")))
 
 
 def _view_change(change: DocumentChange) -> ChangedDocument:

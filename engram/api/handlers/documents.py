@@ -53,7 +53,7 @@ from engram.projections.primary.rows import RecordRow
 from engram.recall.documents.json_paths import check_index_paths
 from engram.recall.documents.read_budget import ReadBudget
 from engram.recall.documents.search import DocumentHit, DocumentSearchRequest, count_response_size
-from engram.session_ids import labels_of, namespace_id
+from engram.session_ids import namespace_session_id, parse_namespace_labels
 
 IF_MATCH, IF_NONE_MATCH, ETAG = "If-Match", "If-None-Match", "ETag"
 
@@ -193,7 +193,7 @@ async def _run_read_op(context: RequestContext, op: DocumentOp, budget: ReadBudg
         row = await documents.find(labels, check_id("key", op.get.key))
         if row is None:
             return OpResult(document=None)
-        count_response_size(budget, namespace_id(labels), row)
+        count_response_size(budget, namespace_session_id(labels), row)
         return OpResult(document=_view_document(labels, row))
     if op.search is not None:
         return OpResult(results=(await _run_search(documents, op.search, budget)).results)
@@ -330,7 +330,7 @@ def _view_document(labels: Labels, row: RecordRow) -> DocumentView:
 
 
 def _view_hit(hit: DocumentHit) -> DocumentHitView:
-    labels = labels_of(hit.session.session_id) or ()
+    labels = parse_namespace_labels(hit.session.session_id) or ()
     return DocumentHitView(**_document_fields(labels, hit.row), score=UNSET if hit.score is None else hit.score)
 
 

@@ -33,7 +33,7 @@ from engram.errors import InvalidError
 from engram.knowledge.normalization import normalize_name, normalize_relation, normalize_subject, replaces_by_default
 from engram.knowledge.statements import SourcedStatement, Statement, compute_validity_periods
 from engram.limits import check_id, check_text
-from engram.session_ids import is_home
+from engram.session_ids import is_home_session
 
 EDGES_MAX: Final = 10_000
 """Edges on a page: high, because older clients do not follow cursors."""
@@ -108,7 +108,7 @@ async def _record_statements(
         if statement_id in drafts:
             raise InvalidError(f"id {statement_id!r} is given twice in one request", code="invalid_id")
         drafts[statement_id] = _parse_statement(
-            f"statements[{position}]", statement_id, statement, is_in_home=is_home(session_id)
+            f"statements[{position}]", statement_id, statement, is_in_home=is_home_session(session_id)
         )
     await context.wait_for_acknowledged_writes()
     results = await context.memory.knowledge.record_statements(session_id, owner, list(drafts.values()))

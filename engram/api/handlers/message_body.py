@@ -17,7 +17,7 @@ from engram.api.schemas.resources import SessionIfNew
 from engram.chat_formats.parse import parse_message
 from engram.commands import MessageDraft
 from engram.errors import InvalidError, TooLargeError
-from engram.events import Label, Role
+from engram.events import MetadataValue, Role
 from engram.limits import BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX, check_text
 
 IdGenerator = Callable[[], str]
@@ -31,7 +31,7 @@ class _PlainMessage(Struct, kw_only=True, forbid_unknown_fields=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, Label] | None = None
+    metadata: dict[str, MetadataValue] | None = None
 
 
 class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
@@ -42,7 +42,7 @@ class _PlainBody(Struct, kw_only=True, forbid_unknown_fields=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, Label] | None = None
+    metadata: dict[str, MetadataValue] | None = None
     messages: list[_PlainMessage] | UnsetType = UNSET
     session: SessionIfNew | None = None
 
@@ -67,7 +67,7 @@ class _OwnFields(Struct, kw_only=True):
     id: str | None = None
     name: str | None = None
     timestamp: str | None = None
-    metadata: dict[str, Label] | None = None
+    metadata: dict[str, MetadataValue] | None = None
     tool_calls: list[dict[str, Any]] | None = None
     tool_call_id: str | None = None
 

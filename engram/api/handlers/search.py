@@ -16,7 +16,7 @@ from engram.api.request_context import QueryContext, RequestContext
 from engram.api.route import READ_PROBLEMS, Route
 from engram.api.schemas.resources import DEFAULT_TOP_K, HitView, OwnersQuery, SearchQuery, SearchResults
 from engram.errors import InvalidError
-from engram.limits import AnswerSize, check_text
+from engram.limits import ResponseSizeLimiter, check_text
 from engram.projections.primary.rows import SessionRow
 from engram.recall.context.reader import ContextOwner, Scope
 from engram.recall.ranking.filters import Condition
@@ -83,7 +83,7 @@ async def _run_search(
             include_repeats=bool(body.repeats),
             relevant_only=bool(body.relevant_only),
             rerank=body.rerank is not False,
-            response_size=AnswerSize("use a lower `top_k`"),
+            response_size=ResponseSizeLimiter("use a lower `top_k`"),
         ),
     )
     results = [_view_hit(hit) for hit in result.hits]

@@ -26,7 +26,7 @@ from engram.api.schemas.resources import (
 )
 from engram.api.schemas.views import view_session, view_session_with_preview
 from engram.errors import NotFoundError
-from engram.events import Reach, Role
+from engram.events import Role, SessionRestriction
 from engram.projections.primary.rows import SessionRow
 from engram.projections.primary.session_outline import OutlinePoint as OutlinePointRow
 from engram.projections.state_machine.state import Outcome
@@ -96,7 +96,7 @@ async def list_sessions(context: QueryContext[SessionsQuery]) -> Reply:
 async def _list_active_sessions(context: QueryContext[SessionsQuery]) -> Reply:
     """Return a page of sessions by their latest message. A session that gets a new message meanwhile is missing from later pages."""
     query, limit = context.query, context.query.limit
-    reach = Reach(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
+    reach = SessionRestriction(user_id=query.user_id, agent_id=query.agent_id, session_prefix=query.prefix)
     list_key = ("active sessions", context.memory.tenant, query.user_id, query.agent_id, query.prefix)
     before = None if query.cursor is None else decode_cursor(query.cursor, list_key)
     active_sessions = await context.memory.recent.active_sessions(reach, before=before, limit=limit + 1)

@@ -66,7 +66,9 @@ async def consolidate(context: RequestContext) -> Reply:
     if worker is None:
         raise ConflictError("this node does not summarize: SUMMARIZER is off", code="summarizer_off")
     body = await context.read_optional_body(_consolidate_decoder) or Consolidate()
-    messages = await worker.request_summary(await require_session(context, context.path_params[0]), again=body.again)
+    messages = await worker.request_summary(
+        await require_session(context, context.path_params[0]), resummarize=body.again
+    )
     return json_reply(Consolidation(status="consolidation enqueued", messages=messages), is_accepted=True)
 
 

@@ -17,7 +17,7 @@ from engram.api.schemas.resources import FactList, FactView, NewFact, SessionIfN
 from engram.api.schemas.users import ListedUser, UserCounts, UserFact, UserGone, UserList, UserView
 from engram.errors import TimedOutError
 from engram.projections.primary.rows import SessionRow
-from engram.session_ids import is_of_client, labels_of
+from engram.session_ids import is_client_session, parse_namespace_labels
 
 LISTED_DELETIONS_MAX: Final = 10_000
 """Sessions, and namespaces, that the response to a deletion names."""
@@ -51,8 +51,8 @@ async def delete_user(context: RequestContext) -> Reply:
         forgotten.log_index
     ):  # a retry waits for the first try
         await _wait_erased_with_retries(context, log_index)
-    sessions = list(filter(is_of_client, forgotten.session_ids))
-    namespaces = [list(labels) for labels in map(labels_of, forgotten.session_ids) if labels is not None]
+    sessions = list(filter(is_client_session, forgotten.session_ids))
+    namespaces = [list(labels) for labels in map(parse_namespace_labels, forgotten.session_ids) if labels is not None]
     response = UserGone(
         sessions=sessions[:LISTED_DELETIONS_MAX],
         session_count=len(sessions),
@@ -102,7 +102,7 @@ async def _wait_erased_with_retries(context: RequestContext, log_index: int) -> 
 
 
 def _view_user(user_id: str, sessions: Sequence[SessionRow]) -> UserView:
-    conversations = [session for session in sessions if is_of_client(session.session_id)]
+    conversations = [session for session in sessions if is_client_session(session.session_id)]
     return UserView(
         user_id=user_id,
         created_at=format_time(min(session.created_at_ms for session in sessions)),
@@ -111,7 +111,9 @@ def _view_user(user_id: str, sessions: Sequence[SessionRow]) -> UserView:
             sessions=len(conversations),
             messages=sum(session.message_count for session in conversations),
             facts=sum(session.fact_count for session in sessions),
-            documents=sum(session.record_count for session in sessions if labels_of(session.session_id) is not None),
+            documents=sum(
+                session.record_count for session in sessions if parse_namespace_labels(session.session_id) is not None
+            ),
         ),
     )
 

@@ -21,7 +21,7 @@ from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.projections.state_machine.state import Outcome
 from engram.recall.documents.read_budget import STEPS_MAX, ReadBudget
 from engram.recall.documents.search import DocumentSearchRequest, DocumentSearchResult
-from engram.session_ids import labels_of, namespace_id
+from engram.session_ids import namespace_session_id, parse_namespace_labels
 
 WILDCARD_LABEL: Final = "*"
 """Stands for any label of a namespace."""
@@ -67,12 +67,12 @@ class TenantDocuments(TenantRecords):
 
     async def find(self, labels: Labels, key: str) -> RecordRow | None:
         """Return a document; None if there is none, or if it has expired."""
-        session = await self.session(namespace_id(labels))
+        session = await self.session(namespace_session_id(labels))
         return None if session is None else await self.get(session, "", key)
 
     async def check_expected_owner(self, labels: Labels, owner: OwnerQuery) -> None:
         """Raise ConflictError if a namespace has another owner."""
-        if owner != ANY_OWNER and (session := await self.session(namespace_id(labels))) is not None:
+        if owner != ANY_OWNER and (session := await self.session(namespace_session_id(labels))) is not None:
             check_owner(session, owner, may_read=self._access.has_right("read"))
 
     async def search_under_prefix(
@@ -88,7 +88,7 @@ class TenantDocuments(TenantRecords):
         """Return the namespaces that have documents, in order; cut to `max_depth` labels, each is returned once."""
         fixed_prefix = list(_labels_before_wildcard(selection.prefix))
         scope = await self._namespaces_under(fixed_prefix, selection.owner, budget)
-        namespaces = [labels_of(session.session_id) or () for session in scope if session.record_count]
+        namespaces = [parse_namespace_labels(session.session_id) or () for session in scope if session.record_count]
         matching = {
             labels[: selection.max_depth]
             for labels in namespaces
@@ -147,7 +147,7 @@ class TenantDocuments(TenantRecords):
         reach, reads = self._access.reach, self._services.reads
         kind: OwnerKind = "agent" if reach.user_id is None else "user"
         owner = reach.user_id or reach.agent_id
-        if owner is None or await reads.session(namespace_id(labels), self.tenant) is not None:
+        if owner is None or await reads.session(namespace_session_id(labels), self.tenant) is not None:
             return
         await wait_for_acknowledged_writes()
         reason = await reads.run_query(
@@ -180,9 +180,9 @@ class TenantDocuments(TenantRecords):
     ) -> int | None:
         """Record one entry, and return its log index; 0: there was nothing to record; None: another write came first."""
         if drafts:
-            receipt = await self.put(namespace_id(labels), owner, drafts, deletions)
+            receipt = await self.put(namespace_session_id(labels), owner, drafts, deletions)
         elif deletions:
-            receipt = await self.delete(namespace_id(labels), deletions)
+            receipt = await self.delete(namespace_session_id(labels), deletions)
         else:
             return 0
         return None if any(verdict.outcome is Outcome.CONFLICT for verdict in receipt.verdicts) else receipt.log_index
@@ -197,7 +197,7 @@ class TenantDocuments(TenantRecords):
         Raises:
             ConflictError: One has another version than expected.
         """
-        session = await self.session(namespace_id(labels)) if deleted else None
+        session = await self.session(namespace_session_id(labels)) if deleted else None
         keys: dict[str, int | None] = {}
         for key, expected_index in deleted.items():
             row = None if session is None else await self._reads.record_row(session.session_key, record_name("", key))
@@ -210,14 +210,14 @@ class TenantDocuments(TenantRecords):
     async def _pending_erasures(self, labels: Labels) -> Sequence[int]:
         """Return the log indexes of deletions in a namespace that are not erased yet: a retry waits for its first try."""
         erasures = await self._services.reads.pending_erasures(limit=_PENDING_ERASURES_MAX, log_is_clean=False)
-        namespace = (self.tenant, namespace_id(labels))
+        namespace = (self.tenant, namespace_session_id(labels))
         return [erasure.log_index for erasure in erasures if (erasure.tenant, erasure.session_id) == namespace]
 
     async def _namespaces_under(
         self, prefix: Labels, owner: OwnerQuery, budget: ReadBudget | None
     ) -> Sequence[SessionRow]:
         sessions = await self.sessions(
-            agent_id=None, user_id=None, prefix=namespace_id(prefix), after=None, limit=-1, descending=False
+            agent_id=None, user_id=None, prefix=namespace_session_id(prefix), after=None, limit=-1, descending=False
         )
         if budget is not None:  # at most half: one search is not refused for the number of namespaces alone
             budget.remaining_steps -= min(NAMESPACE_STEPS * len(sessions), STEPS_MAX // 2)
@@ -229,7 +229,7 @@ class TenantDocuments(TenantRecords):
         Raises:
             ConflictError: The namespace has another owner than a put names.
         """
-        session = await self.session(namespace_id(labels)) if puts else None
+        session = await self.session(namespace_session_id(labels)) if puts else None
         if session is None:
             return {}
         for put in puts:

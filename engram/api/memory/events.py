@@ -12,7 +12,7 @@ from engram.events import UserForgotten
 from engram.projections.entries import LogEntry, decode_entry, has_events
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.fold import DecodedEntry
-from engram.session_ids import is_home
+from engram.session_ids import is_home_session
 
 BATCH_ENTRIES = 128
 """Entries read at a time: one call of a thread for some 250 events, short enough not to delay other requests."""
@@ -136,7 +136,7 @@ class TenantEvents:
 
     async def _home_users(self, entries: Sequence[DecodedEntry]) -> Mapping[str, str | None]:
         """Return the users of the homes that entries are about, by session id."""
-        homes = {entry.events[0].session_id for entry in entries if is_home(entry.events[0].session_id)}
+        homes = {entry.events[0].session_id for entry in entries if is_home_session(entry.events[0].session_id)}
         rows = [await self._services.reads.session(home, self._access.tenant) for home in sorted(homes)]
         return {row.session_id: row.user_id for row in rows if row is not None}
 

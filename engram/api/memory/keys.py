@@ -7,9 +7,9 @@ from engram.api.auth.credentials import PublicCredential, generate_key
 from engram.api.auth.rights import MEMORY_RIGHTS, SERVICE_RIGHTS, expand_rights
 from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, ForbiddenError, InvalidError, NotFoundError, PendingError
-from engram.events import DUTIES_LEVEL, KEYS_LEVEL, TENANT_DEFAULT, KeyMade, KeyRevoked, Right
+from engram.events import KEYS_LEVEL, METRICS_BACKUP_RIGHTS_LEVEL, TENANT_DEFAULT, KeyMade, KeyRevoked, Right
 from engram.projections.state_machine.key_state import ApiKey
-from engram.session_ids import MARK
+from engram.session_ids import INTERNAL_ID_MARK
 
 
 class KeyLimits(NamedTuple):
@@ -25,7 +25,7 @@ class KeyLimits(NamedTuple):
 
 def _hide_forgotten_user(key: ApiKey) -> ApiKey:
     """Return a key as clients see it: one of a forgotten user names none."""
-    return key._replace(user_id=None) if key.user_id is not None and key.user_id.startswith(MARK) else key
+    return key._replace(user_id=None) if key.user_id is not None and key.user_id.startswith(INTERNAL_ID_MARK) else key
 
 
 class KeyManager(ReplicatedWriter):
@@ -87,7 +87,7 @@ class KeyManager(ReplicatedWriter):
             PendingError: Some members have not applied it in time.
         """
         self._check_rights(self.find(key_id).rights)
-        at_ms = self._services.recorder.stamp_ms()
+        at_ms = self._services.recorder.next_timestamp_ms()
         event = KeyRevoked(session_id="", tenant=self._access.tenant, at_ms=at_ms, key_id=key_id)
         receipt = await self._write([event])
         lagging_nodes = await self._find_lagging_nodes(receipt.log_index, self._services.wait_s)
@@ -107,13 +107,15 @@ class KeyManager(ReplicatedWriter):
         return KeyMade(
             session_id="",
             tenant=self._access.tenant,
-            at_ms=self._services.recorder.stamp_ms(),
+            at_ms=self._services.recorder.next_timestamp_ms(),
             **credential._asdict(),
             **limits._asdict(),
         )
 
     def _check_new_key(self, limits: KeyLimits) -> None:
-        self._check_cluster_version(KEYS_LEVEL if SERVICE_RIGHTS.isdisjoint(limits.rights) else DUTIES_LEVEL)
+        self._check_cluster_version(
+            KEYS_LEVEL if SERVICE_RIGHTS.isdisjoint(limits.rights) else METRICS_BACKUP_RIGHTS_LEVEL
+        )
         self._check_rights(limits.rights)
         is_limited = not (limits.user_id is limits.agent_id is limits.session_prefix is None)
         if is_limited and not MEMORY_RIGHTS.issuperset(limits.rights):

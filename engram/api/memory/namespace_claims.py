@@ -9,7 +9,7 @@ from typing import Final
 
 from engram.disk.database import Connection
 from engram.projections.primary import owners
-from engram.session_ids import labels_of, namespace_id
+from engram.session_ids import namespace_session_id, parse_namespace_labels
 
 SIBLINGS_MAX: Final = 64
 """Namespaces that are looked at to tell whether a level of the tree is named after owners."""
@@ -29,16 +29,17 @@ def find_claim_conflict(
         if owners.owner_exists(connection, tenant, label, kind):
             return f"{label!r} is the id of another {kind}"
         is_new_branch = not owners.find_owners_by_prefix(
-            connection, tenant, namespace_id(labels[: depth + 1]), kind, limit=1
+            connection, tenant, namespace_session_id(labels[: depth + 1]), kind, limit=1
         )
         siblings = owners.find_owners_by_prefix(
-            connection, tenant, namespace_id(labels[:depth]), kind, limit=SIBLINGS_MAX
+            connection, tenant, namespace_session_id(labels[:depth]), kind, limit=SIBLINGS_MAX
         )
         if is_new_branch and any(
-            (labels_of(name) or ())[depth : depth + 1] == (sibling_owner,) for name, sibling_owner in siblings
+            (parse_namespace_labels(name) or ())[depth : depth + 1] == (sibling_owner,)
+            for name, sibling_owner in siblings
         ):
             return f"namespaces have the id of their {kind} in place of {label!r}"
-    if owners.find_owners_by_prefix(connection, tenant, namespace_id(labels), kind, limit=1, other_than=owner):
+    if owners.find_owners_by_prefix(connection, tenant, namespace_session_id(labels), kind, limit=1, other_than=owner):
         return f"it is above a namespace of another {kind}"
     return None
 
@@ -48,7 +49,7 @@ def _nearest_owner(
 ) -> tuple[int, str | None]:
     """Return the number of labels and the owner of the nearest namespace above that has one; else 0 and None."""
     for depth in range(len(labels) - 1, 0, -1):
-        owner = owners.find_session_owner(connection, tenant, namespace_id(labels[:depth]), kind)
+        owner = owners.find_session_owner(connection, tenant, namespace_session_id(labels[:depth]), kind)
         if owner is not None:
             return depth, owner
     return 0, None

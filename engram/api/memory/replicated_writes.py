@@ -8,7 +8,7 @@ from engram.api.services import NodeServices
 from engram.errors import ConflictError, UnauthenticatedError
 from engram.events import KEYS_LEVEL, Event
 from engram.projections.state_machine.state import Outcome
-from engram.recorder import Receipt, signed
+from engram.recorder import Receipt, attribute_to_key
 
 REPLICATION_WAIT_S: Final = 2.0
 """How long the creation or change of a key or tenant waits for the other nodes to apply it."""
@@ -28,7 +28,7 @@ class ReplicatedWriter:
         return receipt
 
     async def _write(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(signed(events, self._access.key_id))
+        receipt = await self._services.recorder.record(attribute_to_key(events, self._access.key_id))
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             raise UnauthenticatedError("the key expired or was revoked before the write; nothing was written")
         return receipt

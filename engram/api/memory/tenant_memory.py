@@ -15,9 +15,9 @@ from engram.api.memory.users import TenantUsers
 from engram.api.memory.writes import MemoryWriter
 from engram.api.schemas.resources import SessionIfNew
 from engram.api.services import NodeServices
-from engram.commands import MessageDraft, Vectors
+from engram.commands import MessageDraft, MessageVectors
 from engram.errors import NotReadyError
-from engram.events import Event, Label, Reach, optional_digest
+from engram.events import Event, MetadataValue, SessionRestriction, optional_user_digest
 from engram.import_export.import_online import ImportCounts, ImportLine
 from engram.import_export.import_plan import DeletionPolicy
 from engram.limits import check_id
@@ -34,9 +34,11 @@ class RecentActivity:
         self._reads = services.reads
         self._access = access
 
-    async def active_sessions(self, reach: Reach, *, before: int | None, limit: int) -> Sequence[ActiveSession]:
+    async def active_sessions(
+        self, reach: SessionRestriction, *, before: int | None, limit: int
+    ) -> Sequence[ActiveSession]:
         """Return sessions by their latest message; only those whose latest one is before a log index."""
-        visible_reach = reach.within(self._access.reach)
+        visible_reach = reach.intersect(self._access.reach)
         if visible_reach is None:
             return ()
         query = partial(
@@ -48,9 +50,9 @@ class RecentActivity:
         """Return the first and last messages of each session, by session key."""
         return await self._reads.run_query(partial(recent_activity.first_and_last_messages, session_keys=session_keys))
 
-    async def latest_facts(self, reach: Reach, *, limit: int) -> Sequence[OwnedFact]:
+    async def latest_facts(self, reach: SessionRestriction, *, limit: int) -> Sequence[OwnedFact]:
         """Return the facts that were pinned last."""
-        visible_reach = reach.within(self._access.reach)
+        visible_reach = reach.intersect(self._access.reach)
         if visible_reach is None:
             return ()
         return await self._reads.run_query(
@@ -113,7 +115,7 @@ class TenantMemory(MemoryWriter):
         )
 
     async def create_session(
-        self, session_id: str, *, agent_id: str | None, user_id: str | None, metadata: dict[str, Label] | None
+        self, session_id: str, *, agent_id: str | None, user_id: str | None, metadata: dict[str, MetadataValue] | None
     ) -> Receipt:
         """Create a session with this id."""
         check_id("session_id", session_id)
@@ -127,7 +129,7 @@ class TenantMemory(MemoryWriter):
         """Forget a session; `user_id` is the owner that the request expects."""
         await self._check_session_visible(session_id)
         session = await self.session(session_id)
-        digest = optional_digest(self.tenant, user_id if session is None else session.user_id)
+        digest = optional_user_digest(self.tenant, user_id if session is None else session.user_id)
         if session is None and digest is None:  # a retry leaves the same id in the log
             name = TombstoneSubject(self.tenant, session_id)
             digest = await self._services.reads.run_query(
@@ -151,7 +153,7 @@ class TenantMemory(MemoryWriter):
         self,
         session_id: str,
         drafts: Sequence[MessageDraft],
-        vectors: Sequence[Vectors | None],
+        vectors: Sequence[MessageVectors | None],
         if_new: SessionIfNew | None,
     ) -> tuple[Receipt, Sequence[Event]]:
         """Append a batch of messages; return its events, and the receipt with a verdict for each.

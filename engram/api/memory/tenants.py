@@ -60,7 +60,9 @@ class TenantManager(ReplicatedWriter):
         tenant = self._tenants_by_name().get(name)
         is_being_deleted = tenant is not None and tenant.deleted_index > 0 and bool(await self._load_usage([tenant]))
         if not is_being_deleted:
-            event = TenantSet(session_id="", tenant=name, at_ms=self._services.recorder.stamp_ms(), limits=limits)
+            event = TenantSet(
+                session_id="", tenant=name, at_ms=self._services.recorder.next_timestamp_ms(), limits=limits
+            )
             receipt = await self._write_and_replicate([event])
             is_being_deleted = receipt.verdicts[0].outcome is Outcome.CONFLICT
         if is_being_deleted:
@@ -83,7 +85,7 @@ class TenantManager(ReplicatedWriter):
         if existing.tenant.deleted_index:
             return existing
         self._check_cluster_version(LIMITS_LEVEL)
-        event = TenantDeleted(session_id="", tenant=name, at_ms=self._services.recorder.stamp_ms())
+        event = TenantDeleted(session_id="", tenant=name, at_ms=self._services.recorder.next_timestamp_ms())
         receipt = await self._write_and_replicate([event])
         return existing._replace(tenant=existing.tenant._replace(deleted_index=receipt.log_index), keys=0)
 

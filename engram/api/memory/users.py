@@ -15,7 +15,7 @@ from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.state import TombstoneSubject
 from engram.projections.state_machine.users import hash_tombstone_subject
 from engram.recorder import Receipt
-from engram.session_ids import home_id
+from engram.session_ids import home_session_id
 
 TOMBSTONES_MAX: Final = 200_000
 """Sessions named in an event: 2 MB of the 4 that an entry may have. Of more, those with the latest changes."""
@@ -73,7 +73,7 @@ class TenantUsers(MemoryWriter):
         self._check_user_level_access()
         if self._access.reach.user_id not in {None, user_id}:
             raise NotFoundError("user", user_id)
-        return home_id(user_id)
+        return home_session_id(user_id)
 
     def check_cluster_version(self) -> None:
         """Raise ConflictError where a member of the cluster could not read what is recorded about users: `nodes_too_old`."""
@@ -103,7 +103,7 @@ class TenantUsers(MemoryWriter):
         event = UserForgotten(
             session_id="",
             tenant=self.tenant,
-            at_ms=self._services.recorder.stamp_ms(),
+            at_ms=self._services.recorder.next_timestamp_ms(),
             user_hash=owner_hash(self.tenant, user_id),
             user_digest=digest,
             graves=[

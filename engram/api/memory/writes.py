@@ -17,7 +17,7 @@ from engram.errors import (
 from engram.events import Event
 from engram.projections.primary.rows import SessionRow
 from engram.projections.state_machine.state import Outcome, Verdict
-from engram.recorder import Receipt, signed
+from engram.recorder import Receipt, attribute_to_key
 
 WRITE_ATTEMPTS_MAX: Final = 5
 """Attempts of a write whose session other requests create and delete at the same time."""
@@ -30,10 +30,12 @@ class MemoryWriter(MemoryReader):
     """Records events for one tenant. Every write raises what `Recorder.record` does."""
 
     async def _write(self, build_events: EventBuilder) -> Receipt:
-        return await self._record(build_events(self._services.recorder.stamp_ms()))
+        return await self._record(build_events(self._services.recorder.next_timestamp_ms()))
 
     async def _record(self, events: Sequence[Event]) -> Receipt:
-        receipt = await self._services.recorder.record(signed(events, self._access.key_id, self._access.narrowed_reach))
+        receipt = await self._services.recorder.record(
+            attribute_to_key(events, self._access.key_id, self._access.narrowed_reach)
+        )
         if receipt.verdicts[0].outcome is Outcome.FORBIDDEN:
             if self._services.authenticator.keyring.is_deleted(self.tenant):
                 raise NotFoundError("tenant", self.tenant)
@@ -52,12 +54,12 @@ class MemoryWriter(MemoryReader):
         recorder = self._services.recorder
         if if_new is None:
             self._access.check_session_prefix(session_id)
-            events = build_events(recorder.stamp_ms())
+            events = build_events(recorder.next_timestamp_ms())
             return await self._record(events), events
         self._build_creation_events(session_id, if_new, 0)  # invalid values are refused even if the session exists
         for _ in range(WRITE_ATTEMPTS_MAX):
             session = await self.session(session_id)
-            at_ms = recorder.stamp_ms()
+            at_ms = recorder.next_timestamp_ms()
             events = build_events(at_ms)
             attributes = if_new
             if session is not None:

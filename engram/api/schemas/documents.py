@@ -7,7 +7,7 @@ from msgspec import UNSET, Meta, Raw, Struct, UnsetType, field
 
 from engram.api.http.common_schemas import Id
 from engram.api.schemas.resources import INDEX_MAX, LogIndex, NonBlankText
-from engram.limits import LABELS_MAX
+from engram.limits import NAMESPACE_LABELS_MAX
 
 LIMIT_MAX = 1000
 OFFSET_MAX = 100_000
@@ -17,10 +17,10 @@ CONDITIONS_MAX = 64
 
 DocumentValue = Annotated[dict[str, Any], Meta(description="a JSON object of at most 256 KiB")]
 NamespaceLabels = Annotated[
-    list[Id], Meta(min_length=1, max_length=LABELS_MAX, description="1 to 16 labels without dots")
+    list[Id], Meta(min_length=1, max_length=NAMESPACE_LABELS_MAX, description="1 to 16 labels without dots")
 ]
 NamespacePrefix = Annotated[
-    list[Id], Meta(max_length=LABELS_MAX, description="the first labels; none: every namespace")
+    list[Id], Meta(max_length=NAMESPACE_LABELS_MAX, description="the first labels; none: every namespace")
 ]
 IndexPaths = Annotated[
     list[str] | Literal[False],
@@ -112,7 +112,9 @@ class NamespacesQuery(Struct, kw_only=True):
 
     prefix: list[str] = []
     suffix: list[str] = []
-    max_depth: Annotated[int, Meta(ge=1, le=LABELS_MAX, description="cut to so many labels, each once")] | None = None
+    max_depth: (
+        Annotated[int, Meta(ge=1, le=NAMESPACE_LABELS_MAX, description="cut to so many labels, each once")] | None
+    ) = None
     limit: Annotated[int, Meta(ge=0, le=LIMIT_MAX)] = 100
     offset: Annotated[int, Meta(ge=0, le=INDEX_MAX)] = 0
     user_id: OwnerFilterId | None = None

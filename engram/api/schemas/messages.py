@@ -7,7 +7,7 @@ from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from engram.api.http.common_schemas import Id
 from engram.api.schemas.resources import Count, LogIndex
-from engram.events import Label, Role
+from engram.events import MetadataValue, Role
 from engram.projections.primary.rows import EmbeddingStatus
 
 
@@ -49,7 +49,7 @@ class MessageView(Struct, kw_only=True):
     tokens: Count
     index: LogIndex
     embedding: EmbeddingStatus
-    metadata: Mapping[str, Label]
+    metadata: Mapping[str, MetadataValue]
     data: Annotated[Raw, Meta(description="JSON that the client attached")] | UnsetType = UNSET
     original: (
         Annotated[

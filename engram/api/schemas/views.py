@@ -16,7 +16,7 @@ from engram.knowledge.graph import list_entities, subject_display_name
 from engram.knowledge.statements import SourcedStatement, ValidityPeriod
 from engram.projections.primary.recent_activity import FirstAndLastMessages, OwnedFact
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow, SummaryRow
-from engram.session_ids import is_home, is_of_client
+from engram.session_ids import is_client_session, is_home_session
 
 
 def view_session(row: SessionRow) -> SessionView:
@@ -92,7 +92,7 @@ def view_owned_fact(owned: OwnedFact) -> FoundFact:
     fact = owned.fact
     return FoundFact(
         id=fact.fact_id, fact=fact.text, tokens=fact.tokens, index=fact.log_index, pinned_at=format_time(fact.at_ms),
-        session_id=owned.session_id if is_of_client(owned.session_id) else None, user_id=owned.user_id, agent_id=owned.agent_id,
+        session_id=owned.session_id if is_client_session(owned.session_id) else None, user_id=owned.user_id, agent_id=owned.agent_id,
     )  # fmt: skip
 
 
@@ -147,7 +147,7 @@ def _view_source(source: SourcedStatement, message: MessageRow | None) -> Source
     is_message_deleted = source.message_id is not None and message is None
     return Source(
         statement_id=source.statement_id or None,
-        session_id=None if is_message_deleted or is_home(source.session_id) else source.session_id,
+        session_id=None if is_message_deleted or is_home_session(source.session_id) else source.session_id,
         message_id=None if message is None else message.message_id,
         index=source.log_index,
         timestamp=format_time(source.at_ms if message is None else message.when_ms),

@@ -26,7 +26,7 @@ from engram.observability.metrics import Metrics
 from engram.projections.primary.store import PrimaryStore
 from engram.recall.as_of import AsOfReader
 from engram.recall.search import Searcher
-from engram.session_ids import labels_of
+from engram.session_ids import parse_namespace_labels
 from engram.settings.config import Config
 from engram.util.clock import SystemClock
 
@@ -59,7 +59,7 @@ async def run(config: Config, options: DiffOptions, out: TextIO, progress: Progr
         RemoteError: The node does not answer, or refuses.
         StorageError, CorruptionError: A node runs, or the disk failed.
     """
-    if options.query is not None and labels_of(options.session) is not None:
+    if options.query is not None and parse_namespace_labels(options.session) is not None:
         raise InvalidError("--query compares contexts, which only sessions have; omit it with --namespace")
     view = await (
         _compute_offline_diff(config, options, progress) if options.url is None else _fetch_diff(options.url, options)
@@ -71,7 +71,7 @@ async def run(config: Config, options: DiffOptions, out: TextIO, progress: Progr
 async def _fetch_diff(url: str, options: DiffOptions) -> AnyDiffView:
     query = {"from": options.first, "to": options.last, "query": options.query}
     query_string = urlencode({name: value for name, value in query.items() if value is not None})
-    labels = labels_of(options.session)
+    labels = parse_namespace_labels(options.session)
     resource_path = (
         f"sessions/{quote(options.session, safe='')}" if labels is None else f"namespaces/{quote('.'.join(labels))}"
     )
@@ -116,7 +116,7 @@ async def _compare_indexes(config: Config, options: DiffOptions, log: OfflineLog
         )
         check_moment_order(("--from", first), ("--to", last))
         moments = MemoryComparison.between(as_of_reader, TENANT_DEFAULT, first, last)
-        if labels_of(options.session) is not None:
+        if parse_namespace_labels(options.session) is not None:
             return await compare_documents(moments, options.session)
         return await compare_session(moments, options.session, options.query)
     finally:

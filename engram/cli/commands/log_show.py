@@ -10,7 +10,7 @@ from engram.cli.offline import open_log
 from engram.errors import CorruptionError
 from engram.events import Chunk, Event, RecordPut, decode
 from engram.log.consensus.types import Entry, EntryKind
-from engram.session_ids import title_of
+from engram.session_ids import describe_session
 from engram.settings.config import Config
 
 EMPTY_LABEL = "(empty)"
@@ -120,7 +120,7 @@ def _format_table_row(line: EventLine) -> str:
     at_ms = line.fields.get("at_ms")
     time = _format_timestamp(at_ms) if isinstance(at_ms, int) else ""
     rest = " ".join(f"{name}={_to_json(value)}" for name, value in line.fields.items() if name not in COMMON_FIELDS)
-    session = title_of(str(line.fields.get("session_id", "")))
+    session = describe_session(str(line.fields.get("session_id", "")))
     return f"{line.log_index:>8} {line.term:>4} {time:<24} {line.type:<17} {session:<24} {rest}".rstrip() + "\n"
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from engram.errors import InvalidError
-from engram.events import Label, Role
+from engram.events import MetadataValue, Role
 from engram.limits import ID_CHARACTERS_MAX, check_id
 
 IMAGE_PLACEHOLDER: Final = "[image]"
@@ -28,7 +28,7 @@ class ForeignMessage(msgspec.Struct, frozen=True, kw_only=True):
     at_ms: int | None = None
     """None: the time of the message before it."""
     name: str | None = None
-    metadata: Mapping[str, Label] = {}
+    metadata: Mapping[str, MetadataValue] = {}
     original: str | None = None
     """The message of a chat API, in the form that `engram.chat_formats.parse` stores."""
     former_id: str = ""

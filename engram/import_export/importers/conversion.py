@@ -8,7 +8,7 @@ import msgspec
 
 from engram import __version__
 from engram.errors import RequestError
-from engram.events import Event, FactPinned, Items, Label, MessageAppended, Scalar, SessionCreated
+from engram.events import Event, FactPinned, MessageAppended, MetadataList, MetadataValue, Scalar, SessionCreated
 from engram.import_export.export_format import FOREIGN_STORE_ID, ExportHeader, ExportWriter
 from engram.import_export.import_plan import check_event
 from engram.import_export.importers.conversation import ForeignConversation, ForeignFact, ForeignMessage, id_or_hash
@@ -183,7 +183,7 @@ class ExportConverter:
         return None
 
     def _build_event(
-        self, session_id: str, content: ForeignMessage | ForeignFact, at_ms: int, metadata: Mapping[str, Label]
+        self, session_id: str, content: ForeignMessage | ForeignFact, at_ms: int, metadata: Mapping[str, MetadataValue]
     ) -> Event | None:
         tokens = self._options.count_tokens(content.text)
         event: MessageAppended | FactPinned
@@ -235,7 +235,9 @@ def _record_count(record: Record) -> int:
     return sum(isinstance(each, dict) for value in lists for each in value) if record else 1
 
 
-def _split_scalars_and_lists(metadata: Mapping[str, Label]) -> tuple[Mapping[str, Scalar], Mapping[str, Items]]:
+def _split_scalars_and_lists(
+    metadata: Mapping[str, MetadataValue],
+) -> tuple[Mapping[str, Scalar], Mapping[str, MetadataList]]:
     """Return metadata as events store it: single values, and lists."""
     lists = {key: value for key, value in metadata.items() if isinstance(value, tuple)}
     return {key: value for key, value in metadata.items() if not isinstance(value, tuple)}, lists

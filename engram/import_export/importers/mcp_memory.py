@@ -7,7 +7,7 @@ of the texts, so what exists already is not recorded again.
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from engram.events import Label
+from engram.events import MetadataValue
 from engram.import_export.importers.conversation import (
     ForeignConversation,
     ForeignMessage,
@@ -43,7 +43,7 @@ def read_record(record: Record) -> Iterator[ForeignConversation]:
 
 
 def _convert_graph_parts(parts: Sequence[Record]) -> ForeignConversation:
-    metadata: dict[str, Mapping[str, Label]] = {}
+    metadata: dict[str, Mapping[str, MetadataValue]] = {}
     left_out: Counter[str] = Counter()
     for part in parts:
         texts = [*_to_sentences(part)]

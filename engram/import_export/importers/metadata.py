@@ -4,7 +4,7 @@ import math
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from engram.events import Label
+from engram.events import MetadataValue
 from engram.import_export.importers.conversation import is_valid_id, sanitize_text
 from engram.limits import METADATA_BYTES_MAX, METADATA_KEYS_MAX
 
@@ -20,14 +20,14 @@ _INTEGER_BITS: Final = 63
 class FilteredMetadata(NamedTuple):
     """Metadata that can be stored."""
 
-    kept: Mapping[str, Label]
+    kept: Mapping[str, MetadataValue]
     dropped: int
     """Number of values that cannot be stored."""
 
 
 def filter_metadata(values: Mapping[str, object]) -> FilteredMetadata:
     """Return what of `values` can be stored; nulls are ignored."""
-    kept: dict[str, Label] = {}
+    kept: dict[str, MetadataValue] = {}
     free_bytes = _BUDGET_BYTES
     non_empty = {key: value for key, value in values.items() if value is not None and value != []}
     for key, value in non_empty.items():
@@ -39,7 +39,7 @@ def filter_metadata(values: Mapping[str, object]) -> FilteredMetadata:
     return FilteredMetadata(kept, len(non_empty) - len(kept))
 
 
-def _to_metadata_value(value: object) -> Label:
+def _to_metadata_value(value: object) -> MetadataValue:
     """Return a value as metadata has it; None if it cannot be there."""
     if isinstance(value, list):
         items = [_to_metadata_value(each) for each in value]

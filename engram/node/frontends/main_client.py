@@ -68,7 +68,7 @@ class RecorderStub:
         self._channel = channel
         self._clock = clock
 
-    def stamp_ms(self) -> int:
+    def next_timestamp_ms(self) -> int:
         """Return the time for new events. The main process changes it where its log has a later one."""
         return self._clock.now_ms()
 

@@ -46,7 +46,7 @@ class MainHandlers:
     def _record_events(self, data: bytes) -> DeferredResponse[Receipt] | Coroutine[Any, Any, Receipt]:
         events = self._decode_and_restamp(data)
         cluster = self._services.cluster
-        if cluster is None and (pending := self._recorder.begin(events)) is not None:
+        if cluster is None and (pending := self._recorder.try_record_nowait(events)) is not None:
             log_index, verdicts = pending
             return DeferredResponse(verdicts, partial(Receipt, log_index))
         if cluster is not None and not cluster.is_leader:
@@ -80,7 +80,7 @@ class MainHandlers:
 
     def _decode_and_restamp(self, data: bytes) -> Sequence[Event]:
         """Return the events with the main process's time: timestamps of several frontends would not be in the order of the log."""
-        events, at_ms = decode(data), self._recorder.stamp_ms()
+        events, at_ms = decode(data), self._recorder.next_timestamp_ms()
         if events[0].at_ms == at_ms:
             return events
         return [msgspec.structs.replace(event, at_ms=at_ms) for event in events]

@@ -13,10 +13,10 @@ from engram.api.auth.origin_guard import OriginGuard
 from engram.api.server import HttpConnectionRunner
 from engram.api.services import NodeServices
 from engram.errors import ConfigError
-from engram.ids import Ids
+from engram.ids import IdGenerator
 from engram.inference.builtin_embedder import BuiltinEmbedder, SharedTokenMatrix
 from engram.inference.tokens import TokenCounter
-from engram.ingest import Ingest
+from engram.ingest import TextPreparer
 from engram.node import long_text_process
 from engram.node.event_loop import watch_loop_lag
 from engram.node.frontends import rpc_methods
@@ -134,8 +134,8 @@ class _Frontend:
         )
         self._searcher.indexes.persist = lambda key, blob: channel.call(rpc_methods.SAVE_INDEX, (key, blob))
         self._long_text_process = long_text_process.create_process_handle(clock)
-        self._ingest = Ingest(
-            embedder=None, tokens=tokens, clock=clock, metrics=self.metrics, aside=self._long_text_process
+        self._ingest = TextPreparer(
+            embedder=None, tokens=tokens, clock=clock, metrics=self.metrics, long_text_process=self._long_text_process
         )
         self._channel = channel
         self._authenticator = FrontendAuthenticator(reads, shared_state, clock)
@@ -153,7 +153,7 @@ class _Frontend:
             ingest=self._ingest,
             clock=clock,
             metrics=self.metrics,
-            new_id=Ids(clock).new,
+            new_id=IdGenerator(clock).generate,
             readiness=main_only.readiness,
             version=config.version,
             extracts_knowledge=config.finds_knowledge,
@@ -234,7 +234,7 @@ class _Frontend:
                 self._channel.notify(rpc_methods.REPORT_KEY_USAGE, used)
 
     def _set_embedding_state(self, embedding: EmbeddingState) -> None:
-        self._ingest.use(self._embedder if embedding.is_inline else None)
+        self._ingest.set_embedder(self._embedder if embedding.is_inline else None)
         self._neighbours.space = embedding.nearest
         self._searcher.set_embedders(
             [self._embedder] if embedding.has_builtin else [], is_embedder_missing=embedding.lacks

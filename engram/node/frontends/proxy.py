@@ -16,7 +16,7 @@ from multidict import CIMultiDict
 from engram.api.auth.login import CLIENT_ADDRESS_HEADER
 from engram.api.http.bodies import send_100_continue
 from engram.api.http.open_streams import ENDLESS_STREAM_KEY, POLL_INTERVAL_S
-from engram.errors import OverloadedError, first_of
+from engram.errors import OverloadedError, unwrap_exception_group
 from engram.node.frontends.fd_passing import send_fd
 
 HEAD_BYTES_MAX: Final = 1024 * 1024
@@ -57,7 +57,7 @@ class ReverseProxy:
             async with asyncio.TaskGroup() as tasks:
                 response = await _forward_request(request, reader, writer, tasks, close_connection=close_connection)
         except BaseExceptionGroup as errors:
-            raise first_of(errors) from None
+            raise unwrap_exception_group(errors) from None
         finally:
             watcher.stop()
             writer.transport.abort()

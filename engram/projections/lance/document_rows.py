@@ -10,7 +10,7 @@ from engram.projections.lance.rows import STORE_ID_KEY, UNCOMPRESSED, LanceErasu
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.record_queries import documents_changed_after
 from engram.projections.primary.rows import DocumentRow, EmbeddingSpace, RecordRow
-from engram.session_ids import labels_of
+from engram.session_ids import parse_namespace_labels
 
 TABLE: Final = "documents"
 
@@ -71,7 +71,7 @@ def to_stored_documents(rows: Sequence[DocumentRow], search_data: DocumentSearch
             tenant=row.tenant,
             session_id=row.session_id,
             record=row.record.name,
-            namespace=labels_of(row.session_id) or (),
+            namespace=parse_namespace_labels(row.session_id) or (),
             key=row.record.key,
             value=row.record.value,
             text=text,

@@ -22,7 +22,8 @@ from engram.projections.primary.row_scan import (
     read_slice,
 )
 from engram.projections.primary.tables import TEXT_TABLES
-from engram.session_ids import is_of_client, title_of
+from engram.session_ids import describe_session as session_title
+from engram.session_ids import is_client_session
 
 SLICE_ROWS: Final = 2_000
 """Rows of a piece: some 10 ms of reading, during which the file cannot be scrubbed, and a few MB."""
@@ -75,7 +76,7 @@ class StoreDifference(NamedTuple):
 def describe_session(session_id: str) -> str:
     """Return a readable name for a session, which may be one that engram created itself."""
     bare_id, separator, tenant = session_id.partition(" of tenant ")
-    return f"session {session_id}" if is_of_client(bare_id) else f"{title_of(bare_id)}{separator}{tenant}"
+    return f"session {session_id}" if is_client_session(bare_id) else f"{session_title(bare_id)}{separator}{tenant}"
 
 
 CatchUp = Callable[[int], Awaitable[None]]

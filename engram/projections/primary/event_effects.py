@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from engram.disk.database import Connection
-from engram.events import ENDINGS, RecordPut, SessionDeleted
+from engram.events import SESSION_ENDING_EVENTS, RecordPut, SessionDeleted
 from engram.projections.primary.load_state import load_batch_state
 from engram.projections.primary.queries import snapshot
 from engram.projections.state_machine.erasures import record_trace_subject
@@ -81,7 +81,7 @@ def _entry_event_flags(entry: DecodedEntry, effects: CurrentEffects) -> list[boo
     session = effects.sessions.get((entry.events[0].tenant, entry.events[0].session_id))
     if session is None or (session.key, entry.log_index) not in effects.effective:
         is_session_deleted = session is None or session.key > entry.log_index
-        return [is_session_deleted and isinstance(event, ENDINGS) for event in entry.events]
+        return [is_session_deleted and isinstance(event, SESSION_ENDING_EVENTS) for event in entry.events]
     flags: list[bool] = []
     position_by_subject: dict[str, int] = {}
     for event in entry.events:

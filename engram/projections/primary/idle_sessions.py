@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
 from engram.projections.primary.tables import ITEM_TABLES
-from engram.session_ids import is_of_client
+from engram.session_ids import is_client_session
 
 _LATEST_ITEM_TIMES: Final = ", ".join(
     f"coalesce((SELECT max(at_ms) FROM {kept.table.name} t WHERE t.session_key = s.session_key AND t.session_key > 0), 0)"
@@ -46,5 +46,5 @@ def find_idle_sessions(connection: Connection, *, after: int, before_ms: int, li
     Document namespaces and users' home sessions are never included.
     """
     rows = connection.execute(_LAST_WRITE_TIMES, (after, limit)).fetchall()
-    idle = [IdleSession(*row[1:5]) for row in rows if row[5] < before_ms and is_of_client(row[2])]
+    idle = [IdleSession(*row[1:5]) for row in rows if row[5] < before_ms and is_client_session(row[2])]
     return IdleScan(idle, rows[-1][0] if len(rows) == limit else None)

@@ -5,7 +5,7 @@ from heapq import nlargest
 from typing import Final, NamedTuple
 
 from engram.disk.database import Connection
-from engram.events import Reach
+from engram.events import SessionRestriction
 from engram.projections.primary.queries import messages, session, snapshot
 from engram.projections.primary.rows import FactRow, MessageRow, SessionRow
 from engram.projections.primary.schema import optional_owner_hash
@@ -61,7 +61,7 @@ class OwnedFact(NamedTuple):
 
 
 def active_sessions(
-    connection: Connection, *, tenant: str, reach: Reach, before: int | None, limit: int
+    connection: Connection, *, tenant: str, reach: SessionRestriction, before: int | None, limit: int
 ) -> list[ActiveSession]:
     """Return the sessions of clients with the latest messages, the latest first; only those whose latest one is before a log index.
 
@@ -111,7 +111,7 @@ def first_and_last_messages(connection: Connection, session_keys: Iterable[int])
         }
 
 
-def latest_facts(connection: Connection, *, tenant: str, reach: Reach, limit: int) -> list[OwnedFact]:
+def latest_facts(connection: Connection, *, tenant: str, reach: SessionRestriction, limit: int) -> list[OwnedFact]:
     """Return the facts that were pinned last, the latest first."""
     conditions, values = _build_session_filter(tenant, reach)
     rows = connection.execute(_FACTS.format(narrowed=conditions), (tenant, *values, limit)).fetchall()
@@ -121,7 +121,7 @@ def latest_facts(connection: Connection, *, tenant: str, reach: Reach, limit: in
     ]
 
 
-def _build_session_filter(tenant: str, reach: Reach) -> tuple[str, list[str | int | None]]:
+def _build_session_filter(tenant: str, reach: SessionRestriction) -> tuple[str, list[str | int | None]]:
     """Return conditions on the sessions, and their values."""
     conditions, values = "", list[str | int | None]()
     for column, value in (("agent", reach.agent_id), ("user", reach.user_id)):

@@ -8,7 +8,7 @@ message leaves a gap.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
-from engram.events import Label, Role, Visibility
+from engram.events import MetadataValue, Role, Visibility
 from engram.projections.state_machine.state import slot_log_index
 
 EmbeddingStatus = Literal["done", "pending", "abandoned"]
@@ -29,7 +29,7 @@ class SessionRow(NamedTuple):
     session_id: str
     agent_id: str | None
     user_id: str | None
-    metadata: Mapping[str, Label]
+    metadata: Mapping[str, MetadataValue]
     visibility: Visibility
     created_at_ms: int
     updated_at_ms: int
@@ -77,7 +77,7 @@ class MessageRow(NamedTuple):
     occurred_at_ms: int | None
     at_ms: int
     log_index: int
-    metadata: Mapping[str, Label]
+    metadata: Mapping[str, MetadataValue]
     embedding: EmbeddingStatus
     data: str | None = None
     """JSON that the client attached."""
@@ -107,7 +107,7 @@ class LabelRow(NamedTuple):
     ordinal: int
     role: Role
     name: str | None
-    metadata: Mapping[str, Label]
+    metadata: Mapping[str, MetadataValue]
 
 
 class FactRow(NamedTuple):

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from engram.events import Reach, Right, TenantLimits
+from engram.events import Right, SessionRestriction, TenantLimits
 
 NO_LIMITS: Final = TenantLimits()
 """Limits of a tenant for which none were set."""
@@ -48,9 +48,9 @@ class ApiKey(NamedTuple):
     """A time on the last day on which it was used; 0: never used."""
 
     @property
-    def reach(self) -> Reach:
+    def reach(self) -> SessionRestriction:
         """The sessions of its tenant that it is restricted to."""
-        return Reach(user_id=self.user_id, agent_id=self.agent_id, session_prefix=self.session_prefix)
+        return SessionRestriction(user_id=self.user_id, agent_id=self.agent_id, session_prefix=self.session_prefix)
 
     def allows_tenant(self, tenant: str) -> bool:
         """Return whether the key can access a tenant's memory."""

@@ -16,13 +16,13 @@ from engram.events import (
     KeyMade,
     KeyRevoked,
     KeysUsed,
-    Reach,
     SessionCreated,
+    SessionRestriction,
     TenantDeleted,
     TenantSet,
     UserForgotten,
-    begins,
-    is_user,
+    creates_session,
+    matches_user_digest,
 )
 from engram.projections.state_machine.key_state import ApiKey, Tenant
 from engram.projections.state_machine.rules import EventRules
@@ -52,18 +52,18 @@ def is_forbidden(batch: BatchState, session: SessionState | None, events: Sequen
     if not first.session_id or not any(reach.is_limited for reach in reaches):
         return False
     owner = (session.user_id, session.agent_id) if session is not None else _new_session_owner(events)
-    return owner is not None and not all(reach.has(first.session_id, *owner) for reach in reaches)
+    return owner is not None and not all(reach.allows(first.session_id, *owner) for reach in reaches)
 
 
 def _creates_session_or_key(event: Event) -> bool:
-    return begins(event) or isinstance(event, KeyMade)
+    return creates_session(event) or isinstance(event, KeyMade)
 
 
-def _covers_all_user_sessions(reach: Reach, event: UserForgotten) -> bool:
+def _covers_all_user_sessions(reach: SessionRestriction, event: UserForgotten) -> bool:
     """Return whether a key or token gives access to all sessions of the user whom `event` forgets."""
     if not reach.is_limited:
         return True
-    is_same_user = reach.user_id is not None and is_user(reach.user_id, event.tenant, event.user_digest)
+    is_same_user = reach.user_id is not None and matches_user_digest(reach.user_id, event.tenant, event.user_digest)
     return is_same_user and reach.agent_id is reach.session_prefix is None
 
 
@@ -72,7 +72,7 @@ def _new_session_owner(events: Sequence[Event]) -> tuple[str | None, str | None]
     for event in events:
         if isinstance(event, SessionCreated):
             return event.user_id, event.agent_id
-        if begins(event):
+        if creates_session(event):
             return None, None
     return None
 

@@ -14,7 +14,7 @@ user that its writer was restricted to. The deletion of a session is erased when
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
-from engram.events import Event, SessionCreated, begins, decode, encode
+from engram.events import Event, SessionCreated, creates_session, decode, encode
 from engram.projections.state_machine.erasures import (
     ERASED_PAYLOAD,
     PARTIAL_KINDS,
@@ -67,9 +67,9 @@ def _redact_events(events: Sequence[Event], erasure: Erasure, log_index: int) ->
     for position, event in enumerate(events):
         if position >= affected_count or not _contains_erased_data(event, erasure):
             remaining.append(event)
-            has_session = has_session or begins(event)
+            has_session = has_session or creates_session(event)
             continue
-        if not has_session and begins(event):
+        if not has_session and creates_session(event):
             remaining.append(SessionCreated(**replacement_fields(event)))
             has_session = True
         if not has_stub:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_digest
+from engram.events import Event, SessionCreated, SessionDeleted, SessionExpired, VisibilityChanged, optional_user_digest
 from engram.limits import check_session
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.rules import CONFLICT, NO_OBJECTION, EventRules, StagedEntry
@@ -125,7 +125,7 @@ def _delete_session(batch: BatchState, event: SessionDeleted | SessionExpired) -
     batch.request_writer_user_erasure(event)
     batch.add_tombstone(event)
     digest = event.user_digest
-    if digest is not None and (session is None or digest == optional_digest(session.tenant, session.user_id)):
+    if digest is not None and (session is None or digest == optional_user_digest(session.tenant, session.user_id)):
         subject = TombstoneSubject(event.tenant, event.session_id)
         batch.session_deletions.append(SessionDeletion(digest, batch.log_index, event.at_ms, subject))
     if session is None:

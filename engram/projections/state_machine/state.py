@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Any, Final, Literal, NamedTuple
 
-from engram.events import Event, Label, MessageAppended, Role, Visibility
+from engram.events import Event, MessageAppended, MetadataValue, Role, Visibility
 from engram.projections.state_machine.erasures import Erasure, ErasureKind
 from engram.projections.state_machine.key_state import KeyState
 from engram.projections.state_machine.named_items import HasSlot, ItemKind, ItemT, NamedItems
@@ -189,14 +189,14 @@ class SessionState:
         created_at_ms: int,
         agent_id: str | None = None,
         user_id: str | None = None,
-        metadata: Mapping[str, Label] | None = None,
+        metadata: Mapping[str, MetadataValue] | None = None,
     ) -> None:
         self.key = key
         self.tenant = tenant
         self.session_id = session_id
         self.agent_id = agent_id
         self.user_id = user_id
-        self.metadata: Mapping[str, Label] = metadata or {}
+        self.metadata: Mapping[str, MetadataValue] = metadata or {}
         self.visibility: Visibility = "private"
         self.created_at_ms = created_at_ms
         self.updated_at_ms = created_at_ms

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from engram.events import Event, KeyMade, UserForgotten, digest_as_id, is_user, owner_hash, user_digest
+from engram.events import Event, KeyMade, UserForgotten, forgotten_user_id, matches_user_digest, owner_hash, user_digest
 from engram.projections.state_machine.erasures import Erasure, ErasureKind
 from engram.projections.state_machine.rules import EventRules, SessionNeeds
 from engram.projections.state_machine.state import (
@@ -20,7 +20,7 @@ from engram.projections.state_machine.state import (
     TombstoneSubject,
     Verdict,
 )
-from engram.session_ids import MARK
+from engram.session_ids import INTERNAL_ID_MARK
 
 ANONYMIZED_KEY_NAME: Final = "key of a forgotten user"
 """Replaces the name of such a key, which may be the user's name."""
@@ -90,11 +90,11 @@ def _revoke_user_keys(batch: BatchState, event: UserForgotten) -> bool:
         for key in batch.keys.by_id.values()
         if key.tenant == event.tenant
         and key.user_id is not None
-        and is_user(key.user_id, key.tenant, event.user_digest)
+        and matches_user_digest(key.user_id, key.tenant, event.user_digest)
     ]
     for key in keys:
         revoked_index = key.revoked_index or batch.log_index
-        user_id = digest_as_id(event.user_digest)
+        user_id = forgotten_user_id(event.user_digest)
         batch.keys.put_key(key._replace(user_id=user_id, name=ANONYMIZED_KEY_NAME, revoked_index=revoked_index))
         batch.erasures.append(
             Erasure(batch.log_index, ErasureKind.KEY, key.key_id, 0, event.tenant, "", key.made_index)
@@ -113,10 +113,10 @@ def strip_user_id(event: Event, key_id: str) -> Event:
         not isinstance(event, KeyMade)
         or event.key_id != key_id
         or event.user_id is None
-        or event.user_id.startswith(MARK)
+        or event.user_id.startswith(INTERNAL_ID_MARK)
     ):
         return event
-    user_id = digest_as_id(user_digest(event.tenant, event.user_id))
+    user_id = forgotten_user_id(user_digest(event.tenant, event.user_id))
     return msgspec.structs.replace(event, user_id=user_id, name=ANONYMIZED_KEY_NAME)
 
 

@@ -12,7 +12,7 @@ from engram.recall.context.render import CORE_HEADING, format_timestamp
 from engram.recall.context.response_items import Item
 from engram.recall.context.sections import ListSection
 from engram.recall.text.terms import extract_query_terms
-from engram.session_ids import home_id, is_of_client
+from engram.session_ids import home_session_id, is_client_session
 
 FACTS_MAX: Final = 1_000
 """Facts that are considered, the newest first: more do not fit into any context that a model reads."""
@@ -44,7 +44,7 @@ async def read_user_home(
     reads: FactReads, tenant: str, user_id: str | None, is_visible: Callable[[SessionRow], bool]
 ) -> Sequence[SessionRow]:
     """Return the session that stores a user's facts; empty if there is none, or if `is_visible` hides it."""
-    home = None if user_id is None else await reads.session(home_id(user_id), tenant)
+    home = None if user_id is None else await reads.session(home_session_id(user_id), tenant)
     return () if home is None or not is_visible(home) else (home,)
 
 
@@ -53,7 +53,9 @@ async def read_cross_session_facts(
 ) -> CrossSessionFacts:
     """Return the facts of `sessions` whose text is not among the `existing` facts."""
     session_ids = {
-        row.session_key: row.session_id if is_of_client(row.session_id) else "" for row in sessions if row.fact_count
+        row.session_key: row.session_id if is_client_session(row.session_id) else ""
+        for row in sessions
+        if row.fact_count
     }
     if not session_ids:
         return CrossSessionFacts()

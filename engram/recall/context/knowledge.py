@@ -26,7 +26,7 @@ from engram.recall.context.render import KNOWLEDGE_HEADING, format_date, format_
 from engram.recall.context.response_items import Item
 from engram.recall.context.sections import ListSection
 from engram.recall.text.terms import extract_query_terms, hash_terms, split_words
-from engram.session_ids import is_home
+from engram.session_ids import is_home_session
 
 T = TypeVar("T")
 
@@ -158,7 +158,7 @@ async def read_statements(
     reads: KnowledgeReads, homes: Sequence[SessionRow], session: SessionRow | None = None
 ) -> ContextStatements:
     """Return the statements about a user and those of a session. `homes` has the user's home session if it is visible."""
-    home = next((row for row in homes if is_home(row.session_id)), None)
+    home = next((row for row in homes if is_home_session(row.session_id)), None)
     about_user, in_session = [
         NO_STATEMENTS
         if row is None or not row.record_count

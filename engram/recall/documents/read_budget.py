@@ -3,7 +3,7 @@
 from typing import Final
 
 from engram.errors import InvalidError
-from engram.limits import AnswerSize
+from engram.limits import ResponseSizeLimiter
 
 STEPS_MAX: Final = 2_000_000
 """A step is one look at a document or at a value in it, and takes about a microsecond."""
@@ -15,7 +15,9 @@ class ReadBudget:
     __slots__ = ("remaining_steps", "response_size")
 
     def __init__(self, steps_max: int = STEPS_MAX) -> None:
-        self.response_size = AnswerSize("read in pages with `limit` and `offset`, or with fewer operations in a batch")
+        self.response_size = ResponseSizeLimiter(
+            "read in pages with `limit` and `offset`, or with fewer operations in a batch"
+        )
         self.remaining_steps = steps_max
 
     def spend_steps(self, steps: int) -> None:

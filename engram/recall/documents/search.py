@@ -22,7 +22,7 @@ from engram.recall.documents.read_budget import ReadBudget
 from engram.recall.index.embedding_spaces import VectorsBySpace
 from engram.recall.index.index_thread import IndexThread
 from engram.recall.ranking.query_vectors import embedder_space
-from engram.session_ids import labels_of
+from engram.session_ids import parse_namespace_labels
 from engram.util.lru import LRU
 
 DOCUMENTS_MAX: Final = 200_000
@@ -209,7 +209,7 @@ class DocumentSearcher:
             accepted = await _filter_hits([DocumentHit(session, row) for row in rows], request, budget)
             hits |= {hit.row.slot: hit for hit in accepted}
             if rank is not None:
-                indexes.append(DocumentIndex(labels_of(session.session_id) or ()))
+                indexes.append(DocumentIndex(parse_namespace_labels(session.session_id) or ()))
                 await self._fold(indexes[-1], [hit.row for hit in accepted], [])
         if rank is None:
             yield sorted(hits.values(), key=lambda hit: hit.row.changed_slot, reverse=True)
@@ -225,7 +225,7 @@ class DocumentSearcher:
             return index
         async with self._update_locks.setdefault(key, asyncio.Lock()):
             drop_count = self._drop_count
-            index = self.indexes.get(key) or DocumentIndex(labels_of(session.session_id) or ())
+            index = self.indexes.get(key) or DocumentIndex(parse_namespace_labels(session.session_id) or ())
             await self._catch_up(key, index)
             while key in self._deleted_during_load:
                 await self._catch_up(key, index)
@@ -286,7 +286,7 @@ async def _collect_page(batches: HitBatches, request: DocumentSearchRequest, bud
 
 
 def count_response_size(budget: ReadBudget, session_id: str, row: RecordRow) -> None:
-    """Count a document towards the size of a response; raises what `AnswerSize.add` does."""
+    """Count a document towards the size of a response; raises what `ResponseSizeLimiter.add` does."""
     budget.response_size.add(session_id, row.key, row.value, _OTHER_FIELDS)
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final, Literal, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from engram.events import Label, Scalar
+from engram.events import MetadataValue, Scalar
 from engram.projections.primary.rows import SessionRow
 from engram.recall.index.session import IndexRows
 
@@ -76,7 +76,7 @@ class MessageLabels(NamedTuple):
     ordinals: npt.NDArray[np.uint32]
     roles: Sequence[str]
     names: Sequence[str | None]
-    metadata: Sequence[Mapping[str, Label]]
+    metadata: Sequence[Mapping[str, MetadataValue]]
 
 
 class _ComparisonCache(dict[tuple[object, object], bool]):

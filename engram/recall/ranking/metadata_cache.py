@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from engram.events import Label
+from engram.events import MetadataValue
 from engram.projections.primary.reads import PrimaryReads
 from engram.projections.primary.rows import LabelRow, SessionRow
 from engram.recall.ranking.filters import MessageLabels
@@ -86,7 +86,7 @@ class LabelCache:
 
 def _append_labels(labels: MessageLabels, added: Sequence[LabelRow]) -> MessageLabels:
     """Return new labels: a search may still be looking at the old ones, in its own thread."""
-    metadata: Sequence[Mapping[str, Label]] = [row.metadata for row in added]
+    metadata: Sequence[Mapping[str, MetadataValue]] = [row.metadata for row in added]
     return MessageLabels(
         np.concatenate([labels.ordinals, np.array([row.ordinal for row in added], np.uint32)]),
         [*labels.roles, *(row.role for row in added)],

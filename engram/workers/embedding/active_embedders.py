@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 
 from engram.import_export.import_online import OnlineImporter
-from engram.ingest import Ingest
+from engram.ingest import TextPreparer
 from engram.projections.lance.feed import LongTermStore
 from engram.projections.primary.rows import EmbeddingSpace
 from engram.recall.as_of import AsOfReader
@@ -15,7 +15,7 @@ class ActiveEmbedders:
     """Sets the embedders of search, ingest, import and the long-term store."""
 
     def __init__(
-        self, target: Embedder, searcher: Searcher, long_term: LongTermStore, ingest: Ingest, *, is_settled: bool
+        self, target: Embedder, searcher: Searcher, long_term: LongTermStore, ingest: TextPreparer, *, is_settled: bool
     ) -> None:
         self._target = target
         self._searcher = searcher
@@ -40,7 +40,7 @@ class ActiveEmbedders:
         """Set whether the embedder in use is known."""
         self.is_settled = is_settled
         target = self._target
-        self._ingest.use(target if self.is_inline and is_local(target) else None)
+        self._ingest.set_embedder(target if self.is_inline and is_local(target) else None)
         self.on_changed()
 
     @property

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from engram.commands import Vectors, embed_message
+from engram.commands import MessageVectors, embed_message
 from engram.events import Chunk, Event
 from engram.inference.chunking import TextSpan, group_by_size, split_text
 from engram.inference.embedder import PROBE_TEXT, EmbedderError, Matrix, RemoteEmbedder
@@ -62,7 +62,7 @@ class EmbeddedMessage(NamedTuple):
     """A message with its vectors."""
 
     message: PendingEmbedding
-    vectors: Vectors
+    vectors: MessageVectors
 
 
 class RefusedText(NamedTuple):
@@ -226,7 +226,7 @@ class BatchEmbedder:
             ]
             row += len(chunks)
             embedded.append(
-                EmbeddedMessage(job.message, Vectors(self._embedder.model, self._embedder.dimension, chunks))
+                EmbeddedMessage(job.message, MessageVectors(self._embedder.model, self._embedder.dimension, chunks))
             )
         assert row == len(vectors), "one row a chunk"
         return embedded

@@ -191,7 +191,7 @@ class Reembedder:
     async def _embed_and_record(self, jobs: list[EmbeddingJob]) -> None:
         batch_result = await self._batches.embed_batch(jobs)
         for entry in group_into_entries(batch_result.embedded):
-            await self._recorder.record(build_entry_events(entry, self._recorder.stamp_ms()))
+            await self._recorder.record(build_entry_events(entry, self._recorder.next_timestamp_ms()))
         self.embedded += len(batch_result.embedded)
         self.refused.update(message_identity(refused.message) for refused in batch_result.refused)
         self._progress(len(batch_result.embedded) + len(batch_result.refused))

@@ -131,7 +131,7 @@ class EmbeddingWorker:
 
     async def _record_vectors(self, entry: Sequence[EmbeddedMessage]) -> None:
         """Record the vectors of an entry; where the state machine refuses them, the message counts as failed."""
-        verdicts = await self._record_entry(build_entry_events(entry, self._recorder.stamp_ms()))
+        verdicts = await self._record_entry(build_entry_events(entry, self._recorder.next_timestamp_ms()))
         for embedded, verdict in zip(entry, verdicts, strict=False):
             if verdict.outcome is not Outcome.ACCEPTED:
                 await self._retry_later_or_abandon(
@@ -153,7 +153,7 @@ class EmbeddingWorker:
             work="embedding",
             error=str(error),
             attempts=attempts,
-            at_ms=self._recorder.stamp_ms(),
+            at_ms=self._recorder.next_timestamp_ms(),
         )
         if await self._record_entry(abandoned):
             self._metrics.count_abandoned_work("embedding")

@@ -20,10 +20,10 @@ from engram.api.auth.oidc import OidcIssuer
 from engram.api.auth.tokens import build_jws
 from engram.api.handlers import readiness
 from engram.errors import ConfigError, UnauthenticatedError
-from engram.events import Reach
+from engram.events import SessionRestriction
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Node, StoppedClock
-from tests.certificates import HOST, Pair, issue, new_authority
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 
 NAME, AUDIENCE = "https://login.example", "engram"
 TERMS = IssuerPolicy(NAME, frozenset({AUDIENCE}))
@@ -74,8 +74,8 @@ class Publisher:
 
 @pytest.fixture
 async def publisher(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Publisher]:
-    pair, roots = Pair(tmp_path / "tls.crt", tmp_path / "tls.key"), tmp_path / "ca.crt"
-    pair.write(issue(AUTHORITY))
+    pair, roots = CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key"), tmp_path / "ca.crt"
+    pair.write(issue_certificate(AUTHORITY))
     roots.write_bytes(AUTHORITY.pem.certificate)
     monkeypatch.setenv("SSL_CERT_FILE", str(roots))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -130,7 +130,7 @@ async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(client
     message = {"role": "user", "content": "x"}
 
     assert (await client.request("POST", "/sessions/s1/messages", ann, json=message))[0] == 204
-    assert node.entries[-1][0].reach == Reach(user_id="ann")
+    assert node.entries[-1][0].reach == SessionRestriction(user_id="ann")
     assert (await client.request("GET", "/sessions/s1", ann))[1]["user_id"] == "ann"
     assert (await client.request("GET", "/sessions/s1", bob))[0] == 404
     assert (await client.request("POST", "/sessions/s1/messages", bob, json=message))[0] == 404

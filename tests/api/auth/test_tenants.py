@@ -5,7 +5,7 @@ import pytest
 
 from engram.api.auth import authenticator
 from engram.api.auth.authenticator import Authenticator
-from engram.events import DUTIES_LEVEL, KEYS_LEVEL, LIMITS_LEVEL
+from engram.events import KEYS_LEVEL, LIMITS_LEVEL, METRICS_BACKUP_RIGHTS_LEVEL
 from engram.recorder import Recorder
 from engram.workers.tenant_removal import TenantRemovalWorker
 from tests.api.auth.keyed import KeyedClient
@@ -122,5 +122,5 @@ async def test_members_that_do_not_know_a_right_yet_are_upgraded_first(
     status, problem = await asking.create_key(admin["key"], rights=["metrics"])
     assert (status, problem["code"]) == (409, "nodes_too_old")
 
-    cluster.levels[2] = DUTIES_LEVEL
+    cluster.levels[2] = METRICS_BACKUP_RIGHTS_LEVEL
     assert (await asking.create_key(admin["key"], rights=["metrics"]))[0] == 200

@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from engram.events import Reach
+from engram.events import SessionRestriction
 from tests.api.auth.keyed import KeyedClient
 from tests.api.node import NOW_MS, Node
 
@@ -44,7 +44,7 @@ async def test_a_token_sees_and_writes_only_what_it_claims(keyed: KeyedClient, n
     assert (await keyed.request("POST", "/sessions/s3/messages", anns, json=message))[0] == 204
     assert (await keyed.request("GET", "/sessions/s3", owner))[1]["user_id"] == "ann"
     first = node.entries[-1][0]
-    assert (first.by, first.reach) == (owner.split("_")[1], Reach(user_id="ann"))
+    assert (first.by, first.reach) == (owner.split("_")[1], SessionRestriction(user_id="ann"))
     assert (await keyed.request("GET", "/export", sign_token(owner, user_id="ann")))[1]["code"] == "forbidden"
 
 

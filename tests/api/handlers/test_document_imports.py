@@ -6,12 +6,12 @@ from typing import Any
 from aiohttp import ClientSession
 
 from engram.events import Event, RecordDeleted, RecordPut, record_name
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.api.handlers.test_imports import THEN_MS, build_export, import_export
 from tests.api.node import Node
 
 HOME = "/documents/users.ann/home"
-ANN = namespace_id(["users", "ann"])
+ANN = namespace_session_id(["users", "ann"])
 
 
 def put(city: str, at_ms: int = THEN_MS) -> Sequence[Event]:

@@ -77,7 +77,7 @@ async def test_a_batch_with_a_large_response_is_refused_before_it_writes(http: C
 
 
 async def test_unpaged_responses_have_a_size_limit(http: ClientSession, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("engram.limits.ANSWER_BYTES_MAX", 3000)
+    monkeypatch.setattr("engram.limits.RESPONSE_BYTES_MAX", 3000)
     for number in range(2):
         text = f"tea {number} " + "é" * 1000
         await send_request(

@@ -17,7 +17,7 @@ from engram.errors import CatchUpError, ConflictError, NotReadyError
 from engram.tls.http import HttpTls
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import running_node
-from tests.certificates import HOST, Pair, issue, new_authority
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 from tests.cli.conftest import Output, Run
 from tests.cli.data_folder import DataFolder
 
@@ -357,8 +357,8 @@ async def test_tls_request_is_not_sent_to_the_plain_port_of_the_leader(
     folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     authority, roots = new_authority(), tmp_path / "ca.crt"
-    pair = Pair(tmp_path / "tls.crt", tmp_path / "tls.key")
-    await asyncio.to_thread(pair.write, issue(authority))
+    pair = CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key")
+    await asyncio.to_thread(pair.write, issue_certificate(authority))
     await asyncio.to_thread(roots.write_bytes, authority.pem.certificate)
     monkeypatch.setenv("ENGRAM_CA_FILE", str(roots))
     tls = await asyncio.to_thread(HttpTls, *pair)

@@ -12,7 +12,7 @@ from engram.events import Event, FactPinned, FactUnpinned, MessageDeleted, Sessi
 from engram.import_export.export_format import ExportHeader, ExportWriter
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, DataFolder, message
-from tests.drills.subjects import places
+from tests.drills.subjects import find_marker_locations
 
 SECRET, KEPT = "the-vault-opens-with-4711", "the-kettle-is-blue"
 
@@ -85,8 +85,8 @@ def test_restored_node_has_no_data_deleted_since_the_backup(past: Past) -> None:
     code, stderr = past.restore(*past.deletions)
 
     assert code == 0, stderr
-    assert places(past.copy, SECRET) == set()
-    assert places(past.copy, KEPT) == {"raft", "projections.db"}
+    assert find_marker_locations(past.copy, SECRET) == set()
+    assert find_marker_locations(past.copy, KEPT) == {"raft", "projections.db"}
     assert "default.jsonl has 3 deletions that are later than the backup" in stderr
 
 

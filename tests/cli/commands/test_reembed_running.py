@@ -14,7 +14,7 @@ from engram.inference.builtin_embedder import MODEL
 from tests.cli.conftest import Run
 from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerProcess
-from tests.test_reembed_node import BATCH, NEW, Gate, is_moved, write
+from tests.test_reembed_node import BATCH, NEW, Gate, wait_until_reembedded, write
 
 pytestmark = pytest.mark.thorough
 
@@ -104,7 +104,7 @@ async def test_different_migration_is_rejected_while_one_runs(
     code, stderr = await wait_for_exit(command(tmp_path, "--url", server.url, "--embedder", "builtin"))
     gate.opened.set()
     await wait_for_exit(first)
-    done = await is_moved(server.port)
+    done = await wait_until_reembedded(server.port)
 
     assert code == 1
     assert f"{BATCH} of 200 messages are; wait until it is done (reembedding_running)" in stderr

@@ -15,7 +15,7 @@ from mcp.client.stdio import StdioServerParameters
 from engram_client.mcp.server import build_server
 from engram_client.mcp.storage import MemoryStorage
 from engram_client.mcp.tools import MemoryTools
-from tests.certificates import HOST, Pair, issue, new_authority
+from tests.certificates import HOST, CertificateFiles, issue_certificate, new_authority
 from tests.client.frameworks.test_mcp import call, call_expecting_error, child
 from tests.server_process import ServerProcess, find_free_port
 
@@ -25,8 +25,8 @@ OPERATOR = "the operator's key of the settings"
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[ServerProcess]:
-    pair = Pair(tmp_path / "tls.crt", tmp_path / "tls.key")
-    pair.write(issue(AUTHORITY))
+    pair = CertificateFiles(tmp_path / "tls.crt", tmp_path / "tls.key")
+    pair.write(issue_certificate(AUTHORITY))
     settings = {
         "ENGRAM_OPERATOR_KEY": OPERATOR,
         "ENGRAM_TLS_ADDR": f"127.0.0.1:{find_free_port()}",

@@ -27,22 +27,22 @@ from engram.util.clock import SystemClock
 from tests.fake_openai import (
     FakeOpenAI,
     Fault,
+    adds_a_row,
     as_numbers,
+    delay_per_text,
     drips,
     hangs,
     has_no_index,
-    is_a_page,
-    is_long,
     is_malformed,
     is_not_finite,
-    is_short,
     is_shuffled,
     is_too_wide,
     leaves_out_index_0,
-    needs,
+    omits_a_row,
     refuses,
     repeats_an_index,
     resets,
+    sends_html_page,
     vector,
 )
 from tests.server_process import PROJECT
@@ -269,7 +269,7 @@ async def test_temporary_failures_are_retried(
     assert BACKOFF_S <= naps.taken_s[1] <= 3 * BACKOFF_S
 
 
-@pytest.mark.parametrize("fault", [resets, is_malformed, is_a_page, is_short, is_long, repeats_an_index])
+@pytest.mark.parametrize("fault", [resets, is_malformed, sends_html_page, omits_a_row, adds_a_row, repeats_an_index])
 async def test_malformed_response_is_retried(
     fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
 ) -> None:
@@ -306,7 +306,7 @@ async def test_a_slow_server_gets_as_many_texts_as_it_embeds_in_time(
     seconds: float, server: FakeOpenAI, naps: Naps
 ) -> None:
     embedder = connect(server.url, naps, deadline_s=0.4, clock=SystemClock())
-    server.always = needs(seconds)
+    server.always = delay_per_text(seconds)
     texts = [str(number) for number in range(40)]
 
     np.testing.assert_allclose(await embedder.embed(texts), directions(texts), atol=1e-6)
@@ -335,7 +335,7 @@ async def test_no_query_is_sent_right_after_one_timed_out(server: FakeOpenAI, na
 
 async def test_a_text_that_takes_longer_gets_more_time(server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.5, clock=SystemClock())
-    server.always = needs(0.6)
+    server.always = delay_per_text(0.6)
 
     np.testing.assert_allclose(await embedder.embed(["one"]), directions(["one"]), atol=1e-6)
     await embedder.close()

@@ -12,7 +12,7 @@ from engram.inference.remote.summarizer import (
     OpenAISummarizer,
 )
 from engram.inference.summarizer import MockSummarizer, SummarizerError, TranscriptLine
-from tests.fake_openai import FakeOpenAI, Fault, drips, hangs, is_a_page, is_malformed, refuses, resets
+from tests.fake_openai import FakeOpenAI, Fault, drips, hangs, is_malformed, refuses, resets, sends_html_page
 from tests.workers.memory import AT_MS, Clock
 
 SECRET = "my secret text"
@@ -22,7 +22,7 @@ MESSAGES = [TranscriptLine("user", "Ann", "I moved to Oslo.", AT_MS), Transcript
 @pytest.fixture
 async def server() -> AsyncIterator[FakeOpenAI]:
     async with FakeOpenAI() as running:
-        running.says = "Ann moved to Oslo."
+        running.chat_reply = "Ann moved to Oslo."
         yield running
 
 
@@ -40,7 +40,7 @@ def connect(server: FakeOpenAI, *, api_key: str | None = None, deadline_s: float
 
 
 async def test_transcript_has_day_speaker_and_text(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
-    server.says = "\n Ann moved to Oslo. \n"
+    server.chat_reply = "\n Ann moved to Oslo. \n"
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
 
@@ -55,7 +55,7 @@ async def test_transcript_has_day_speaker_and_text(server: FakeOpenAI, summarize
 
 
 async def test_long_message_is_truncated_with_a_note(server: FakeOpenAI, summarizer: OpenAISummarizer) -> None:
-    server.says = "xxxxxxx"
+    server.chat_reply = "xxxxxxx"
 
     await summarizer.summarize([TranscriptLine("user", None, "x" * (MESSAGE_CHARACTERS_MAX + 7), AT_MS)])
 
@@ -75,7 +75,7 @@ async def test_long_message_is_truncated_with_a_note(server: FakeOpenAI, summari
 async def test_reasoning_is_stripped_from_the_summary(
     thoughts: str, server: FakeOpenAI, summarizer: OpenAISummarizer
 ) -> None:
-    server.says = f"{thoughts}\n\nAnn moved."
+    server.chat_reply = f"{thoughts}\n\nAnn moved."
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved."
 
@@ -89,7 +89,7 @@ async def test_reasoning_is_stripped_from_the_summary(
         (refuses(424), False, "answered 424: it failed"),
         (refuses(500), False, "answered 500: it failed"),
         (resets, False, "cannot be reached"),
-        (is_a_page, False, "bytes that are no answer"),
+        (sends_html_page, False, "bytes that are no answer"),
         (is_malformed, False, "bytes that are no answer"),
     ],
 )
@@ -126,7 +126,7 @@ async def test_a_server_that_does_not_answer_in_time_has_failed(server: FakeOpen
 async def test_empty_and_overlong_answers_are_rejected(
     server: FakeOpenAI, summarizer: OpenAISummarizer, reply: str, words: str
 ) -> None:
-    server.says = reply
+    server.chat_reply = reply
 
     with pytest.raises(SummarizerError, match=words):
         await summarizer.summarize(MESSAGES)
@@ -138,7 +138,7 @@ async def test_empty_and_overlong_answers_are_rejected(
 async def test_answer_with_only_reasoning_is_rejected(
     server: FakeOpenAI, summarizer: OpenAISummarizer, reply: str
 ) -> None:
-    server.says = reply
+    server.chat_reply = reply
 
     with pytest.raises(SummarizerError, match="without a text"):
         await summarizer.summarize(MESSAGES)
@@ -146,7 +146,7 @@ async def test_answer_with_only_reasoning_is_rejected(
 
 @pytest.mark.parametrize("reason", ["length", "model_length", "error"])
 async def test_unfinished_summary_is_rejected(server: FakeOpenAI, summarizer: OpenAISummarizer, reason: str) -> None:
-    server.says, server.finish_reason = "Ann moved to", reason
+    server.chat_reply, server.finish_reason = "Ann moved to", reason
 
     with pytest.raises(SummarizerError, match="did not finish") as caught:
         await summarizer.summarize(MESSAGES)
@@ -166,7 +166,7 @@ async def test_summary_of_a_truncated_prompt_is_rejected(
     server: FakeOpenAI, summarizer: OpenAISummarizer, text: str
 ) -> None:
     messages = [TranscriptLine("user", None, text * (3500 // len(text)), AT_MS)] * 15
-    server.says = text
+    server.chat_reply = text
     assert await summarizer.summarize(messages) == text.strip()
 
     server.context_tokens = 4096
@@ -198,7 +198,7 @@ async def test_text_parts_of_a_multipart_answer_form_the_summary(
     server: FakeOpenAI, summarizer: OpenAISummarizer
 ) -> None:
     thoughts = {"type": "thinking", "thinking": [{"type": "text", "text": "Let me see."}]}
-    server.says = [thoughts, {"type": "text", "text": "Ann moved "}, {"type": "text", "text": "to Oslo."}]
+    server.chat_reply = [thoughts, {"type": "text", "text": "Ann moved "}, {"type": "text", "text": "to Oslo."}]
 
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
 

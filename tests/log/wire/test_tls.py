@@ -19,7 +19,7 @@ from engram.log.wire.peer_connection import PeerOptions
 from engram.log.wire.transport import Transport
 from engram.tls.nodes import CERTIFICATE_FILE, KEY_FILE, NodeTls, node_host_name
 from engram.tls.x509 import CertificateAuthority, PemKeyPair
-from tests.certificates import issue, new_authority, write_node
+from tests.certificates import issue_certificate, new_authority, write_node_certificates
 from tests.log.nodes import (
     HOST,
     Mailbox,
@@ -46,7 +46,9 @@ class CertificateFolders:
         self.required: dict[int, NodeTls] = {}
         self.both: dict[int, NodeTls] = {}
         for node_id in (1, 2, 3):
-            write_node(self[node_id], issue(OURS, node_host_name(node_id)), OURS.pem.certificate)
+            write_node_certificates(
+                self[node_id], issue_certificate(OURS, node_host_name(node_id)), OURS.pem.certificate
+            )
             self.required[node_id] = NodeTls(self[node_id], node_id, accepts_plaintext=False)
             self.both[node_id] = NodeTls(self[node_id], node_id, accepts_plaintext=True)
 
@@ -99,11 +101,11 @@ GREETINGS = ("Messages", "Snapshot")
 """Those that say who sends them."""
 
 CALLERS: Mapping[str, PemKeyPair | None] = {
-    "node 1": issue(OURS, node_host_name(1)),
-    "node 3": issue(OURS, node_host_name(3)),
-    "a client": issue(OURS, "console.engram"),
-    "another authority": issue(OTHER, node_host_name(1)),
-    "expired": issue(OURS, node_host_name(1), has_expired=True),
+    "node 1": issue_certificate(OURS, node_host_name(1)),
+    "node 3": issue_certificate(OURS, node_host_name(3)),
+    "a client": issue_certificate(OURS, "console.engram"),
+    "another authority": issue_certificate(OTHER, node_host_name(1)),
+    "expired": issue_certificate(OURS, node_host_name(1), has_expired=True),
     "no certificate": None,
 }
 
@@ -267,8 +269,8 @@ async def test_another_authority_takes_over_without_a_restart(certificate_folder
     first = make_transport(1, Mailbox(), tls=certificate_folders.required[1], options=PeerOptions(backoff_max_s=0.01))
     second = make_transport(2, inbox, tls=certificate_folders.required[2])
     both = OURS.pem.certificate + OTHER.pem.certificate
-    old = {node_id: issue(OURS, node_host_name(node_id)) for node_id in (1, 2)}
-    new = {node_id: issue(OTHER, node_host_name(node_id)) for node_id in (1, 2)}
+    old = {node_id: issue_certificate(OURS, node_host_name(node_id)) for node_id in (1, 2)}
+    new = {node_id: issue_certificate(OTHER, node_host_name(node_id)) for node_id in (1, 2)}
     steps = [
         *((node_id, old[node_id], both) for node_id in (1, 2)),
         *((node_id, new[node_id], both) for node_id in (1, 2)),
@@ -278,7 +280,7 @@ async def test_another_authority_takes_over_without_a_restart(certificate_folder
         connect_peers(first, 1, second, 2)
         await exchange(first, second, inbox, 0)
         for number, (node_id, issued, trusted) in enumerate(steps, start=1):
-            await asyncio.to_thread(write_node, certificate_folders[node_id], issued, trusted)
+            await asyncio.to_thread(write_node_certificates, certificate_folders[node_id], issued, trusted)
             await asyncio.to_thread(certificate_folders.required[node_id].certificate.reload_if_changed)
             streams = first.status()[2].streams, second.status()[1].streams
             first.reconnect_peers()
@@ -312,8 +314,8 @@ async def test_a_certificate_is_handed_to_grpc_once(
             await first.request_introduction(2, get_address(second), 30)
         assert handed == []
 
-        renewed = issue(OURS, node_host_name(2))
-        await asyncio.to_thread(write_node, certificate_folders[2], renewed, OURS.pem.certificate)
+        renewed = issue_certificate(OURS, node_host_name(2))
+        await asyncio.to_thread(write_node_certificates, certificate_folders[2], renewed, OURS.pem.certificate)
         await asyncio.to_thread(certificate_folders.required[2].certificate.reload_if_changed)
         for _ in range(3):
             await first.request_introduction(2, get_address(second), 30)
@@ -324,7 +326,7 @@ async def test_no_connection_fails_while_files_are_exchanged(certificate_folders
     first, second = (
         make_transport(node_id, Mailbox(), tls=certificate_folders.required[node_id]) for node_id in (1, 2)
     )
-    others = {node_id: [issue(OURS, node_host_name(node_id)) for _ in range(2)] for node_id in (1, 2)}
+    others = {node_id: [issue_certificate(OURS, node_host_name(node_id)) for _ in range(2)] for node_id in (1, 2)}
 
     def exchange_files() -> None:
         """Leave the files as a copy that is under way does, and look at them each time."""
@@ -353,14 +355,18 @@ async def test_no_connection_fails_while_files_are_exchanged(certificate_folders
 @pytest.mark.parametrize(
     ("authority", "issued", "problem"),
     [
-        (OURS, issue(OURS, node_host_name(3)), "is for node-3.engram, and this node needs one for node-1.engram"),
-        (OTHER, issue(OURS, node_host_name(1)), "was issued by another authority"),
+        (
+            OURS,
+            issue_certificate(OURS, node_host_name(3)),
+            "is for node-3.engram, and this node needs one for node-1.engram",
+        ),
+        (OTHER, issue_certificate(OURS, node_host_name(1)), "was issued by another authority"),
     ],
 )
 def test_files_of_another_node_or_authority_are_refused_at_the_start(
     authority: CertificateAuthority, issued: PemKeyPair, problem: str, tmp_path: Path
 ) -> None:
-    write_node(tmp_path, issued, authority.pem.certificate)
+    write_node_certificates(tmp_path, issued, authority.pem.certificate)
 
     with pytest.raises(ConfigError, match=problem):
         NodeTls(tmp_path, 1, accepts_plaintext=False)

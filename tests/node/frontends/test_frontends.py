@@ -20,7 +20,7 @@ import pytest
 
 from tests.fake_openai import FakeOpenAI, resets
 from tests.node.test_server import samples
-from tests.server_process import ServerProcess, find_free_port, measured
+from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
 FRONTENDS = 2
 CONNECTIONS_MAX = 50
@@ -101,7 +101,7 @@ def start(server: ServerProcess) -> None:
 @pytest.fixture(scope="module")
 def starting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A node that is ready, and whose frontends are about to be."""
-    settings = {"ENGRAM_FRONTS": str(FRONTENDS), "SUMMARIZER": "off", "ENGRAM_AUDIT": "reads", **measured()}
+    settings = {"ENGRAM_FRONTS": str(FRONTENDS), "SUMMARIZER": "off", "ENGRAM_AUDIT": "reads", **coverage_environ()}
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), settings) as server:
         yield server
         server.stop()  # what is killed is not measured

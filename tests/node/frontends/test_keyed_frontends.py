@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.node.frontends.test_frontends import FRONTENDS, Client, Response, frontend_pids, wait_until
-from tests.server_process import ServerProcess, find_free_port, measured
+from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
 pytestmark = pytest.mark.thorough
 
@@ -36,7 +36,12 @@ def as_operator(tenant: str = "default") -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    settings = {"ENGRAM_FRONTS": str(FRONTENDS), "SUMMARIZER": "off", "ENGRAM_OPERATOR_KEY": OPERATOR, **measured()}
+    settings = {
+        "ENGRAM_FRONTS": str(FRONTENDS),
+        "SUMMARIZER": "off",
+        "ENGRAM_OPERATOR_KEY": OPERATOR,
+        **coverage_environ(),
+    }
     with ServerProcess(tmp_path_factory.mktemp("node"), find_free_port(), settings) as server:
         wait_until(lambda: len(frontend_pids(server)) == FRONTENDS, "all fronts serve")
         with closing(Client(server.port)) as client:

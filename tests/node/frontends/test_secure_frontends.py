@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.certificates import HOST, Pair, issue, new_authority, trusting
+from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.node.frontends.test_frontends import FRONTENDS, WAIT_S, Client, frontend_pids, wait_until
-from tests.server_process import ServerProcess, find_free_port, measured
+from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
 pytestmark = pytest.mark.thorough
 
@@ -21,21 +21,21 @@ class SecureClient(Client):
     """A client over TLS that keeps its connection."""
 
     def __init__(self, port: int) -> None:
-        self.connection = http.client.HTTPSConnection(HOST, port, timeout=WAIT_S, context=trusting(AUTHORITY))
+        self.connection = http.client.HTTPSConnection(HOST, port, timeout=WAIT_S, context=client_ssl_context(AUTHORITY))
 
 
 @pytest.fixture(scope="module")
 def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     """The port for TLS of a node with frontends."""
     folder, port = tmp_path_factory.mktemp("node"), find_free_port()
-    pair = Pair(Path(folder / "tls.crt"), Path(folder / "tls.key"))
-    pair.write(issue(AUTHORITY))
+    pair = CertificateFiles(Path(folder / "tls.crt"), Path(folder / "tls.key"))
+    pair.write(issue_certificate(AUTHORITY))
     settings = {
         "ENGRAM_FRONTS": str(FRONTENDS),
         "ENGRAM_TLS_ADDR": f"127.0.0.1:{port}",
         "ENGRAM_TLS_CERT": str(pair[0]),
         "ENGRAM_TLS_KEY": str(pair[1]),
-        **measured(),
+        **coverage_environ(),
     }
     server = ServerProcess(folder, find_free_port(), settings)
     with server, closing(SecureClient(port)) as early:

@@ -30,7 +30,7 @@ from engram.projections.lance.document_feed import POLL_S as FEED_POLL_S
 from engram.projections.lance.feed import FeedOptions, LanceFeed
 from engram.projections.lance.rows import LanceErasure
 from engram.recall.documents.lance_fields import build_search_fields
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.cluster.waiting import POLL_S, pause
 from tests.projections.document_scene import ANN, DAY_S, HOUR_S, MINUTE_S, DocumentHarness, document_keys
 from tests.projections.embedded import LOG_END, files_with
@@ -236,7 +236,7 @@ async def test_rebuild_writes_all_stable_documents(harness: DocumentHarness) -> 
 
 
 async def test_deleting_a_document_leaves_its_neighbours(harness: DocumentHarness) -> None:
-    other = namespace_id(["users", "ben"])
+    other = namespace_session_id(["users", "ben"])
     for session_id in (ANN, other):
         for key in "ab":
             await harness.put(key, {"a": f"{MARKER} {key}"}, session_id)
@@ -299,7 +299,7 @@ async def test_what_is_deleted_is_in_no_file_once_the_eraser_is_done(tmp_path: P
     await harness.put("secret", {"is": MARKER}, **derived)
     await harness.put("secret", {"is": f"still {MARKER}"}, **derived)
     await harness.put("neighbour", {"is": "milk"})
-    await harness.put("kept", {"is": "tea"}, namespace_id(["others"]))
+    await harness.put("kept", {"is": "tea"}, namespace_session_id(["others"]))
     has_neighbour = isinstance(deletion, RecordDeleted | MessageDeleted)
     harness.clock.seconds += HOUR_S
 

@@ -6,7 +6,7 @@ import pytest
 
 from engram.events import Event, RecordPut
 from engram.projections.maintenance.comparison import StoreDifference, compare_stores
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.projections.histories import (
     History,
     appended,
@@ -49,7 +49,7 @@ async def compare_histories(actual: History, expected: History, rows: int) -> li
 
 
 def document(value: str, key: str = "home") -> Event:
-    return RecordPut(session_id=namespace_id(["ann"]), at_ms=1, key=key, value=value)
+    return RecordPut(session_id=namespace_session_id(["ann"]), at_ms=1, key=key, value=value)
 
 
 async def test_documents_are_named_by_namespace_and_key() -> None:

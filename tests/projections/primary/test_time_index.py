@@ -18,7 +18,7 @@ from engram.projections.primary.time_index import (
 )
 from engram.recorder import Recorder
 from tests.projections.histories import Entry, MemoryLog, appended, open_store, scratch_folder
-from tests.test_recorder import ACCEPTED, Applies, OneNodeLog, StoppedClock
+from tests.test_recorder import ACCEPTED, FixedVerdicts, OneNodeLog, StoppedClock
 
 START_MS = 1_800_000_000_000
 STEP_MS = 10_000
@@ -43,13 +43,13 @@ def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
         clock, proposed = StoppedClock(START_MS), OneNodeLog()
         latest_ms = 0
         for number, writer in enumerate(writers):
-            recorder = Recorder(proposed, Applies([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=1)  # noqa: B023
+            recorder = Recorder(proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=1)  # noqa: B023
             written_ms = START_MS + number * STEP_MS
             if writer == "import":
                 await recorder.record_in_order([[appended(f"m{number}", at_ms=START_MS - DAY_MS + number)]])
             else:
-                clock.shown_ms = written_ms + OFFSETS_MS[writer]
-                at_ms = recorder.stamp_ms()
+                clock.time_ms = written_ms + OFFSETS_MS[writer]
+                at_ms = recorder.next_timestamp_ms()
                 await recorder.record([appended(f"m{number}", at_ms=at_ms)])
                 latest_ms = max(latest_ms, at_ms)
         log = MemoryLog(Entry(index, data) for index, data in enumerate(proposed.entries, 1))

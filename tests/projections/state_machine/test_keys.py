@@ -2,7 +2,7 @@
 
 import pytest
 
-from engram.events import Event, KeyMade, KeyRevoked, KeysUsed, Reach, SessionCreated
+from engram.events import Event, KeyMade, KeyRevoked, KeysUsed, SessionCreated, SessionRestriction
 from engram.projections.state_machine.erasures import ErasureKind
 from engram.projections.state_machine.state import Outcome
 from tests.projections.histories import appended, created, session_deleted
@@ -26,7 +26,7 @@ def revoked(key_id: str = "k1", *, ends_at_ms: int | None = None) -> KeyRevoked:
     return KeyRevoked(session_id="", at_ms=2, key_id=key_id, ends_at_ms=ends_at_ms)
 
 
-def by(event: Event, key_id: str | None = "k1", *, at_ms: int = 1, reach: Reach | None = None) -> Event:
+def by(event: Event, key_id: str | None = "k1", *, at_ms: int = 1, reach: SessionRestriction | None = None) -> Event:
     return type(event)(
         **{name: getattr(event, name) for name in event.__struct_fields__}
         | {"by": key_id, "at_ms": at_ms, "reach": reach}
@@ -94,11 +94,11 @@ def test_a_key_of_one_user_writes_to_sessions_of_that_user(write: list[Event], o
 def test_token_is_restricted_even_if_its_key_is_not(write: Event, outcome: Outcome, key_id: str | None) -> None:
     sessions = [created("of-ann", user_id="ann"), created("of-bob", user_id="bob")]
 
-    assert fold_verdicts(key(), *sessions, by(write, key_id, reach=Reach(user_id="ann")))[0][0] == outcome
+    assert fold_verdicts(key(), *sessions, by(write, key_id, reach=SessionRestriction(user_id="ann")))[0][0] == outcome
 
 
 def test_a_token_does_not_reach_further_than_its_key() -> None:
-    write = by(appended("m1", session_id="of-bob"), reach=Reach(session_prefix="of-"))
+    write = by(appended("m1", session_id="of-bob"), reach=SessionRestriction(session_prefix="of-"))
 
     assert fold_verdicts(key(user_id="ann"), created("of-bob", user_id="bob"), write) == [(FORBIDDEN, 0)]
 

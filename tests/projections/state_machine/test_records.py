@@ -20,7 +20,7 @@ from tests.projections.histories import (
     session_deleted,
     to_entries,
 )
-from tests.property.test_records import forgotten, gone, put
+from tests.property.test_records import forgotten, put, record_deleted
 
 ACCEPTED, CONFLICT, UNKNOWN = Outcome.ACCEPTED, Outcome.CONFLICT, Outcome.UNKNOWN
 A, B = '{"a":1}', '{"a":2}'
@@ -39,8 +39,8 @@ def of(message_id: str, source_index: int, key: str = "k") -> Event:
         ([put("k", A), put("k", B, expected_index=1)], ACCEPTED),
         ([put("k", A), put("k", B), put("k", A, expected_index=1)], CONFLICT),
         ([put("k", A, expected_index=7)], CONFLICT),
-        ([put("k", A), gone("k"), put("k", B, expected_index=0)], ACCEPTED),
-        ([put("k", A, expires_at_ms=1), put("k", B), gone("k", expected_index=1)], CONFLICT),
+        ([put("k", A), record_deleted("k"), put("k", B, expected_index=0)], ACCEPTED),
+        ([put("k", A, expires_at_ms=1), put("k", B), record_deleted("k", expected_index=1)], CONFLICT),
         ([[put("k", A), put("k", B)]], CONFLICT),
         ([appended("m"), of("m", 1)], ACCEPTED),
         ([[appended("m"), of("m", 0)]], ACCEPTED),
@@ -49,7 +49,7 @@ def of(message_id: str, source_index: int, key: str = "k") -> Event:
         ([appended("m"), session_deleted(), appended("m"), of("m", 1)], UNKNOWN),
         ([appended("m"), session_deleted(), appended("m"), of("m", 3)], ACCEPTED),
         ([appended("m"), put("k", A), of("m", 1)], CONFLICT),
-        ([appended("m"), of("m", 1), deleted("m"), gone("k")], UNKNOWN),
+        ([appended("m"), of("m", 1), deleted("m"), record_deleted("k")], UNKNOWN),
     ],
 )
 @pytest.mark.parametrize("batch", [1, 9])

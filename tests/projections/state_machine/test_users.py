@@ -7,7 +7,16 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from engram.events import Event, KeyMade, Reach, SessionExpired, UserForgotten, decode, owner_hash, user_digest
+from engram.events import (
+    Event,
+    KeyMade,
+    SessionExpired,
+    SessionRestriction,
+    UserForgotten,
+    decode,
+    owner_hash,
+    user_digest,
+)
 from engram.projections.eraser import Eraser
 from engram.projections.primary import tombstones
 from engram.projections.primary.store import PrimaryStore
@@ -69,7 +78,7 @@ async def test_keys_of_a_forgotten_user_end_and_no_longer_name_the_user(tmp_path
 
 
 async def test_a_deletion_does_not_name_the_user_that_its_writer_was_restricted_to(tmp_path: Path) -> None:
-    reach = Reach(user_id="ann")
+    reach = SessionRestriction(user_id="ann")
     history: list[Event] = [
         created(user_id="ann"),
         replace(session_deleted(), reach=reach),

@@ -6,7 +6,7 @@ from engram.knowledge.statements import COLLECTION, Statement
 from engram.projections.primary.rows import RecordRow, SessionRow
 from engram.recall.context.knowledge import NO_STATEMENTS, OVERFLOW_ROWS_MAX, parse_statement_records
 from engram.recall.context.reader import ContextOwner, ContextReader, ContextRequest
-from engram.session_ids import home_id
+from engram.session_ids import home_session_id
 from tests.recall.context.test_reader import FakeMemory, read_context
 from tests.recall.rows import DAY_MS, NOON_MS, TOKENS, message, session
 
@@ -34,7 +34,7 @@ def memory_with_statements(*rows: RecordRow, here: tuple[RecordRow, ...] = ()) -
     """Return memory in which Ann's home has statements, and her session `s1` those in `here`."""
     memory = FakeMemory([message(9, "Where do I live?")])
     memory.sessions[0] = with_records(memory.sessions[0], len(here))
-    memory.home = with_records(session(7, session_id=home_id("ann")), len(rows))
+    memory.home = with_records(session(7, session_id=home_session_id("ann")), len(rows))
     memory.records = {7: list(rows), 1: list(here)}
     return memory
 

@@ -17,10 +17,10 @@ from engram.recall.documents import search
 from engram.recall.documents.filters import PathComparison
 from engram.recall.documents.search import DocumentSearcher, DocumentSearchRequest
 from engram.recall.index.index_thread import IndexThread
-from engram.session_ids import namespace_id
+from engram.session_ids import namespace_session_id
 from tests.projections.histories import Entry, MemoryLog, apply, open_store, scratch_folder, to_entries
 
-NOTES = namespace_id(["notes"])
+NOTES = namespace_session_id(["notes"])
 
 
 def put_event(
@@ -57,7 +57,7 @@ async def search_keys(
 HISTORY: Sequence[Event] = [
     put_event("a", "the cat sleeps on the sofa"),
     put_event("b", "a train to Porto leaves at noon"),
-    put_event("c", "green tea in the morning", session_id=namespace_id(["notes", "food"])),
+    put_event("c", "green tea in the morning", session_id=namespace_session_id(["notes", "food"])),
 ]
 
 
@@ -191,7 +191,7 @@ async def test_the_past_is_searched_as_it_was(tmp_path: Path) -> None:
 async def test_of_too_many_documents_the_namespaces_that_changed_last_are_searched(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
     monkeypatch.setattr(search, "DOCUMENTS_MAX", 2)
     async with open_searcher(tmp_path) as (store, searcher):
-        await apply(store, to_entries([put_event(key, "tea", session_id=namespace_id([key])) for key in "abc"]))
+        await apply(store, to_entries([put_event(key, "tea", session_id=namespace_session_id([key])) for key in "abc"]))
         scope = await store.sessions(tenant="default", limit=9)
         search_result = await searcher.search(scope, DocumentSearchRequest("tea", 5, 9))
 

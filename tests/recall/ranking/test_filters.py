@@ -6,7 +6,7 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engram.events import Label, Scalar
+from engram.events import MetadataValue, Scalar
 from engram.projections.primary.rows import LabelRow, MessageRow, SessionRow
 from engram.recall.ranking.filters import (
     AllOf,
@@ -74,7 +74,7 @@ def reference_matches(condition: Condition, session: SessionRow, message: Messag
         return any(reference_matches(part, session, message) for part in condition.parts)
     if isinstance(condition, Negation):
         return not reference_matches(condition.part, session, message)
-    fields: dict[str, Label] = {
+    fields: dict[str, MetadataValue] = {
         "role": message.role,
         "name": message.name,
         "timestamp": message.when_ms,
@@ -88,7 +88,7 @@ def reference_matches(condition: Condition, session: SessionRow, message: Messag
     return any(reference_compare(fields[condition.field], condition.operator, value) for value in condition.values)
 
 
-def reference_compare(actual: Label, operator: Operator, operand: Scalar) -> bool:
+def reference_compare(actual: MetadataValue, operator: Operator, operand: Scalar) -> bool:
     if isinstance(actual, tuple):
         return operator in {"eq", "in", "contains"} and any(reference_compare(item, "eq", operand) for item in actual)
     if operator in {"eq", "in"}:

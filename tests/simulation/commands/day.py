@@ -2,93 +2,93 @@
 
 import asyncio
 
-from engram.errors import first_of
-from tests.simulation.commands.loop import run
+from engram.errors import unwrap_exception_group
+from tests.simulation.commands.loop import run_in_virtual_time
 from tests.simulation.commands.operator import Operator
-from tests.simulation.commands.place import Place
+from tests.simulation.commands.place import SimulatedMachine
 from tests.simulation.commands.world import World
-from tests.simulation.referee import Foul
+from tests.simulation.referee import InvariantViolation
 
 PAUSE_S = 2.0
 CLIENTS = 2
-CALM_S = 60.0
-LOOK_S = 1.0
+RECOVERY_S_MAX = 60.0
+CHECK_INTERVAL_S = 1.0
 
 
-def live_through(world: World) -> None:
+def run_scenario(world: World) -> None:
     """Live through one day; raises a Foul if anything is not as it should be."""
     try:
-        run(_day(world))
+        run_in_virtual_time(_run_scenario(world))
     except BaseExceptionGroup as errors:
-        raise first_of(errors) from None
+        raise unwrap_exception_group(errors) from None
 
 
-async def _day(world: World) -> None:
-    with world.made_up():
+async def _run_scenario(world: World) -> None:
+    with world.patch_environment():
         async with asyncio.TaskGroup() as group:
-            works = [group.create_task(world.watch())]
-            works += [group.create_task(world.write_for_ever()) for _ in range(CLIENTS)]
+            tasks = [group.create_task(world.check_periodically())]
+            tasks += [group.create_task(world.write_for_ever()) for _ in range(CLIENTS)]
             try:
-                await _give_commands(world, Operator(world, group))
-                await _wait_calm(world)
-                world.look()
+                await _issue_commands(world, Operator(world, group))
+                await _wait_until_healthy(world)
+                world.check_nodes()
             finally:
-                for work in works:
-                    work.cancel()
-                for place in world.places:
-                    place.kill()
+                for task in tasks:
+                    task.cancel()
+                for machine in world.machines:
+                    machine.kill()
 
 
-async def _give_commands(world: World, operator: Operator) -> None:
-    await operator.begin()
+async def _issue_commands(world: World, operator: Operator) -> None:
+    await operator.set_up()
     for _ in range(4 + world.dice.below(9)):
-        await operator.one()
+        await operator.run_random_command()
         await asyncio.sleep(PAUSE_S * world.dice.random())
-        world.look()
+        world.check_nodes()
     if world.has_copies:
         await operator.copy()
-        world.look()
-    await _put_right(world, operator)
+        world.check_nodes()
+    await _repair_cluster(world, operator)
 
 
-async def _put_right(world: World, operator: Operator) -> None:
+async def _repair_cluster(world: World, operator: Operator) -> None:
     """Let every machine run with its own settings, and all reach each other."""
-    world.say("all is put right")
-    world.network.mend()
-    before = {place.number: place.node_id for place in world.places}
-    for place in world.places:
-        state = place.disk.state
-        place.node_id = place.number if state is None else state.node_id
-    operator.name_all()
-    for place in world.places:
-        running = place.running
-        if running is None or running.peers != place.peers or place.node_id != before[place.number]:
-            await _restart(place)
+    world.record_step("all is put right")
+    world.network.heal()
+    before = {machine.number: machine.node_id for machine in world.machines}
+    for machine in world.machines:
+        state = machine.disk.state
+        machine.node_id = machine.number if state is None else state.node_id
+    operator.configure_all_peers()
+    for machine in world.machines:
+        running = machine.running
+        if running is None or running.peers != machine.peers or machine.node_id != before[machine.number]:
+            await _restart(machine)
 
 
-async def _restart(place: Place) -> None:
-    await place.stop()
-    if refusal := await place.start():
-        raise Foul(f"node {place.number} does not start with the settings that it had: {refusal}")
+async def _restart(machine: SimulatedMachine) -> None:
+    await machine.stop()
+    if refusal := await machine.start():
+        raise InvariantViolation(f"node {machine.number} does not start with the settings that it had: {refusal}")
 
 
-async def _wait_calm(world: World) -> None:
+async def _wait_until_healthy(world: World) -> None:
     """Wait until all that can serve does, and takes writes."""
-    complaints = ["nobody has looked"]
+    problems = ["nobody has looked"]
     loop = asyncio.get_running_loop()
-    until_s = loop.time() + CALM_S
-    while complaints:
+    until_s = loop.time() + RECOVERY_S_MAX
+    while problems:
         if loop.time() > until_s:
-            raise Foul(complaints[0])
-        await asyncio.sleep(LOOK_S)
-        world.look()
-        complaints = list(world.judge.complaints(world.places))
-    for history in world.judge.living(world.places).values():
+            raise InvariantViolation(problems[0])
+        await asyncio.sleep(CHECK_INTERVAL_S)
+        world.check_nodes()
+        problems = list(world.checker.find_problems(world.machines))
+    for history in world.checker.histories_with_quorum(world.machines).values():
         holders = [
-            place.running
-            for place in world.places
-            if place.running is not None and world.judge.history(place.running.log.state) is history
+            machine.running
+            for machine in world.machines
+            if machine.running is not None and world.checker.get_history(machine.running.log.state) is history
         ]
         leaders = [one for one in holders if one.takes_writes]
         if leaders and not await world.write(leaders[0]):
-            raise Foul(f"{history.name} takes no write")
+            raise InvariantViolation(f"{history.name} takes no write")

@@ -14,7 +14,7 @@ class StalledError(Exception):
     """Nothing will ever happen again: every task waits for another, or for a thread, which there are none of."""
 
 
-class _Selector(selectors.SelectSelector):
+class _VirtualTimeSelector(selectors.SelectSelector):
     """Hears of nothing from outside: to wait is to move the time."""
 
     def __init__(self) -> None:
@@ -28,12 +28,12 @@ class _Selector(selectors.SelectSelector):
         return []
 
 
-class _Task(asyncio.Task[T]):
+class _NumberedTask(asyncio.Task[T]):
     """Its hash is its number: asyncio keeps tasks in sets, whose order would else depend on where in memory they are."""
 
     _numbers = count()
 
-    def __new__(cls, *_: Any, **__: Any) -> "_Task[T]":
+    def __new__(cls, *_: Any, **__: Any) -> "_NumberedTask[T]":
         task = super().__new__(cls)
         task.number = next(cls._numbers)
         return task
@@ -44,25 +44,25 @@ class _Task(asyncio.Task[T]):
         return self.number
 
 
-def _task(loop: asyncio.AbstractEventLoop, work: Any, *, context: Context | None = None) -> asyncio.Task[Any]:
-    return _Task(work, loop=loop, context=context)
+def _create_task(loop: asyncio.AbstractEventLoop, work: Any, *, context: Context | None = None) -> asyncio.Task[Any]:
+    return _NumberedTask(work, loop=loop, context=context)
 
 
-class Loop(asyncio.SelectorEventLoop):
+class VirtualTimeLoop(asyncio.SelectorEventLoop):
     """asyncio's own loop, with this time."""
 
     def __init__(self) -> None:
-        self._moments = _Selector()
-        super().__init__(self._moments)
+        self._time_selector = _VirtualTimeSelector()
+        super().__init__(self._time_selector)
         self._clock_resolution = 1e-9
-        self.set_task_factory(_task)
+        self.set_task_factory(_create_task)
 
     def time(self) -> float:
         """Return the seconds since this loop was made."""
-        return self._moments.now_s
+        return self._time_selector.now_s
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time(work: Coroutine[Any, Any, T]) -> T:
     """Run `work` on a loop of its own, and return what it returns."""
-    with asyncio.Runner(loop_factory=Loop) as runner:
+    with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(work)

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from engram.errors import CatchUpError, ConfigError, EngramError, NotClusteredError, NotLeaderError
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import Entry
-from tests.simulation.commands.place import Disk, Place, Process
+from tests.simulation.commands.place import InMemoryDisk, SimulatedMachine, SimulatedProcess
 
 if TYPE_CHECKING:
     from tests.simulation.commands.world import World
 
 T = TypeVar("T")
-Ask = Callable[[Cluster], Awaitable[None]]
+ClusterCommand = Callable[[Cluster], Awaitable[None]]
 
 REDIRECTS_MAX = 5
-OFTEN = 3
+COMMON_WEIGHT = 3
 
 
 class Operator:
@@ -29,7 +29,7 @@ class Operator:
         self._moves = 0
         common = (self.init, self.add, self.add, self.start, self.restart, self.write)
         self._commands: Sequence[Callable[[], Coroutine[Any, Any, None]]] = (
-            *common * OFTEN,
+            *common * COMMON_WEIGHT,
             self.change,
             self.remove,
             self.remove,
@@ -49,47 +49,47 @@ class Operator:
             self.hand_over,
         )
 
-    async def begin(self) -> None:
+    async def set_up(self) -> None:
         """Set the machines up, as somebody would who has read half of the manual."""
-        dice, places = self._world.dice, self._world.places
-        self.name_all()
+        dice, machines = self._world.dice, self._world.machines
+        self.configure_all_peers()
         if dice.chance(0.3):
             await self.name_others()
-        for place in places:
-            if place.number == 1 and dice.chance(0.7):
-                await self._run_alone(place)
-            await self._start(place)
+        for machine in machines:
+            if machine.number == 1 and dice.chance(0.7):
+                await self._run_standalone(machine)
+            await self._start(machine)
         if dice.chance(0.7):
-            await self._ask("init", lambda cluster: cluster.initialize(), places[0])
+            await self._submit("init", lambda cluster: cluster.initialize(), machines[0])
 
-    async def one(self) -> None:
+    async def run_random_command(self) -> None:
         """Give a command."""
         command = self._world.dice.pick(self._commands)
         before = len(self._world.lines)
         await command()
         if len(self._world.lines) == before:
-            self._world.say(command.__name__)
+            self._world.record_step(command.__name__)
 
     # Commands for a cluster.
 
     async def init(self) -> None:
-        await self._ask("init", lambda cluster: cluster.initialize())
+        await self._submit("init", lambda cluster: cluster.initialize())
 
     async def add(self) -> None:
         world = self._world
-        place = world.dice.pick(world.places)
-        node_id = place.node_id or 1
+        machine = world.dice.pick(world.machines)
+        node_id = machine.node_id or 1
 
         async def add(cluster: Cluster) -> None:
-            await cluster.add_learner(node_id, place.address, None)
+            await cluster.add_learner(node_id, machine.address, None)
             voters = [member.node_id for member in cluster.status().members if member.is_voter]
             if node_id not in voters:
                 await cluster.change_membership([*voters, node_id], retain=False)
 
-        await self._ask(f"add {node_id} {place.address}", add)
+        await self._submit(f"add {node_id} {machine.address}", add)
 
     async def remove(self) -> None:
-        node_id = self._world.dice.pick(self._world.places).node_id or 1
+        node_id = self._world.dice.pick(self._world.machines).node_id or 1
 
         async def remove(cluster: Cluster) -> None:
             members = cluster.status().members
@@ -97,7 +97,7 @@ class Operator:
             if voters and node_id in {member.node_id for member in members}:
                 await cluster.change_membership(voters, retain=False, remove=[node_id])
 
-        await self._ask(f"remove {node_id}", remove)
+        await self._submit(f"remove {node_id}", remove)
 
     async def change(self) -> None:
         dice = self._world.dice
@@ -106,16 +106,16 @@ class Operator:
         async def change(cluster: Cluster) -> None:
             members = [member.node_id for member in cluster.status().members]
             if members:
-                wanted = sorted(dice.some(members, 1 + dice.below(len(members))))
-                await cluster.change_membership(wanted, retain=retain)
+                new_voters = sorted(dice.sample(members, 1 + dice.below(len(members))))
+                await cluster.change_membership(new_voters, retain=retain)
 
-        await self._ask("change the voters", change)
+        await self._submit("change the voters", change)
 
     async def hand_over(self) -> None:
         async def transfer(cluster: Cluster) -> None:
             await cluster.transfer_leadership(None)
 
-        await self._ask("transfer", transfer)
+        await self._submit("transfer", transfer)
 
     async def write(self) -> None:
         """Let clients write for a moment."""
@@ -124,30 +124,30 @@ class Operator:
     # Commands on a machine.
 
     async def start(self) -> None:
-        for place in self._world.places:
-            await self._start(place)
+        for machine in self._world.machines:
+            await self._start(machine)
 
     async def restart(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        await place.stop()
-        await self._start(place)
+        machine = self._world.dice.pick(self._world.machines)
+        await machine.stop()
+        await self._start(machine)
 
     async def stop(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        await place.stop()
-        self._world.say(f"stop {place.number}")
+        machine = self._world.dice.pick(self._world.machines)
+        await machine.stop()
+        self._world.record_step(f"stop {machine.number}")
 
     async def kill(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        place.kill()
-        self._world.say(f"kill {place.number}")
+        machine = self._world.dice.pick(self._world.machines)
+        machine.kill()
+        self._world.record_step(f"kill {machine.number}")
 
     async def back_up(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        state = place.disk.state
+        machine = self._world.dice.pick(self._world.machines)
+        state = machine.disk.state
         if state is not None and state.commit:
-            self._backups.append(place.disk.read(0, state.commit))
-            self._world.say(f"back up {place.number}, up to {state.commit}")
+            self._backups.append(machine.disk.read(0, state.commit))
+            self._world.record_step(f"back up {machine.number}, up to {state.commit}")
 
     async def restore(self) -> None:
         dice = self._world.dice
@@ -156,26 +156,30 @@ class Operator:
         if not self._backups:
             return
         backup = dice.pick(self._backups)
-        for place in dice.some(self._world.places, 1 + dice.below(len(self._world.places))):
-            await self._empty(place)
-            await place.restore(backup)
-            self._world.say(f"restore {place.number}, up to {backup[-1].index}")
-            await self._start(place)
+        for machine in dice.sample(self._world.machines, 1 + dice.below(len(self._world.machines))):
+            await self._wipe_disk(machine)
+            await machine.restore(backup)
+            self._world.record_step(f"restore {machine.number}, up to {backup[-1].index}")
+            await self._start(machine)
 
     async def wipe(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        await self._empty(place)
-        self._world.say(f"empty the disk of {place.number}")
+        machine = self._world.dice.pick(self._world.machines)
+        await self._wipe_disk(machine)
+        self._world.record_step(f"empty the disk of {machine.number}")
         if self._world.dice.chance(0.8):
-            await self._start(place)
+            await self._start(machine)
 
     async def copy(self) -> None:
         """Start a copy of a member's disk on another machine that reaches it, for a while."""
-        first, second = self._world.dice.some(self._world.places, 2)
+        first, second = self._world.dice.sample(self._world.machines, 2)
         state = first.disk.state
-        if state is None or not state.cluster_id or state.node_id not in self._world.judge.history(state).book:
+        if (
+            state is None
+            or not state.cluster_id
+            or state.node_id not in self._world.checker.get_history(state).address_book
+        ):
             return  # copies of a node that is alone are two such nodes
-        self._world.network.mend()
+        self._world.network.heal()
         await second.stop()
         await first.stop()
         own = second.disk, second.node_id
@@ -189,143 +193,145 @@ class Operator:
         await self._start(second)
 
     async def recover(self) -> None:
-        place = self._world.dice.pick(self._world.places)
-        await place.stop()
-        before = place.disk.state
+        machine = self._world.dice.pick(self._world.machines)
+        await machine.stop()
+        before = machine.disk.state
         try:
-            done = await place.recover()
+            done = await machine.recover()
         except ConfigError as error:
-            self._refused(f"recover {place.number}", error)
+            self._record_refusal(f"recover {machine.number}", error)
         else:
             assert before is not None
-            self._world.judge.recovered(before, done, place.disk)
-            self._world.say(f"recover {place.number}: up to {done.committed_index}/{done.last_index}")
-        await self._start(place)
+            self._world.checker.on_recovered(before, done, machine.disk)
+            self._world.record_step(f"recover {machine.number}: up to {done.committed_index}/{done.last_index}")
+        await self._start(machine)
 
     # Settings.
 
     async def move(self) -> None:
         """Start some machines with other addresses."""
         world = self._world
-        moved = world.dice.some(world.places, 1 + world.dice.below(len(world.places)))
-        for place in moved:
-            await place.stop()
+        moved = world.dice.sample(world.machines, 1 + world.dice.below(len(world.machines)))
+        for machine in moved:
+            await machine.stop()
             self._moves += 1
-            place.address = f"10.0.{self._moves}.{place.number}:4000"
+            machine.address = f"10.0.{self._moves}.{machine.number}:4000"
         if world.dice.chance(0.7):
-            self.name_all()
-        for place in moved:
-            world.say(f"move {place.number} to {place.address}")
-            await self._start(place)
+            self.configure_all_peers()
+        for machine in moved:
+            world.record_step(f"move {machine.number} to {machine.address}")
+            await self._start(machine)
 
     async def name_others(self) -> None:
         """Write any others into CLUSTER_PEERS."""
         world = self._world
-        place = world.dice.pick(world.places)
-        others = [one for one in world.places if one is not place]
-        some = world.dice.some(others, world.dice.below(len(others) + 1))
-        place.peers = {one.node_id or 1: one.address for one in some if one.node_id != place.node_id}
-        world.say(f"CLUSTER_PEERS of {place.number}: {sorted(place.peers)}")
-        if place.running is not None:
-            await place.stop()
-            await self._start(place)
+        machine = world.dice.pick(world.machines)
+        others = [one for one in world.machines if one is not machine]
+        some = world.dice.sample(others, world.dice.below(len(others) + 1))
+        machine.peers = {one.node_id or 1: one.address for one in some if one.node_id != machine.node_id}
+        world.record_step(f"CLUSTER_PEERS of {machine.number}: {sorted(machine.peers)}")
+        if machine.running is not None:
+            await machine.stop()
+            await self._start(machine)
 
     async def rename(self) -> None:
         """Start a machine with another NODE_ID, or with none."""
         world = self._world
-        place = world.dice.pick(world.places)
-        await place.stop()
-        before = place.node_id
-        place.node_id = world.dice.pick((None, 1, 2, 3, 7))
-        await self._start(place)
+        machine = world.dice.pick(world.machines)
+        await machine.stop()
+        before = machine.node_id
+        machine.node_id = world.dice.pick((None, 1, 2, 3, 7))
+        await self._start(machine)
         if world.dice.chance(0.7):
-            await place.stop()
-            place.node_id = before
-            await self._start(place)
+            await machine.stop()
+            machine.node_id = before
+            await self._start(machine)
 
-    def name_all(self) -> None:
+    def configure_all_peers(self) -> None:
         """Let CLUSTER_PEERS name all others, on each machine."""
-        places = self._world.places
-        for place in places:
-            others = {one.node_id: one.address for one in places if one.node_id is not None}
-            place.peers = {node_id: address for node_id, address in others.items() if node_id != place.node_id}
+        machines = self._world.machines
+        for machine in machines:
+            others = {one.node_id: one.address for one in machines if one.node_id is not None}
+            machine.peers = {node_id: address for node_id, address in others.items() if node_id != machine.node_id}
 
     # The network.
 
     async def cut(self) -> None:
-        one, other = self._world.dice.some(self._world.places, 2)
+        one, other = self._world.dice.sample(self._world.machines, 2)
         self._world.network.cut(one.number, other.number)
-        self._world.say(f"cut {one.number} from {other.number}")
+        self._world.record_step(f"cut {one.number} from {other.number}")
 
     async def mend(self) -> None:
-        self._world.network.mend()
+        self._world.network.heal()
 
     # How.
 
-    async def _start(self, place: Place) -> None:
-        refusal = await place.start()
-        self._world.say(f"start {place.number} as {place.node_id}: {refusal or 'ok'}")
+    async def _start(self, machine: SimulatedMachine) -> None:
+        refusal = await machine.start()
+        self._world.record_step(f"start {machine.number} as {machine.node_id}: {refusal or 'ok'}")
         if refusal:
-            self._world.judge.refused("config", refusal)
+            self._world.checker.on_refused("config", refusal)
 
-    async def _run_alone(self, place: Place) -> None:
+    async def _run_standalone(self, machine: SimulatedMachine) -> None:
         """Let a node run standalone for a moment, and somebody write to it."""
-        own_id, place.node_id = place.node_id, None
-        await self._start(place)
-        process = place.running
+        own_id, machine.node_id = machine.node_id, None
+        await self._start(machine)
+        process = machine.running
         assert process is not None
         await process.replica.wait_ready()
         for _ in range(3):
             await self._world.write(process)
-        await place.stop()
-        place.node_id = own_id
+        await machine.stop()
+        machine.node_id = own_id
 
-    async def _empty(self, place: Place) -> None:
-        await place.stop()
-        self._world.look()
-        place.disk = Disk()
+    async def _wipe_disk(self, machine: SimulatedMachine) -> None:
+        await machine.stop()
+        self._world.check_nodes()
+        machine.disk = InMemoryDisk()
 
-    async def _ask(self, name: str, ask: Ask, place: Place | None = None) -> None:
+    async def _submit(self, name: str, command: ClusterCommand, machine: SimulatedMachine | None = None) -> None:
         """Ask any node that runs, and whichever it names. Who has waited long enough goes on; the node does, too."""
         world = self._world
-        places = [place for place in world.places if place.running is not None]
-        if not places:
+        machines = [machine for machine in world.machines if machine.running is not None]
+        if not machines:
             return
-        asking = self._group.create_task(self._answered(name, place or world.dice.pick(places), ask))
-        await asyncio.wait([asking], timeout=world.dice.pick((0.05, 2, 20, 60)))
+        task = self._group.create_task(
+            self._run_following_redirects(name, machine or world.dice.pick(machines), command)
+        )
+        await asyncio.wait([task], timeout=world.dice.pick((0.05, 2, 20, 60)))
 
-    async def _answered(self, name: str, place: Place, ask: Ask) -> None:
+    async def _run_following_redirects(self, name: str, machine: SimulatedMachine, command: ClusterCommand) -> None:
         for _ in range(REDIRECTS_MAX):
-            process = place.running
+            process = machine.running
             if process is None:
                 return
-            asked = process.do(_asked(process, ask))
-            await asyncio.wait([asked])
-            told = f"{name}, asked of {place.number}"
-            error = None if asked.cancelled() else asked.exception()
+            task = process.spawn(_run_on_cluster(process, command))
+            await asyncio.wait([task])
+            description = f"{name}, asked of {machine.number}"
+            error = None if task.cancelled() else task.exception()
             if isinstance(error, NotLeaderError):
-                place = self._leader(process) or place
+                machine = self._find_leader(process) or machine
                 continue
             if isinstance(error, EngramError):
-                self._refused(told, error)
+                self._record_refusal(description, error)
             elif error is not None:
                 raise error
             else:
-                self._world.say(f"{told}: {'the node ended' if asked.cancelled() else 'ok'}")
+                self._world.record_step(f"{description}: {'the node ended' if task.cancelled() else 'ok'}")
             if not isinstance(error, CatchUpError):  # that one is asked again, as the command does
                 return
 
-    def _leader(self, process: Process) -> Place | None:
+    def _find_leader(self, process: SimulatedProcess) -> SimulatedMachine | None:
         """Return who leads, as a node says when it sends somebody there."""
         address = None if process.cluster is None else process.cluster.leader_http_address()
-        return next((place for place in self._world.places if place.http_address == address), None)
+        return next((machine for machine in self._world.machines if machine.http_address == address), None)
 
-    def _refused(self, name: str, error: EngramError) -> None:
-        self._world.say(f"{name}: {error} ({error.code})")
-        self._world.judge.refused(error.code, str(error))
+    def _record_refusal(self, name: str, error: EngramError) -> None:
+        self._world.record_step(f"{name}: {error} ({error.code})")
+        self._world.checker.on_refused(error.code, str(error))
 
 
-async def _asked(process: Process, ask: Ask) -> None:
+async def _run_on_cluster(process: SimulatedProcess, command: ClusterCommand) -> None:
     if process.cluster is None:
         raise NotClusteredError("the node runs standalone; NODE_ID and RAFT_ADDR make it part of a cluster")
-    await ask(process.cluster)
+    await command(process.cluster)

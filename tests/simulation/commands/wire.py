@@ -16,7 +16,7 @@ from engram.errors import ConfigError
 from engram.log.wire import transport
 from engram.log.wire.grpc_io import StreamError, UnsupportedRequestError
 from engram.log.wire.handshake import RefusalReason
-from tests.simulation.dice import Dice
+from tests.simulation.dice import SeededRandom
 
 KEEP_ALIVE_S = 7.0
 CONNECT_S = 1.0
@@ -32,7 +32,7 @@ class Host:
         self.is_alive = True
 
 
-HERE: ContextVar[Host] = ContextVar("HERE")
+CURRENT_HOST: ContextVar[Host] = ContextVar("HERE")
 """The host whose process runs now."""
 
 
@@ -40,7 +40,7 @@ class _AbortedError(Exception):
     """The handler refused."""
 
 
-class _Way:
+class _StreamDirection:
     """One direction of a stream."""
 
     def __init__(self) -> None:
@@ -49,144 +49,144 @@ class _Way:
         self.arrived: asyncio.Queue[bytes | None] = asyncio.Queue()
 
 
-class Link:
+class FakeOutgoingStream:
     """A stream between two processes; the client's end, as `engram.log.wire.grpc_io.OutgoingStream` has it, is the link itself."""
 
-    def __init__(self, network: "Network", client: Host, address: str, method: str) -> None:
+    def __init__(self, network: "FakeGrpcNetwork", client: Host, address: str, method: str) -> None:
         self.client = client
         self.server: Host | None = None
         self._network = network
         self._address = address
         self._method = method
-        self._there, self._back = _Way(), _Way()
+        self._to_server, self._to_client = _StreamDirection(), _StreamDirection()
         self._task: asyncio.Task[None] | None = None
         self._end: StreamError | None = None
         self._on_end: list[Callable[[], None]] = []
-        self.is_over = False
+        self.is_closed = False
 
     # The client's end.
 
-    def on_end(self, callback: Callable[[], None]) -> None:
+    def on_close(self, callback: Callable[[], None]) -> None:
         self._on_end.append(callback)
 
     async def read(self) -> bytes:
-        frame = await self._back.arrived.get()
+        frame = await self._to_client.arrived.get()
         if frame is None:
-            self._back.arrived.put_nowait(None)  # for whoever reads on
-            await self.check()
+            self._to_client.arrived.put_nowait(None)  # for whoever reads on
+            await self.raise_for_status()
             raise StreamError("the other end closed the stream")
         return frame
 
     async def write(self, frame: bytes) -> None:
-        if self.server is None and not self.is_over:
+        if self.server is None and not self.is_closed:
             try:
-                server = await self._network.connected(self.client, self._address)
+                server = await self._network.connect(self.client, self._address)
             except StreamError as error:
                 self.end(error)
                 raise
             self.server = server.host
             self._network.links.append(self)
-            self._task = server.serve(self._method, Incoming(self))
-        if self.is_over:
-            await self.check()
+            self._task = server.serve(self._method, FakeIncomingStream(self))
+        if self.is_closed:
+            await self.raise_for_status()
             raise StreamError("the other end closed the stream")
-        self._carry(self._there, lambda: self._there.arrived.put_nowait(frame))
+        self._schedule_delivery(self._to_server, lambda: self._to_server.arrived.put_nowait(frame))
 
-    async def finish(self) -> None:
-        self._carry(self._there, lambda: self._there.arrived.put_nowait(None))
+    async def close_send(self) -> None:
+        self._schedule_delivery(self._to_server, lambda: self._to_server.arrived.put_nowait(None))
 
-    async def check(self) -> None:
+    async def raise_for_status(self) -> None:
         if self._end is not None:
             raise self._end
 
-    def leave(self) -> None:
+    def close_from_client(self) -> None:
         """Close the connection: the server hears of it."""
-        if self._task is not None and not self.is_over:
-            self._carry(self._there, partial(_cancel, self._task))
+        if self._task is not None and not self.is_closed:
+            self._schedule_delivery(self._to_server, partial(_cancel, self._task))
         self.end(StreamError("CANCELLED: closed here"))
 
     # The server's end.
 
-    async def taken(self) -> bytes | None:
+    async def read_from_client(self) -> bytes | None:
         """Return the next frame of the client."""
-        return await self._there.arrived.get()
+        return await self._to_server.arrived.get()
 
-    def answer(self, frame: bytes) -> None:
+    def write_to_client(self, frame: bytes) -> None:
         """Send a frame to the client."""
-        self._carry(self._back, lambda: self._back.arrived.put_nowait(frame))
+        self._schedule_delivery(self._to_client, lambda: self._to_client.arrived.put_nowait(frame))
 
     def close(self, error: StreamError | None) -> None:
         """End the stream from the server's end; the client hears of it behind all that it was sent."""
-        self._carry(self._back, lambda: self.end(error))
+        self._schedule_delivery(self._to_client, lambda: self.end(error))
 
     def end(self, error: StreamError | None) -> None:
         """Let the client know that it is over."""
-        if self.is_over:
+        if self.is_closed:
             return
-        self.is_over, self._end = True, error
-        self._back.arrived.put_nowait(None)
+        self.is_closed, self._end = True, error
+        self._to_client.arrived.put_nowait(None)
         with suppress(ValueError):
             self._network.links.remove(self)
         for callback in self._on_end:
             asyncio.get_running_loop().call_soon(callback)
 
-    def tear(self) -> None:
+    def abort(self) -> None:
         """End it at both ends."""
         if self._task is not None:
             self._task.cancel()
         self.end(StreamError("UNAVAILABLE: the connection broke"))
 
-    def _carry(self, way: _Way, deliver: Callable[[], None]) -> None:
+    def _schedule_delivery(self, direction: _StreamDirection, deliver: Callable[[], None]) -> None:
         loop = asyncio.get_running_loop()
-        way.last_s = max(loop.time() + self._network.delay_s(), way.last_s)
-        way.sent.append(deliver)
-        loop.call_at(way.last_s, self._arrive, way)
+        direction.last_s = max(loop.time() + self._network.delay_s(), direction.last_s)
+        direction.sent.append(deliver)
+        loop.call_at(direction.last_s, self._deliver, direction)
 
-    def _arrive(self, way: _Way) -> None:
+    def _deliver(self, direction: _StreamDirection) -> None:
         if self.server is not None and self._network.is_cut(self.client, self.server):
-            asyncio.get_running_loop().call_later(RETRY_S, self._arrive, way)
+            asyncio.get_running_loop().call_later(RETRY_S, self._deliver, direction)
             return
-        way.sent.popleft()()
+        direction.sent.popleft()()
 
 
 def _cancel(task: asyncio.Task[None]) -> None:
     task.cancel()
 
 
-class Incoming:
+class FakeIncomingStream:
     """The server's end of a link, as `engram.log.wire.grpc_io.IncomingStream` is one."""
 
-    named = None
+    certificate_node_ids = None
 
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: FakeOutgoingStream) -> None:
         self.link = link
 
     async def read(self) -> bytes | None:
-        return await self.link.taken()
+        return await self.link.read_from_client()
 
     async def write(self, frame: bytes) -> None:
-        self.link.answer(frame)
+        self.link.write_to_client(frame)
 
     async def refuse(self, refusal: RefusalReason, detail: str) -> None:
         self.link.close(StreamError(detail, refusal))
         raise _AbortedError
 
 
-class Server:
+class FakeGrpcServer:
     """What listens at an address, as `engram.log.wire.grpc_io.Server` does."""
 
     def __init__(
         self,
-        network: "Network",
-        streams: Mapping[str, Callable[[Incoming], Awaitable[None]]],
-        answers: Mapping[str, Callable[[bytes], Awaitable[bytes | None]]],
+        network: "FakeGrpcNetwork",
+        streams: Mapping[str, Callable[[FakeIncomingStream], Awaitable[None]]],
+        unary_handlers: Mapping[str, Callable[[bytes], Awaitable[bytes | None]]],
     ) -> None:
-        self.host = HERE.get()
+        self.host = CURRENT_HOST.get()
         self._network = network
         self._streams = streams
-        self._answers = answers
+        self._unary_handlers = unary_handlers
         self._address = ""
-        self._works: dict[asyncio.Task[None], None] = {}
+        self._tasks: dict[asyncio.Task[None], None] = {}
 
     async def start(self, address: str) -> int:
         if address in self._network.listening:
@@ -199,42 +199,44 @@ class Server:
         if self._network.listening.get(self._address) is self:
             del self._network.listening[self._address]
         for link in [link for link in self._network.links if link.server is self.host]:
-            link.tear()
-        works = list(self._works)
-        for work in works:
-            work.cancel()
-        if works:
-            await asyncio.wait(works)
+            link.abort()
+        tasks = list(self._tasks)
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            await asyncio.wait(tasks)
 
-    def serve(self, method: str, incoming: Incoming) -> asyncio.Task[None]:
+    def serve(self, method: str, incoming: FakeIncomingStream) -> asyncio.Task[None]:
         """Let a stream be taken, in this process."""
         task = asyncio.get_running_loop().create_task(
-            self._handled(self._streams[method], incoming), context=self._context()
+            self._run_stream_handler(self._streams[method], incoming), context=self._context()
         )
-        self._works[task] = None
-        task.add_done_callback(lambda _: self._works.pop(task, None))
+        self._tasks[task] = None
+        task.add_done_callback(lambda _: self._tasks.pop(task, None))
         return task
 
-    async def answered(self, method: str, request: bytes) -> bytes:
+    async def handle_unary(self, method: str, request: bytes) -> bytes:
         """Return the answer of this process to a request."""
-        answer = await asyncio.get_running_loop().create_task(
-            self._answer(self._answers[method], request), context=self._context()
+        response = await asyncio.get_running_loop().create_task(
+            self._call_handler(self._unary_handlers[method], request), context=self._context()
         )
-        if answer is None:
+        if response is None:
             raise UnsupportedRequestError("UNIMPLEMENTED: not yet")
-        return answer
+        return response
 
     def _context(self) -> Context:
         context = Context()
-        context.run(HERE.set, self.host)
+        context.run(CURRENT_HOST.set, self.host)
         return context
 
     @staticmethod
-    async def _answer(answer: Callable[[bytes], Awaitable[bytes | None]], request: bytes) -> bytes | None:
-        return await answer(request)
+    async def _call_handler(handler: Callable[[bytes], Awaitable[bytes | None]], request: bytes) -> bytes | None:
+        return await handler(request)
 
     @staticmethod
-    async def _handled(serve: Callable[[Incoming], Awaitable[None]], incoming: Incoming) -> None:
+    async def _run_stream_handler(
+        serve: Callable[[FakeIncomingStream], Awaitable[None]], incoming: FakeIncomingStream
+    ) -> None:
         try:
             await serve(incoming)
         except _AbortedError:
@@ -245,12 +247,12 @@ class Server:
             incoming.link.close(None)
 
 
-class Network:
+class FakeGrpcNetwork:
     """All connections, and what is cut."""
 
-    def __init__(self, dice: Dice, latency_s: float) -> None:
-        self.listening: dict[str, Server] = {}
-        self.links: list[Link] = []
+    def __init__(self, dice: SeededRandom, latency_s: float) -> None:
+        self.listening: dict[str, FakeGrpcServer] = {}
+        self.links: list[FakeOutgoingStream] = []
         self._dice = dice
         self._latency_s = latency_s
         self._cut: dict[frozenset[int], int] = {}
@@ -269,9 +271,9 @@ class Network:
         self._cuts += 1
         pair = frozenset({one, other})
         self._cut[pair] = self._cuts
-        asyncio.get_running_loop().call_later(KEEP_ALIVE_S, self._tear, pair, self._cuts)
+        asyncio.get_running_loop().call_later(KEEP_ALIVE_S, self._abort_cut_links, pair, self._cuts)
 
-    def mend(self) -> None:
+    def heal(self) -> None:
         """Let everything through again."""
         self._cut.clear()
 
@@ -281,9 +283,9 @@ class Network:
         for address in [address for address, server in self.listening.items() if server.host is host]:
             del self.listening[address]
         for link in [link for link in self.links if host in {link.client, link.server}]:
-            link.tear()
+            link.abort()
 
-    async def connected(self, client: Host, address: str) -> Server:
+    async def connect(self, client: Host, address: str) -> FakeGrpcServer:
         """Return who listens at an address; raises StreamError if nobody does."""
         try:
             async with asyncio.timeout(CONNECT_S):
@@ -297,44 +299,48 @@ class Network:
         return server
 
     @asynccontextmanager
-    async def dial(self, address: str, method: str, _node_id: int, _tls: None) -> AsyncIterator[Link]:
+    async def dial(self, address: str, method: str, _node_id: int, _tls: None) -> AsyncIterator[FakeOutgoingStream]:
         """Open a stream, as `engram.log.wire.grpc_io.dial` does."""
-        link = Link(self, HERE.get(), address, method)
+        link = FakeOutgoingStream(self, CURRENT_HOST.get(), address, method)
         try:
             yield link
         finally:
-            link.leave()
+            link.close_from_client()
 
-    async def ask(
+    async def call_unary(
         self, address: str, method: str, request: bytes, timeout_s: float, _node_id: int, _tls: None
     ) -> bytes:
         """Return the answer to a request, as `engram.log.wire.grpc_io.call_unary` does."""
-        client = HERE.get()
+        client = CURRENT_HOST.get()
         try:
             async with asyncio.timeout(timeout_s):
-                server = await self.connected(client, address)
-                answer = await server.answered(method, request)
+                server = await self.connect(client, address)
+                response = await server.handle_unary(method, request)
                 await asyncio.sleep(self.delay_s())
                 while self.is_cut(client, server.host):  # noqa: ASYNC110 - its time costs nothing
                     await asyncio.sleep(RETRY_S)
-                return answer
+                return response
         except TimeoutError:
             raise StreamError("DEADLINE_EXCEEDED: no answer") from None
 
     @contextmanager
-    def in_place_of_grpc(self) -> Iterator[None]:
+    def patch_transport(self) -> Iterator[None]:
         """Let nodes talk over this network."""
         with ExitStack() as stack:
             stack.enter_context(patch.object(transport, "dial", self.dial))
-            stack.enter_context(patch.object(transport, "ask", self.ask))
+            stack.enter_context(patch.object(transport, "call_unary", self.call_unary))
             stack.enter_context(
-                patch.object(transport, "GrpcServer", lambda streams, answers, _tls: Server(self, streams, answers))
+                patch.object(
+                    transport,
+                    "GrpcServer",
+                    lambda streams, unary_handlers, _tls: FakeGrpcServer(self, streams, unary_handlers),
+                )
             )
             yield
 
-    def _tear(self, pair: frozenset[int], cut: int) -> None:
+    def _abort_cut_links(self, pair: frozenset[int], cut: int) -> None:
         if self._cut.get(pair) != cut:
             return
         for link in list(self.links):
             if link.server is not None and frozenset({link.client.number, link.server.number}) == pair:
-                link.tear()
+                link.abort()

@@ -10,31 +10,31 @@ from unittest.mock import patch
 from engram.errors import EngramError
 from engram.log.consensus.types import Entry
 from engram.log.options import ReplicaOptions
-from tests.simulation.commands.judge import Judge
-from tests.simulation.commands.place import Place, Process
-from tests.simulation.commands.wire import Network
-from tests.simulation.dice import Dice
+from tests.simulation.commands.judge import GuaranteeChecker
+from tests.simulation.commands.place import SimulatedMachine, SimulatedProcess
+from tests.simulation.commands.wire import FakeGrpcNetwork
+from tests.simulation.dice import SeededRandom
 
 THINK_S = 0.3
-PATIENCE_S = 3.0
+WRITE_TIMEOUT_S = 3.0
 
 
 class World:
     """What there is."""
 
     def __init__(self, seed: int) -> None:
-        self.dice = Dice(seed)
+        self.dice = SeededRandom(seed)
         dice = self.dice
-        self.judge = Judge()
-        self.network = Network(dice, dice.pick((0.001, 0.005, 0.03)))
+        self.checker = GuaranteeChecker()
+        self.network = FakeGrpcNetwork(dice, dice.pick((0.001, 0.005, 0.03)))
         self.flush_s = dice.pick((0.001, 0.01, 0.05))
         self.options = ReplicaOptions(
             tick_s=0.1, heartbeat_ticks=2, election_ticks=8, snapshot_threshold=dice.pick((8, 30, 1000))
         )
         self.replaces_lost_disks = dice.chance(0.5)
-        self.has_copies = Dice(seed + 1).chance(0.3)
+        self.has_copies = SeededRandom(seed + 1).chance(0.3)
         """Whether the day ends with a disk that is copied. By dice of its own, so that older seeds repeat what they found."""
-        self.places = [Place(number, self) for number in range(1, 4 + dice.chance(0.3))]
+        self.machines = [SimulatedMachine(number, self) for number in range(1, 4 + dice.chance(0.3))]
         self.lines: list[str] = []
         """What was done, and what became of it."""
         self._names = 0
@@ -44,20 +44,20 @@ class World:
         """Return chance for a process."""
         return random.Random(self.dice.below(2**50))
 
-    def new_name(self) -> str:
+    def new_store_id(self) -> str:
         """Return a name that nothing else has."""
         self._names += 1
         return f"store-{self._names}"
 
-    def say(self, line: str) -> None:
+    def record_step(self, line: str) -> None:
         """Note what happened."""
         self.lines.append(f"{asyncio.get_running_loop().time():7.2f} s  {line}")
 
     @contextmanager
-    def made_up(self) -> Iterator[None]:
+    def patch_environment(self) -> Iterator[None]:
         """Let nodes live in this world: its network, and its names."""
         with (
-            self.network.in_place_of_grpc(),
+            self.network.patch_transport(),
             patch.object(uuid, "uuid4", lambda: uuid.UUID(int=self.dice.below(2**50), version=4)),
         ):
             yield
@@ -66,50 +66,50 @@ class World:
         """Be a client."""
         while True:
             await asyncio.sleep(THINK_S * 2 * self.dice.random())
-            process = self.dice.pick(self.places).running
+            process = self.dice.pick(self.machines).running
             if process is not None and process.takes_writes:
                 await self.write(process)
 
-    async def write(self, process: Process) -> bool:
+    async def write(self, process: SimulatedProcess) -> bool:
         """Write something new; return whether it was acknowledged."""
         self._writes += 1
-        writing = process.do(self._write(process, b"%d" % self._writes))
+        writing = process.spawn(self._write(process, b"%d" % self._writes))
         await asyncio.wait([writing])
         return not writing.cancelled() and writing.result()
 
-    async def watch(self) -> None:
+    async def check_periodically(self) -> None:
         """Look at all nodes, again and again."""
         while True:
-            self.look()
+            self.check_nodes()
             await asyncio.sleep(0.5)
 
-    def look(self) -> None:
+    def check_nodes(self) -> None:
         """Look at all nodes; raises a Foul if anything is wrong."""
-        for place in self.places:
-            process = place.process
+        for machine in self.machines:
+            process = machine.process
             if process is None or not process.is_alive:
                 continue
             if process.task.done() and not process.refusal:
                 error = None if process.task.cancelled() else process.task.exception()
-                self.judge.note(f"node {place.number} ended by itself: {_first(error)!r}")
+                self.checker.record_violation(f"node {machine.number} ended by itself: {_unwrap_first_error(error)!r}")
             elif process.is_serving:
-                self.judge.look(process)
-        self.judge.check()
+                self.checker.check_process(process)
+        self.checker.check()
 
-    async def _write(self, process: Process, data: bytes) -> bool:
+    async def _write(self, process: SimulatedProcess, data: bytes) -> bool:
         with suppress(EngramError, TimeoutError):
             position = process.replica.propose(data)
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WRITE_TIMEOUT_S):
                 while process.replica.applied_index < position.log_index:
                     await process.replica.wait_state_change()
-            [entry] = process.place.disk.read(position.log_index - 1, position.log_index)
+            [entry] = process.machine.disk.read(position.log_index - 1, position.log_index)
             if entry == Entry(position.term, position.log_index, data=data):
-                self.judge.acknowledged(process, entry)
+                self.checker.on_acknowledged(process, entry)
                 return True
         return False
 
 
-def _first(error: BaseException | None) -> BaseException | None:
+def _unwrap_first_error(error: BaseException | None) -> BaseException | None:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return error

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from numpy.typing import NDArray
 
-from engram.commands import MessageDraft, Vectors, abandon_work, append_messages
+from engram.commands import MessageDraft, MessageVectors, abandon_work, append_messages
 from engram.errors import ConfigError, ConflictError, NotReadyError
 from engram.events import TENANT_DEFAULT, Chunk
 from engram.inference.builtin_embedder import BuiltinEmbedder
@@ -112,7 +112,7 @@ class Rig:
         """Add messages with vectors of `space`."""
         drafts = [draft(f"{space.model}-{number}", text) for number, text in enumerate(texts)]
         rows = Near(space).embed(texts).astype("<f2")
-        vectors = [Vectors(*space, [Chunk(start=0, end=1, vector=row.tobytes())]) for row in rows]
+        vectors = [MessageVectors(*space, [Chunk(start=0, end=1, vector=row.tobytes())]) for row in rows]
         await self.recorder.record(
             append_messages(tenant=TENANT_DEFAULT, session_id="s", drafts=drafts, vectors=vectors, at_ms=1)
         )
@@ -303,7 +303,7 @@ async def test_leader_ignores_late_vectors_of_the_old_embedder(rig: Rig) -> None
             tenant=TENANT_DEFAULT,
             session_id="s",
             drafts=[draft("late", "late")],
-            vectors=[Vectors(*OLD, [Chunk(start=0, end=1, vector=bytes(2 * OLD.dimension))])],
+            vectors=[MessageVectors(*OLD, [Chunk(start=0, end=1, vector=bytes(2 * OLD.dimension))])],
             at_ms=1,
         )
     )

@@ -26,7 +26,7 @@ from tests.fake_openai import (
     refuses,
     resets,
     vector,
-    waits_for_company,
+    waits_for_second_request,
     works,
 )
 from tests.workers.memory import AT_MS, Clock, Memory, Naps, Notes
@@ -135,7 +135,7 @@ async def test_pass_takes_at_most_claim_max_messages(rig: Rig) -> None:
 
 async def test_requests_in_flight_are_bounded(rig: Rig) -> None:
     memory = Memory(numbered(8 * BATCH_CHUNKS_MAX))
-    rig.server.always = waits_for_company
+    rig.server.always = waits_for_second_request
 
     await rig.worker(memory, claim_max=10_000, max_concurrency=2).embed_pending()
 
