@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request
-from tests.cluster.asking import get_header, get_json, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_header, get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI, hangs
 from tests.node.test_server import samples

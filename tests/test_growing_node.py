@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import format_response, get_json, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import format_response, get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.server_process import ServerProcess, find_free_port
 

@@ -13,8 +13,8 @@ from aiohttp import web
 from engram.inference.builtin_embedder import DIMENSION, MODEL
 from engram.inference.remote.limits import INITIAL_BATCH_SIZE
 from engram.projections.lance.store import LanceError, LanceStore
-from tests.cluster.asking import get_json, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import get_json, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_json, send_request
 from tests.cluster.waiting import wait_until
 from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples

@@ -7,8 +7,8 @@ from pathlib import Path
 from benchmarks.cluster.workload import RunningCluster, Turn, message_id
 from benchmarks.measurement.http_connection import HttpResponse, build_request, session_path
 from engram.settings import catalog as settings
-from tests.cluster.asking import get_header, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_header, send_request
 from tests.cluster.waiting import wait_until
 
 START_S_MAX = 60.0

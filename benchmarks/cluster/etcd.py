@@ -17,7 +17,7 @@ import msgspec
 
 from benchmarks.cluster.workload import RunningCluster, Turn
 from benchmarks.measurement.http_connection import HttpResponse, build_request
-from tests.cluster.asking import send_request
+from tests.cluster.http_requests import send_request
 from tests.cluster.waiting import wait_until
 from tests.server_process import find_free_port
 

@@ -28,8 +28,8 @@ import uvloop
 from rich.console import Console
 
 from engram.util.clock import SystemClock
-from tests.cluster.asking import get_json, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_json, send_request
 from tests.cluster.losses import full_file_system
 from tests.cluster.waiting import pause, wait_until
 from tests.cluster.workload import Workload, WorkloadOptions

@@ -12,7 +12,7 @@ import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from engram.projections.primary.store import PrimaryStore
-from tests.cluster.asking import UnexpectedResponseError, format_response
+from tests.cluster.http_requests import UnexpectedResponseError, format_response
 from tests.cluster.workload import Workload, Writer
 
 PAGE_S_MAX = 30.0

@@ -14,7 +14,7 @@ from typing import Any
 
 from benchmarks.measurement.http_connection import HttpResponse
 from benchmarks.speed.bench_revision import check_out
-from tests.cluster.asking import UnexpectedResponseError, format_response, get_json, send_request
+from tests.cluster.http_requests import UnexpectedResponseError, format_response, get_json, send_request
 from tests.cluster.proxy import ProxyNetwork
 from tests.cluster.sockets import find_dialler
 from tests.cluster.waiting import wait_until

@@ -31,8 +31,8 @@ from benchmarks.measurement.timing import describe_machine
 from tests.cluster import encryption, faults, losses, report, upgrade
 from tests.cluster.checks import check_nodes, compute_node_digests, find_digest_differences
 from tests.cluster.cluster_process import Cluster, ClusterOptions, Node
+from tests.cluster.context import DrillContext
 from tests.cluster.report import DrillResult
-from tests.cluster.scene import DrillContext
 from tests.cluster.workload import Workload, WorkloadOptions
 
 EXAMPLES_MAX = 5

@@ -7,8 +7,8 @@ from pathlib import Path
 from engram.tls.nodes import node_host_name
 from engram.tls.x509 import CertificateAuthority
 from tests.certificates import issue_certificate, new_authority, write_node_certificates
+from tests.cluster.context import DrillContext
 from tests.cluster.faults import restart_one_by_one
-from tests.cluster.scene import DrillContext
 from tests.cluster.waiting import wait_until
 
 RELOAD_LOG_MESSAGE = "a new certificate is in use"

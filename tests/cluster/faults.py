@@ -5,9 +5,9 @@ import signal
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from time import perf_counter
 
-from tests.cluster.asking import UnexpectedResponseError
+from tests.cluster.context import CALM_S, DrillContext, InjectedFault
+from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.proxy import Direction
-from tests.cluster.scene import CALM_S, DrillContext, InjectedFault
 from tests.cluster.waiting import wait_until
 
 CUT_S = (1.0, 2.0)

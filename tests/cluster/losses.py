@@ -7,8 +7,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from time import perf_counter
 
-from tests.cluster.asking import UnexpectedResponseError
-from tests.cluster.scene import DrillContext, InjectedFault
+from tests.cluster.context import DrillContext, InjectedFault
+from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.waiting import WaitTimeoutError, wait_until
 
 ABSENCE_ENTRIES = 100_000

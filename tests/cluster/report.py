@@ -9,7 +9,7 @@ import msgspec
 from rich.table import Table
 
 from benchmarks.measurement.timing import Timing
-from tests.cluster.scene import RoundResult
+from tests.cluster.context import RoundResult
 
 PREDECESSOR_MS = 763.0
 """Its median from the kill of the leader to the first accepted write."""

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import UnexpectedResponseError
 from tests.cluster.checks import (
     NO_FINDINGS,
     StoredMessage,
@@ -12,6 +11,7 @@ from tests.cluster.checks import (
     compute_node_digests,
     find_digest_differences,
 )
+from tests.cluster.http_requests import UnexpectedResponseError
 from tests.projections.histories import History, appended, apply, open_store, to_entries
 
 SENT = {"m0": "zero", "m1": "one", "m2": "two", "m3": "three"}

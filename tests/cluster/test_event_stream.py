@@ -10,8 +10,8 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.cluster.asking import get_header, send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import get_header, send_request
 from tests.cluster.waiting import pause
 
 WRITES = 40

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import send_request
 from tests.cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timeout(300)]

@@ -7,8 +7,8 @@ import pytest
 from rich.console import Console
 
 from tests.cluster import report
+from tests.cluster.context import RoundResult
 from tests.cluster.report import DrillResult
-from tests.cluster.scene import RoundResult
 
 
 def outcome(drill: str = "kill-leader", *, election_ms: int = 100, first_write_ms: float = 90.0) -> DrillResult:

@@ -10,9 +10,9 @@ from time import perf_counter
 
 import pytest
 
-from tests.cluster.asking import send_request
 from tests.cluster.checks import NO_FINDINGS, check_nodes
 from tests.cluster.cluster_process import Node
+from tests.cluster.http_requests import send_request
 from tests.cluster.waiting import WaitTimeoutError
 from tests.cluster.workload import GuaranteeViolationError, Workload, WorkloadOptions
 from tests.server_process import find_free_port

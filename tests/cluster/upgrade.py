@@ -2,9 +2,9 @@
 
 import os
 
-from tests.cluster.asking import UnexpectedResponseError
 from tests.cluster.cluster_process import ClusterOptions
-from tests.cluster.scene import DrillContext
+from tests.cluster.context import DrillContext
+from tests.cluster.http_requests import UnexpectedResponseError
 from tests.cluster.upgrade_clients import DeletingClient, NewFeatureClient, check_remaining_data
 from tests.cluster.workload import WorkloadOptions
 

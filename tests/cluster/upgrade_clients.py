@@ -9,8 +9,8 @@ from typing import Any, Self
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
-from tests.cluster.asking import UnexpectedResponseError, format_response, send_request
 from tests.cluster.cluster_process import Cluster
+from tests.cluster.http_requests import UnexpectedResponseError, format_response, send_request
 from tests.cluster.waiting import pause
 from tests.cluster.workload import FailoverClient, WorkloadOptions
 

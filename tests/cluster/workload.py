@@ -17,7 +17,7 @@ from typing import NamedTuple, Self
 from urllib.parse import quote, urlsplit
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
-from tests.cluster.asking import format_response, get_header
+from tests.cluster.http_requests import format_response, get_header
 from tests.cluster.waiting import pause, wait_until
 
 BATCH_MESSAGES = 5

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import send_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions
+from tests.cluster.http_requests import send_request
 from tests.projections.damage import alter
 
 PROJECT = Path(__file__).parents[2]

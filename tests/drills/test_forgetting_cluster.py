@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import format_response
-from tests.cluster.asking import send_request as send_http_request
 from tests.cluster.cluster_process import Cluster, ClusterOptions, Node
+from tests.cluster.http_requests import format_response
+from tests.cluster.http_requests import send_request as send_http_request
 from tests.cluster.waiting import wait_until
 from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 

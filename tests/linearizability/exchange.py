@@ -9,7 +9,7 @@ from urllib.parse import quote, unquote, urlsplit
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
-from tests.cluster.asking import format_response, get_header
+from tests.cluster.http_requests import format_response, get_header
 from tests.linearizability.history import (
     READS,
     AddedReply,

@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from time import perf_counter_ns
 
-from tests.cluster.asking import UnexpectedResponseError, send_request
 from tests.cluster.cluster_process import Cluster
+from tests.cluster.http_requests import UnexpectedResponseError, send_request
 from tests.cluster.proxy import Direction
 from tests.cluster.waiting import pause
 

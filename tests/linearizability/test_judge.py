@@ -20,8 +20,8 @@ from tests.linearizability.history import (
     load_history,
     save_history,
 )
+from tests.linearizability.history_builder import HistoryBuilder
 from tests.linearizability.judge import check_history
-from tests.linearizability.made_up import HistoryBuilder
 from tests.linearizability.run import main
 from tests.linearizability.wgl import Verdict
 

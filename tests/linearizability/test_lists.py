@@ -14,8 +14,8 @@ from tests.linearizability.history import (
     ReadMessage,
     ReadMessages,
 )
+from tests.linearizability.history_builder import HistoryBuilder
 from tests.linearizability.lists import find_faults
-from tests.linearizability.made_up import HistoryBuilder
 
 
 def test_sequential_appends_and_reads_have_no_faults() -> None:

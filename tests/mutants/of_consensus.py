@@ -5,7 +5,7 @@ from tests.mutants.mutant import Mutant
 _CORE = "engram/log/consensus/"
 _TESTS = "tests/log/consensus/"
 _SAFETY, _PAPER = _TESTS + "test_safety.py", _TESTS + "test_paper.py"
-_CHANGES = "tests/property/test_roster.py"
+_CHANGES = "tests/property/test_membership.py"
 _LOG, _QUORUM = _TESTS + "test_raftlog.py", _TESTS + "test_quorum.py"
 _ELECTIONS, _REPLICATION = _TESTS + "test_elections.py", _TESTS + "test_replication.py"
 _MEMBERSHIP, _READS, _SNAPSHOTS = (_TESTS + f"test_{name}.py" for name in ("membership", "reads", "snapshots"))

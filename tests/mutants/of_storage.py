@@ -5,7 +5,7 @@ from tests.mutants.mutant import Mutant
 _LOG = "tests/log/disk/test_sqlite.py"
 _INSTALLATION, _OPENING = "tests/log/test_installation.py", "tests/log/disk/test_startup.py"
 _CONTRACT, _MODEL = "tests/contracts/test_storage.py", "tests/log/test_storage_model.py"
-_WINDOW = "tests/property/test_window.py"
+_WINDOW = "tests/property/test_tail_cache.py"
 
 MUTANTS = (
     Mutant(

@@ -20,7 +20,7 @@ import msgspec
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
 from engram.errors import unwrap_exception_group
-from tests.cluster.asking import format_response, get_header
+from tests.cluster.http_requests import format_response, get_header
 from tests.cluster.waiting import pause
 from tests.projection_drill.expectations import (
     ExpectedMessage,

@@ -30,9 +30,9 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from benchmarks.measurement.timing import describe_machine
 from tests.projection_drill import report
 from tests.projection_drill.clients import RequestSample, WorkloadOptions
+from tests.projection_drill.context import DrillContext
 from tests.projection_drill.faults import FAULTS
 from tests.projection_drill.report import DrillResult, RoundResult
-from tests.projection_drill.scene import DrillContext
 from tests.projection_drill.verdict import verify_projections
 from tests.redis_server import HAS_REDIS, NO_REDIS, RedisDiedError
 from tests.server_process import ServerDiedError

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.cluster.waiting import pause
-from tests.projection_drill.scene import DrillContext, copy_files, delete_files, delete_tree, run_in_thread
+from tests.projection_drill.context import DrillContext, copy_files, delete_files, delete_tree, run_in_thread
 from tests.redis_server import RedisServer
 
 REDIS_DOWNTIME_S = (0.0, 2.0)

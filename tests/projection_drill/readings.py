@@ -10,7 +10,7 @@ import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse, build_request, session_path
 from benchmarks.measurement.random_conversations import ConversationGenerator
-from tests.cluster.asking import UnexpectedResponseError, format_response
+from tests.cluster.http_requests import UnexpectedResponseError, format_response
 from tests.projection_drill.expectations import ExpectedSession, format_tail
 
 NOW = "2027-01-01T12:00:00Z"

@@ -8,6 +8,7 @@ from typing import Any
 
 from engram.projections.lance.lazy_import import import_lancedb
 from engram.projections.primary.store import PrimaryStore
+from tests.projection_drill.context import DrillContext, NodeProcess, copy_files, run_in_thread
 from tests.projection_drill.expectations import ExpectedSession, check_facts, check_messages
 from tests.projection_drill.readings import (
     ResponsesByRequest,
@@ -16,7 +17,6 @@ from tests.projection_drill.readings import (
     messages_path,
     read_everything,
 )
-from tests.projection_drill.scene import DrillContext, NodeProcess, copy_files, run_in_thread
 from tests.redis_server import RedisServer
 from tests.server_process import find_free_port
 

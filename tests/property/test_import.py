@@ -36,7 +36,7 @@ from tests.projections.histories import (
     stamped,
     summarized,
 )
-from tests.property.test_past import MESSAGES, SESSIONS, TEXTS, chunks, other_events
+from tests.property.test_as_of import MESSAGES, SESSIONS, TEXTS, chunks, other_events
 
 pytestmark = pytest.mark.thorough
 

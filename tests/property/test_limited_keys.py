@@ -11,7 +11,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.projections.histories import scratch_folder
-from tests.property.asking import CASES, MOVES, ApiRequest, Caller, Move, NodeHost, owned_by
+from tests.property.api_requests import CASES, MOVES, ApiRequest, Caller, Move, NodeHost, owned_by
 from tests.property.test_tenants import OUR_REQUESTS, THEY_WRITE
 
 Limits = Mapping[str, str]

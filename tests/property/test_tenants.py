@@ -13,7 +13,7 @@ from engram.api.auth.rights import NODE_LEVEL_RIGHTS
 from engram.api.routes import ROUTES
 from engram.events import TENANT_DEFAULT
 from tests.projections.histories import scratch_folder
-from tests.property.asking import CASES, MOVES, ApiRequest, Move, NodeHost, owned_by, search_body
+from tests.property.api_requests import CASES, MOVES, ApiRequest, Move, NodeHost, owned_by, search_body
 
 OURS, THEIRS = "acme", TENANT_DEFAULT
 

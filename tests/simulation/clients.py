@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from engram.log.consensus.types import NO_NODE, Entry, ReadState
-from tests.simulation.referee import InvariantViolation
+from tests.simulation.invariants import InvariantViolation
 
 if TYPE_CHECKING:
     from tests.simulation.node import Node

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from engram.log.address_book import Member, encode_address_book
 from engram.log.consensus.types import Change, ChangeKind, ConfChange, ConfState, Entry, EntryKind, Transition
 from tests.simulation.disk import SimulatedDisk
-from tests.simulation.weather import ELECTION_TICKS, TICK_US
+from tests.simulation.scenario import ELECTION_TICKS, TICK_US
 
 if TYPE_CHECKING:
     from tests.simulation.node import Node

@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 from engram.log.consensus.tracker import ProgressState
 from tests.simulation.faults import ELECTION_US
+from tests.simulation.invariants import InvariantViolation
 from tests.simulation.projections import ProjectionModel, ProjectionStateMachine, check_converged
-from tests.simulation.referee import InvariantViolation
 
 if TYPE_CHECKING:
     from tests.simulation.node import Node

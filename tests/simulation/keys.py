@@ -9,8 +9,8 @@ from typing import Final
 from engram.events import Event, KeyMade, KeyRevoked
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import attribute_to_key
-from tests.simulation.dice import SeededRandom
-from tests.simulation.referee import InvariantViolation
+from tests.simulation.invariants import InvariantViolation
+from tests.simulation.seeded_random import SeededRandom
 
 KEYLESS_SEED_MAX: Final = 10
 """Worlds up to here have no keys: they repeat what they once found."""

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from engram.log.consensus.types import Entry, EntryKind
 
 if TYPE_CHECKING:
-    from tests.simulation.dice import SeededRandom
     from tests.simulation.node import Node
+    from tests.simulation.seeded_random import SeededRandom
 
 KEYS = 4
 

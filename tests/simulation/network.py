@@ -4,7 +4,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING, NamedTuple
 
 from engram.log.consensus.types import Message, MessageType
-from tests.simulation.weather import TICK_US
+from tests.simulation.scenario import TICK_US
 
 if TYPE_CHECKING:
     from tests.simulation.node import Node

@@ -26,7 +26,7 @@ from tests.simulation.clients import PendingRequests
 from tests.simulation.disk import SimulatedDisk
 from tests.simulation.machine import NodeStateMachine
 from tests.simulation.network import NewerDisk
-from tests.simulation.weather import ELECTION_TICKS, TICK_US
+from tests.simulation.scenario import ELECTION_TICKS, TICK_US
 
 if TYPE_CHECKING:
     from tests.simulation.clients import RequestAttempt

@@ -10,7 +10,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
-from tests.simulation.commands.day import run_scenario
+from tests.simulation.commands.scenario import run_scenario
 from tests.simulation.commands.world import World as Commanded
 from tests.simulation.healing import heal_and_check_recovery
 from tests.simulation.trace import Trace

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from benchmarks.measurement.http_connection import HttpResponse, build_request
 from benchmarks.measurement.random_conversations import ConversationGenerator
-from tests.cluster.asking import format_response
+from tests.cluster.http_requests import format_response
 from tests.projection_drill.expectations import ExpectedMessage, ExpectedSession
 from tests.soak import readings, sessions
 from tests.soak.readings import ReadCheck

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpResponse
-from tests.cluster.asking import format_response
+from tests.cluster.http_requests import format_response
 from tests.projection_drill.expectations import check_facts, check_hits, check_page, format_tail
 from tests.soak import sessions
 from tests.soak.sessions import Session

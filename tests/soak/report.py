@@ -6,8 +6,8 @@ from itertools import chain
 from rich.table import Table
 
 from tests.soak.levels import compute_quarter_medians
+from tests.soak.monitor import NodeMonitor
 from tests.soak.tally import SoakCounters
-from tests.soak.watching import NodeMonitor
 
 
 def format_progress(at_s: float, tally: SoakCounters, nodes: Sequence[NodeMonitor]) -> str:

@@ -25,9 +25,9 @@ from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.server_process import ServerProcess, find_free_port, log_tail
 from tests.soak import report
 from tests.soak.clients import Client
+from tests.soak.monitor import NodeMonitor
 from tests.soak.stream import StreamFollower, WriteNotifier
 from tests.soak.tally import SoakCounters
-from tests.soak.watching import NodeMonitor
 from tests.soak.wire import RequestPacer
 
 CLIENTS = 12

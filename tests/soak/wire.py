@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from benchmarks.measurement.http_connection import HttpConnection, HttpResponse
-from tests.cluster.asking import format_response, get_header
+from tests.cluster.http_requests import format_response, get_header
 from tests.cluster.waiting import pause
 from tests.soak.tally import SoakCounters
 

@@ -23,6 +23,6 @@ def build_search_fields(records: Sequence[RecordRow]) -> DocumentSearchData:
 
 @cache
 def _load_embedder() -> LocalEmbedder:
-    from engram.inference.builtin_embedder import BuiltinEmbedder  # noqa: PLC0415  see tests/test_tidy.py
+    from engram.inference.builtin_embedder import BuiltinEmbedder  # noqa: PLC0415  see tests/test_style.py
 
     return BuiltinEmbedder()

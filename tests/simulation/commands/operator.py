@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from engram.errors import CatchUpError, ConfigError, EngramError, NotClusteredError, NotLeaderError
 from engram.log.cluster import Cluster
 from engram.log.consensus.types import Entry
-from tests.simulation.commands.place import InMemoryDisk, SimulatedMachine, SimulatedProcess
+from tests.simulation.commands.machine import InMemoryDisk, SimulatedMachine, SimulatedProcess
 
 if TYPE_CHECKING:
     from tests.simulation.commands.world import World

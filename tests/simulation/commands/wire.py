@@ -16,7 +16,7 @@ from engram.errors import ConfigError
 from engram.log.wire import transport
 from engram.log.wire.grpc_io import StreamError, UnsupportedRequestError
 from engram.log.wire.handshake import RefusalReason
-from tests.simulation.dice import SeededRandom
+from tests.simulation.seeded_random import SeededRandom
 
 KEEP_ALIVE_S = 7.0
 CONNECT_S = 1.0

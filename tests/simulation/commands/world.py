@@ -11,9 +11,9 @@ from engram.errors import EngramError
 from engram.log.consensus.types import Entry
 from engram.log.options import ReplicaOptions
 from tests.simulation.commands.judge import GuaranteeChecker
-from tests.simulation.commands.place import SimulatedMachine, SimulatedProcess
+from tests.simulation.commands.machine import SimulatedMachine, SimulatedProcess
 from tests.simulation.commands.wire import FakeGrpcNetwork
-from tests.simulation.dice import SeededRandom
+from tests.simulation.seeded_random import SeededRandom
 
 THINK_S = 0.3
 WRITE_TIMEOUT_S = 3.0

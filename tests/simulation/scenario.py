@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.storage import Storage
 from engram.log.consensus.types import UNLIMITED
-from tests.simulation.dice import SeededRandom
+from tests.simulation.seeded_random import SeededRandom
 
 TICK_US = 25_000
 ELECTION_TICKS = 12

@@ -11,7 +11,7 @@ from pathlib import Path
 from time import perf_counter
 from typing import NamedTuple, TypeVar
 
-from tests.cluster.asking import get_json, send_request
+from tests.cluster.http_requests import get_json, send_request
 from tests.cluster.waiting import pause, wait_until
 from tests.projection_drill.clients import ClientPool, WorkloadOptions
 from tests.projection_drill.uptime import DowntimeTracker

@@ -4,10 +4,10 @@ import asyncio
 
 from engram.errors import unwrap_exception_group
 from tests.simulation.commands.loop import run_in_virtual_time
+from tests.simulation.commands.machine import SimulatedMachine
 from tests.simulation.commands.operator import Operator
-from tests.simulation.commands.place import SimulatedMachine
 from tests.simulation.commands.world import World
-from tests.simulation.referee import InvariantViolation
+from tests.simulation.invariants import InvariantViolation
 
 PAUSE_S = 2.0
 CLIENTS = 2

@@ -20,7 +20,7 @@ from engram.util.clock import SystemClock
 from tests.api.node import Letters, Node, Words
 from tests.cluster.waiting import wait_until
 from tests.projections.redis_scene import RedisHarness, needs_redis
-from tests.property.asking import ApiRequest, NodeHost, owned_by, search_body
+from tests.property.api_requests import ApiRequest, NodeHost, owned_by, search_body
 from tests.property.test_tenants import ALL, OURS, THEIRS, Step, compare
 from tests.recall.test_scope_pruning import EAGER, LOG_END
 from tests.redis_server import RedisServer

@@ -24,7 +24,7 @@ from engram.log.replica import Replica
 from engram.log.transport_adapter import TransportAdapter
 from tests.log.replicas import Transactions
 from tests.simulation.commands.wire import CURRENT_HOST, Host
-from tests.simulation.dice import SeededRandom
+from tests.simulation.seeded_random import SeededRandom
 
 if TYPE_CHECKING:
     from tests.simulation.commands.world import World
