@@ -65,16 +65,8 @@ def _resolve_pins() -> Mapping[str, Sequence[str]]:
         python = _create_venv(folder)
         runtime = _install_and_freeze(python, project["project"]["dependencies"])
         build = _install_and_freeze(python, BUILD)
-        dev = _install_and_freeze(
-            python,
-            [
-                *groups["test"],
-                *groups["lint"],
-                *extras["otel"],
-                *client["dependencies"],
-                *adapters["mcp"],
-            ],
-        )
+        tools = [*groups["test"], *groups["lint"], *extras["otel"]]
+        dev = _install_and_freeze(python, [*tools, *client["dependencies"], *adapters["mcp"]])
         bench = _install_and_freeze(python, groups["bench"])
         frameworks = _install_and_freeze(
             python, [*groups["examples"], *(each for requirements in adapters.values() for each in requirements)]

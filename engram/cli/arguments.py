@@ -365,7 +365,7 @@ def _add_reembed_command(commands: "argparse._SubParsersAction[argparse.Argument
     )
 
 
-def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def _build_connection_options() -> argparse.ArgumentParser:
     connection = argparse.ArgumentParser(add_help=False)
     connection.add_argument(
         "--url",
@@ -375,6 +375,11 @@ def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.Argument
     connection.add_argument(
         "--key-file", type=argument_types.parse_path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
     )
+    return connection
+
+
+def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    connection = _build_connection_options()
     cluster = commands.add_parser("cluster", help="inspect or change a running cluster, through any of its nodes")
     actions = cluster.add_subparsers(dest="action", required=True, metavar="COMMAND")
     status = actions.add_parser("status", parents=[connection], help="show the members and the leader")
@@ -415,6 +420,10 @@ def _add_cluster_command(commands: "argparse._SubParsersAction[argparse.Argument
         metavar="ID",
         help="a voter; default: the most up-to-date one",
     )
+    _add_offline_cluster_actions(actions)
+
+
+def _add_offline_cluster_actions(actions: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     certs = actions.add_parser(
         "certs", help="issue or renew the TLS certificates with which nodes authenticate one another"
     )
@@ -459,16 +468,35 @@ def _add_auth_options(command: argparse.ArgumentParser) -> None:
         command.add_argument("--tenant", metavar="NAME", help="with --url and an operator's key: the tenant to act on")
 
 
+def _add_token_action(actions: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    token = actions.add_parser(
+        "token", help="sign a short-lived token with a key, optionally with fewer rights, and print it"
+    )
+    token.add_argument(
+        "--key-file",
+        type=argument_types.parse_path,
+        metavar="FILE",
+        help="file with the key to sign with; default: ENGRAM_KEY",
+    )
+    token.add_argument(
+        "--rights", type=argument_types.parse_rights, default=[], metavar="RIGHT,...", help="default: those of the key"
+    )
+    token.add_argument("--user", dest="user_id", metavar="ID", help="restrict the token to the sessions of this user")
+    token.add_argument(
+        "--agent", dest="agent_id", metavar="ID", help="restrict the token to the sessions of this agent"
+    )
+    token.add_argument("--prefix", metavar="TEXT", help="restrict the token to session ids with this prefix")
+    token.add_argument(
+        "--hours",
+        type=argument_types.parse_token_hours,
+        default=1,
+        metavar="N",
+        help="validity in hours, up to 24; default: 1",
+    )
+
+
 def _add_key_command(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    connection = argparse.ArgumentParser(add_help=False)
-    connection.add_argument(
-        "--url",
-        type=argument_types.parse_node_url,
-        help="URL of any running node; default: http:// and ENGRAM_BIND_ADDR",
-    )
-    connection.add_argument(
-        "--key-file", type=argument_types.parse_path, metavar="FILE", help="file with the API key; default: ENGRAM_KEY"
-    )
+    connection = _build_connection_options()
     connection.add_argument(
         "--tenant", metavar="NAME", help="with an operator's key: the tenant of the keys; default: default"
     )
@@ -494,30 +522,7 @@ def _add_key_command(commands: "argparse._SubParsersAction[argparse.ArgumentPars
         metavar="N",
         help="validity in days; default: until it is revoked",
     )
-    token = actions.add_parser(
-        "token", help="sign a short-lived token with a key, optionally with fewer rights, and print it"
-    )
-    token.add_argument(
-        "--key-file",
-        type=argument_types.parse_path,
-        metavar="FILE",
-        help="file with the key to sign with; default: ENGRAM_KEY",
-    )
-    token.add_argument(
-        "--rights", type=argument_types.parse_rights, default=[], metavar="RIGHT,...", help="default: those of the key"
-    )
-    token.add_argument("--user", dest="user_id", metavar="ID", help="restrict the token to the sessions of this user")
-    token.add_argument(
-        "--agent", dest="agent_id", metavar="ID", help="restrict the token to the sessions of this agent"
-    )
-    token.add_argument("--prefix", metavar="TEXT", help="restrict the token to session ids with this prefix")
-    token.add_argument(
-        "--hours",
-        type=argument_types.parse_token_hours,
-        default=1,
-        metavar="N",
-        help="validity in hours, up to 24; default: 1",
-    )
+    _add_token_action(actions)
     actions.add_parser("list", parents=[connection], help="list the keys with their rights and last use")
     revoke = actions.add_parser(
         "revoke", parents=[connection], help="revoke a key, and wait until every node has applied that"

@@ -277,13 +277,7 @@ class _Node:
         self._searcher.reranker = reranker
         self._eraser = Eraser(storage.replica, store, self._feed, storage.space_guard.free_space_for_erase)
         self._redis = storage.create_redis_projection(config, clock=clock, observer=metrics)
-        self._maintenance = MaintenanceRunner(
-            storage.replica.read,
-            store,
-            config.projections_path.parent,
-            verify=self._feed.verify, replacing=self._feed.replacing_file, feed=self._feed, redis=self._redis, log_store=log_store,
-            rewrite_lock=self._eraser.rewrite_lock, on_replaced=self._searcher.drop_caches, clock=clock,
-        )  # fmt: skip
+        self._maintenance = self._make_maintenance()
         self._long_text_process = long_text_process.create_process_handle(clock)
         ingest = TextPreparer(
             embedder=None, tokens=tokens, clock=clock, metrics=metrics, long_text_process=self._long_text_process
@@ -301,6 +295,22 @@ class _Node:
         self._services = self._make_services(tokens, ingest)
         self._active_embedders.attach_consumers(self._services.importer, self._services.as_of_reader)
         self._searcher.indexes.yield_to_requests(lambda: self._services.fair_queue.request_count)
+
+    def _make_maintenance(self) -> MaintenanceRunner:
+        storage, feed = self._storage, self._feed
+        return MaintenanceRunner(
+            storage.replica.read,
+            storage.store,
+            self._config.projections_path.parent,
+            verify=feed.verify,
+            replacing=feed.replacing_file,
+            feed=feed,
+            redis=self._redis,
+            log_store=storage.log.state.store_id,
+            rewrite_lock=self._eraser.rewrite_lock,
+            on_replaced=self._searcher.drop_caches,
+            clock=self._clock,
+        )
 
     def _make_services(self, tokens: TokenCounter, ingest: TextPreparer) -> NodeServices:
         config, storage, metrics, embedder = self._config, self._storage, self._metrics, self._embedders.target

@@ -163,13 +163,7 @@ async def open_node_storage(config: Config, *, clock: Clock, metrics: "Metrics")
     Raises:
         ConfigError, CorruptionError, StorageError: In an exception group, when a part fails while it runs.
     """
-    folders = {"log": config.log_path.parent, "projections": config.projections_path.parent}
-    await asyncio.to_thread(prepare_folders, [config.data_dir, *folders.values()], config.umask)
-    await asyncio.to_thread(check_lance_folder, config.lance_uri)
-    await asyncio.to_thread(
-        remove_abandoned_folders, folders["projections"]
-    )  # copies of texts that killed commands left
-    space_guard = await FreeSpaceGuard.create(folders, config.disk_reserve_bytes, Path(config.lance_uri))
+    space_guard = await _prepare_data_folder(config)
     async with AsyncExitStack() as stack:
         log = await open_log(config)
         stack.push_async_callback(log.close)
@@ -466,3 +460,12 @@ def _check_same_space(stored: EmbeddingSpace, configured: EmbeddingSpace) -> Non
             f"{configured.model} with {configured.dimension}: run `engram reembed` with these settings, or set the old ones "
             "and move the running node by `engram reembed --url`"
         )
+
+
+async def _prepare_data_folder(config: Config) -> FreeSpaceGuard:
+    """Create the folders, remove copies of texts that killed commands left, and return the guard of their free space."""
+    folders = {"log": config.log_path.parent, "projections": config.projections_path.parent}
+    await asyncio.to_thread(prepare_folders, [config.data_dir, *folders.values()], config.umask)
+    await asyncio.to_thread(check_lance_folder, config.lance_uri)
+    await asyncio.to_thread(remove_abandoned_folders, folders["projections"])
+    return await FreeSpaceGuard.create(folders, config.disk_reserve_bytes, Path(config.lance_uri))

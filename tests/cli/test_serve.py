@@ -273,8 +273,8 @@ def test_fatal_error_is_logged_as_a_json_line(tmp_path: Path, free_port: int) ->
 def test_a_bug_ends_a_node_with_its_traceback_in_the_log(tmp_path: Path) -> None:
     program = """
 import asyncio, sys
-from engram import logs
-from engram.node import serving
+from engram.observability import logs
+from engram.node import server
 from engram.settings.config import Config
 from engram.errors import FatalError
 
@@ -284,7 +284,7 @@ def on_ready(address):
 logs.configure(level="info", form="pretty", stream=sys.stderr)
 config = Config.from_env({"ENGRAM_BIND_ADDR": "127.0.0.1:0"})
 try:
-    asyncio.run(serving.serve(config, on_ready))
+    asyncio.run(server.serve(config, on_ready))
 except FatalError as error:
     sys.exit(str(error))
 """
@@ -334,13 +334,13 @@ def test_node_signalled_as_it_begins_to_serve_exits_cleanly(tmp_path: Path, fron
     program = """
 import asyncio, sys
 import uvloop
-from engram import logs
-from engram.node import serving
+from engram.observability import logs
+from engram.node import server
 from engram.settings.config import Config
 
 async def serve():
     stopping = asyncio.Event()
-    await serving.run_node(Config.from_env({"ENGRAM_BIND_ADDR": "127.0.0.1:0", "ENGRAM_FRONTS": sys.argv[1]}), stopping, lambda _: stopping.set())
+    await server.run_node(Config.from_env({"ENGRAM_BIND_ADDR": "127.0.0.1:0", "ENGRAM_FRONTS": sys.argv[1]}), stopping, lambda _: stopping.set())
 
 logs.configure(level="info", form="pretty", stream=sys.stderr)
 uvloop.run(serve())

@@ -81,9 +81,11 @@ class EmbedderContract:
 
         assert lengths(await embedder.embed([text])) == pytest.approx([1.0], abs=1e-4)
 
-    async def test_a_query_has_a_vector_of_the_same_space(self, embedder: RemoteEmbedder, asked: Embedder) -> None:
+    async def test_a_query_has_a_vector_of_the_same_space(
+        self, embedder: RemoteEmbedder, query_embedder: Embedder
+    ) -> None:
         query = "the lake at sunset"
-        queries = QueryEmbedder([asked])
+        queries = QueryEmbedder([query_embedder])
         vectors = queries.build_vector_function(query, await queries.embed_remotely(query, "default"))
         space = EmbeddingSpace(embedder.model, embedder.dimension)
         first, second, plain = (vectors(weights)[space] for weights in ({"lake": 3.0, "sunset": 1.0},) * 2 + ({},))

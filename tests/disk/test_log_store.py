@@ -238,8 +238,8 @@ def test_log_continues_normally_after_waiting_for_free_space(step: int) -> None:
     class Cleared(FreeSpaceGuard):
         waited = 0
 
-        async def make_more(self, tries: int) -> None:
-            assert not tries
+        async def free_space_for_retry(self, retries: int) -> None:
+            assert not retries
             self.waited += 1
             disk.start_process(Fault.NONE, 0)
 

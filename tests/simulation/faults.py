@@ -311,7 +311,7 @@ class Nemesis:
             self._run_if_up(leader, lambda node: node.run_action(lambda raw: raw.propose(*payloads)))
             return
         for data in payloads:
-            self._run_if_up(leader, lambda node, data=data: node.do(lambda raw: raw.propose(data)))  # type: ignore[misc]
+            self._run_if_up(leader, lambda node, data=data: node.run_action(lambda raw: raw.propose(data)))  # type: ignore[misc]
 
     def _pick_node(self) -> "Node":
         return self._world.nodes[self._dice.pick(self._world.ids)]

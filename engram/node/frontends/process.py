@@ -139,8 +139,22 @@ class _Frontend:
         )
         self._channel = channel
         self._authenticator = FrontendAuthenticator(reads, shared_state, clock)
-        main_only = MainOnlyStub()
         self._audit = None if config.audit is None else AuditLog(Path(config.audit), clock)
+        services = self._build_services(shared_state)
+        self._searcher.indexes.yield_to_requests(lambda: services.fair_queue.request_count)
+        self._application = FrontendApplication(
+            services, ReverseProxy(fd_socket), channel, shared_state, self._authenticator
+        )
+        self._http = HttpConnectionRunner(
+            self._application,
+            stop_s=STOP_TIMEOUT_S,
+            on_closed=lambda: shared_state.count_closed_connection(config.number),
+        )
+
+    def _build_services(self, shared_state: SharedState) -> NodeServices:
+        config, clock, tokens = self._config, self._clock, self._tokens
+        channel, reads = self._channel, self._reads
+        main_only = MainOnlyStub()
         services = NodeServices(
             recorder=RecorderStub(channel, clock),
             log=main_only,
@@ -163,16 +177,7 @@ class _Frontend:
             authenticator=self._authenticator,
             floor_index=config.floor_index,
         )
-        services = add_tracing(services, config.collector)
-        self._searcher.indexes.yield_to_requests(lambda: services.fair_queue.request_count)
-        self._application = FrontendApplication(
-            services, ReverseProxy(fd_socket), channel, shared_state, self._authenticator
-        )
-        self._http = HttpConnectionRunner(
-            self._application,
-            stop_s=STOP_TIMEOUT_S,
-            on_closed=lambda: shared_state.count_closed_connection(config.number),
-        )
+        return add_tracing(services, config.collector)
 
     @classmethod
     async def open(

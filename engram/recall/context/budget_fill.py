@@ -79,18 +79,7 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     """Return the most valuable allocation with an estimated cost of at most `budget` tokens; `max_tokens` is the limit of the context."""
     allocation = BudgetAllocation(budget=budget, costs=costs, candidates=candidates)
     has_query = candidates.question_message is None and bool(candidates.hits)
-    _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
-    task_cost = _task_cost(allocation, candidates.task)
-    reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
-    has_other_content = bool(candidates.hits or candidates.conversation)
-    _fill_section(allocation, "today", int(max_tokens * TODAY_SHARE), reserved_tokens)
-    _fill_section(
-        allocation,
-        "core",
-        int((allocation.remaining_tokens - reserved_tokens) * (FACTS_SHARE if has_other_content else 1)),
-        reserved_tokens,
-    )
-    _fill_section(allocation, "knowledge", knowledge_token_budget(max_tokens), reserved_tokens)
+    _fill_leading_sections(allocation, candidates, max_tokens)
     parts = candidates.conversation_parts[::-1]
     if not has_query:
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
@@ -110,26 +99,10 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     ]
     if not has_query:
         _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
-        _add_memories(
-            allocation,
-            outside,
-            candidates.memories_max,
-            int(allocation.remaining_tokens * MEMORIES_SHARE),
-            parts_by_key,
-        )
+        memory_tokens = int(allocation.remaining_tokens * MEMORIES_SHARE)
+        _add_memories(allocation, outside, candidates.memories_max, memory_tokens, parts_by_key)
     else:
-        newest_cost = _newest_message_min_cost(allocation, candidates)
-        # An unanswered message of the user gets tokens reserved for its whole text, if it is not too long.
-        reserved_tokens = (
-            min(
-                _task_cost(allocation, candidates.task[-1:]),
-                TASK_TOKENS_MIN if newest_cost else max(allocation.remaining_tokens // 2, TASK_TOKENS_MIN),
-            )
-            + newest_cost
-        )
-        memory_tokens = min(
-            int(allocation.remaining_tokens * QUERY_MEMORIES_SHARE), allocation.remaining_tokens - reserved_tokens
-        )
+        memory_tokens = _memory_tokens_for_query(allocation, candidates)
         _add_memories(allocation, outside, candidates.memories_max, memory_tokens, parts_by_key)
         _fill_section(allocation, "summaries", int(allocation.remaining_tokens * SUMMARIES_SHARE))
         _add_latest_turns(allocation, candidates.task, parts, SHORTENED_SHARE)
@@ -144,6 +117,29 @@ def allocate_budget(candidates: ContextCandidates, max_tokens: int, budget: int,
     _extend_shortened_messages(allocation, max_tokens)
     _drop_incomplete_tool_groups(allocation)
     return allocation
+
+
+def _fill_leading_sections(allocation: BudgetAllocation, candidates: ContextCandidates, max_tokens: int) -> None:
+    """Add instructions, the date, facts and knowledge, and leave tokens for the current task."""
+    _fill_section(allocation, "wishes", int(max_tokens * INSTRUCTIONS_SHARE))
+    task_cost = _task_cost(allocation, candidates.task)
+    reserved_tokens = min(task_cost, max(int(max_tokens * TASK_SHARE), TASK_TOKENS_MIN))
+    _fill_section(allocation, "today", int(max_tokens * TODAY_SHARE), reserved_tokens)
+    facts_share = FACTS_SHARE if candidates.hits or candidates.conversation else 1
+    _fill_section(
+        allocation, "core", int((allocation.remaining_tokens - reserved_tokens) * facts_share), reserved_tokens
+    )
+    _fill_section(allocation, "knowledge", knowledge_token_budget(max_tokens), reserved_tokens)
+
+
+def _memory_tokens_for_query(allocation: BudgetAllocation, candidates: ContextCandidates) -> int:
+    """Return the tokens that memories get before the conversation, if the request has a query."""
+    remaining = allocation.remaining_tokens
+    newest_cost = _newest_message_min_cost(allocation, candidates)
+    # An unanswered message of the user gets tokens reserved for its whole text, if it is not too long.
+    task_tokens_max = TASK_TOKENS_MIN if newest_cost else max(remaining // 2, TASK_TOKENS_MIN)
+    reserved_tokens = min(_task_cost(allocation, candidates.task[-1:]), task_tokens_max) + newest_cost
+    return min(int(remaining * QUERY_MEMORIES_SHARE), remaining - reserved_tokens)
 
 
 def knowledge_token_budget(max_tokens: int) -> int:

@@ -95,20 +95,11 @@ def build_context_query(
     is_keywords = question_message is None and len(text.split(maxsplit=KEYWORDS_MAX)) <= KEYWORDS_MAX
     is_about_writer = is_about_author(text)
     sentences = _SENTENCE_END.split(text) if len(text) <= CHARACTERS_MAX else ()
-    period = next(
-        filter(
-            None,
-            (
-                _find_queried_period(each, now_ms, utc_offset_min, is_query=question_message is None)
-                for each in sentences
-            ),
-        ),
-        (),
-    )
-    turns = (
-        () if question_message is None or period else _collect_previous_turns(question_message, (*messages, *before))
-    )
+    is_query = question_message is None
+    periods = (_find_queried_period(sentence, now_ms, utc_offset_min, is_query=is_query) for sentence in sentences)
+    period = next(filter(None, periods), ())
     conversation = (*messages, *before)
+    turns = () if question_message is None or period else _collect_previous_turns(question_message, conversation)
     is_early = not (period or is_pleasantry(text)) and all(message.ordinal < EARLY_MESSAGES for message in conversation)
     is_opening = is_early and not any(_has_subject(each, text) for each in conversation)
     specificity_score = compute_specificity(text) if is_early else math.inf

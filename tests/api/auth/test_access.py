@@ -39,7 +39,7 @@ NEEDS_BY_PATH_PREFIX: Mapping[str, RequiredRight] = {
 """What the first part of a path says; the others are about memory."""
 
 
-@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.name)
+@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.operation_id)
 def test_no_route_is_open_by_mistake(route: Route) -> None:
     by_method: Mapping[str, RequiredRight] = {"GET": "read", "DELETE": "forget"}
     searches = route.path.endswith("/search")
@@ -54,7 +54,7 @@ def get_documented_access(route: Route) -> str:
     return str(document["paths"][route.path][route.method.lower()]["description"])
 
 
-@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.name)
+@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.operation_id)
 async def test_each_route_enforces_its_documented_rights(keyed: KeyedClient, route: Route) -> None:
     async def code(key: str | None) -> object:
         headers = {"Accept": "application/json"} | (

@@ -35,7 +35,9 @@ def has_secret(node: Node) -> bool:
 
 
 @pytest.mark.parametrize(
-    "route", [each for each in DELETES if each.is_about_memory and each.response is None], ids=lambda route: route.name
+    "route",
+    [each for each in DELETES if each.is_about_memory and each.response is None],
+    ids=lambda route: route.operation_id,
 )
 async def test_a_delete_says_whether_it_found_something(http: ClientSession, route: Route) -> None:
     before = await http.delete(build_path(route))
@@ -48,7 +50,9 @@ async def test_a_delete_says_whether_it_found_something(http: ClientSession, rou
 
 
 @pytest.mark.parametrize("extra", [{"json": {"ids": ["y"]}}, {"headers": {"If-Unmodified-Since": "x"}}])
-@pytest.mark.parametrize("route", [each for each in DELETES if each.is_about_memory], ids=lambda route: route.name)
+@pytest.mark.parametrize(
+    "route", [each for each in DELETES if each.is_about_memory], ids=lambda route: route.operation_id
+)
 async def test_a_delete_refuses_a_body_or_a_condition(
     http: ClientSession, node: Node, route: Route, extra: Any
 ) -> None:

@@ -23,7 +23,7 @@ async def put(http: ClientSession, namespace: str, **owner: str) -> None:
 @pytest.mark.parametrize(
     "route",
     [route for route in NAMING_ONE if route.operation_id not in WITH_OWNER_IN_BODY],
-    ids=lambda route: route.name,
+    ids=lambda route: route.operation_id,
 )
 async def test_another_owner_is_refused(http: ClientSession, node: Node, route: Route, owner: str) -> None:
     await add_message(http, "x", user_id="ann", agent_id="helper")

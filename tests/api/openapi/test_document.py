@@ -146,7 +146,7 @@ async def test_every_problem_code_is_described_where_it_can_happen(document: Any
 @pytest.mark.parametrize(
     "route",
     [route for route in ROUTES if route.example and "{key_id}" not in route.path and route.path != "/console/login"],
-    ids=lambda route: route.name,
+    ids=lambda route: route.operation_id,
 )
 async def test_an_example_fits_its_schema_and_works(
     cluster: FakeCluster, http: ClientSession, document: Any, route: Route
@@ -205,7 +205,7 @@ async def test_a_problem_fits_its_schema(cluster: FakeCluster, http: ClientSessi
         jsonschema_rs.validate(schema, await response.json())
 
 
-@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.name)
+@pytest.mark.parametrize("route", ROUTES, ids=lambda route: route.operation_id)
 def test_leader_only_routes_document_their_redirect(route: Route) -> None:
     responses = msgspec.json.decode(build_openapi_document([route], version="0"))["paths"][route.path][
         route.method.lower()
@@ -245,7 +245,7 @@ async def test_the_page_needs_no_other_host(http: ClientSession) -> None:
 @pytest.mark.parametrize(
     "route",
     [route for route in ROUTES if route.example and not route.path.startswith(("/keys", "/console"))],
-    ids=lambda route: route.name,
+    ids=lambda route: route.operation_id,
 )
 async def test_every_route_takes_json_in_utf_8_however_it_is_announced(
     cluster: FakeCluster, server: HttpServer, route: Route

@@ -101,4 +101,4 @@ def test_query_token_embeddings_survive_serialization() -> None:
     )
 
     for weights in ({"boat": 2.0, "the": 0.1}, {}):
-        np.testing.assert_array_equal(decoded.tokens[COMPASS].pooled(weights), read.weighted_pool(weights))
+        np.testing.assert_array_equal(decoded.tokens[COMPASS].weighted_pool(weights), read.weighted_pool(weights))

@@ -17,10 +17,10 @@ from engram.projections.maintenance.scratch_folders import (
 HOLDER = """
 import asyncio, sys
 from pathlib import Path
-from engram.projections.maintenance.scratch_folders import VERIFY, scratch
+from engram.projections.maintenance.scratch_folders import VERIFY_PREFIX, scratch_folder
 
 async def hold():
-    async with scratch(Path(sys.argv[1]), VERIFY) as folder:
+    async with scratch_folder(Path(sys.argv[1]), VERIFY_PREFIX) as folder:
         (folder / "copy").write_text("somebody's text")
         print(folder, flush=True)
         await asyncio.Event().wait()

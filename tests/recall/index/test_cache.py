@@ -144,7 +144,7 @@ async def test_the_index_of_a_session_that_is_gone_is_dropped() -> None:
 @pytest.mark.parametrize("fails", [True, False])
 async def test_an_index_is_dropped_when_removal_times_out(monkeypatch: pytest.MonkeyPatch, *, fails: bool) -> None:
     class Away(MemoryReads):
-        async def ask(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
+        async def run_query(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             if fails:
                 raise OSError("away")
             await asyncio.Event().wait()
@@ -167,7 +167,7 @@ async def test_an_index_in_use_is_not_cached_again_after_it_was_dropped(monkeypa
     may_end = asyncio.Event()
 
     class Slow(MemoryReads):
-        async def ask(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
+        async def run_query(self, question: Callable[[Connection], T], *, is_small: bool = False) -> T:
             await asyncio.Event().wait()
             return await super().run_query(question, is_small=is_small)
 

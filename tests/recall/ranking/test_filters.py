@@ -238,7 +238,7 @@ async def test_labels_of_a_deleted_message_are_forgotten() -> None:
 
 async def test_labels_of_long_sessions_are_read_in_pages_and_the_cache_has_a_bound() -> None:
     class Endless(MemoryReads):
-        async def labels(self, session_key: int, *, first: int, limit: int) -> list[LabelRow]:
+        async def message_labels(self, session_key: int, *, first: int, limit: int) -> list[LabelRow]:
             self.calls.append("labels")
             return [LabelRow(n, "user", None, {"n": n}) for n in range(first, min(first + limit, 10_000))]
 
