@@ -1,8 +1,10 @@
 # engram. `make serve` and `make test` do all the set-up they need; nothing is installed outside this folder.
 #
 # make serve            run a node on 127.0.0.1:3000, data in ./data (settings: docs/settings.md)
-# make test             run the tests, but for those that take long, and slow ones that no change can break; ALL=1: those, too
-# make verify           what CI runs: format, lint, types, imports, package, benchmarks once, all tests; changes nothing
+# make test             the quick tests; ARGS='tests/api -k search': those, however long they take
+# make verify           what CI runs: all checks and tests, but drills and extras only if their files changed since `make verify-all`
+# make verify-all       everything; updates .ci/verified.json if it passes
+# make stress           ARGS=tests/x.py: those tests ROUNDS=20 times beside a busy loop, to bring out a race
 # make durations        how long the tests took: by folder, and the slowest
 # make coverage         all tests, and which lines of engram they reach
 # make frameworks       the client's adapters with the agent frameworks they are for, in an environment of their own
@@ -55,11 +57,11 @@ MINUTES ?= 60
 export OPENBLAS_NUM_THREADS := 1
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: help setup serve test verify durations format-check lint types imports frameworks charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
+.PHONY: help setup serve test verify verify-all stress durations format-check lint types imports frameworks charts console client-ts package sbom audit coverage bench-once fix property simulate disk \
 	histories mutants soak crash drill-forgetting drill-projections drill drill-upgrade cluster bench peers recall quality pins clean
 
 help:
-	@sed -n '3,33s/^# //p' Makefile
+	@sed -n '3,/^$$/s/^# //p' Makefile
 
 setup: $(VENV)/dev.stamp
 
@@ -107,20 +109,31 @@ $(ENVIRONMENTS:%=$(VENV)/%.stamp): $(VENV)/%.stamp: requirements/%.txt $(VENV)/d
 serve: $(VENV)/runtime.stamp
 	@exec $(BIN)/python -m engram serve
 
-# In several processes (tests/conftest.py): a module's stay together, as they share its servers. With ARGS only some, in one.
-# All of them say how long they took, and where nothing of what was changed can break a slow one, `make test` leaves it out.
+# In several processes (tests/conftest.py): the tests of a module stay together, as they share its servers.
 PARALLEL := -n auto --dist loadfile --no-loadscope-reorder -p tests.running.durations
 
 test: $(VENV)/dev.stamp
-	@$(if $(ARGS),,echo "the tests: five minutes or so on two cores; make test ARGS='tests/api -k search' runs some" >&2)
-	$(BIN)/python -m pytest $(or $(ARGS),$(PARALLEL) $(if $(ALL),,-p tests.running.selection))
+	@$(if $(ARGS),,echo 'the quick tests: two minutes on two cores; make verify runs the others, too' >&2)
+	$(BIN)/python -m pytest $(or $(ARGS),$(PARALLEL) --maxprocesses $$(getconf _NPROCESSORS_ONLN))
+
+EXPENSIVE_CHECKS = $(shell $(BIN)/python -m tools.verified due)
 
 # The checks run beside one another: some wait for the network, or for a server. What one prints is shown when it ends.
 # The tests come last, so that their closing line is at the end of what a reader sees.
 verify: $(VENV)/dev.stamp
+	@echo 'beside the usual checks: $(or $(EXPENSIVE_CHECKS),nothing)' >&2
 	@THOROUGH=1 $(MAKE) --no-print-directory -j3 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target) \
-		format-check lint types imports package frameworks charts console client-ts bench-once
-	THOROUGH=1 CONTAINERS=1 $(BIN)/python -m pytest $(PARALLEL)
+		format-check lint types imports package $(filter-out drills,$(EXPENSIVE_CHECKS))
+	THOROUGH=1 $(BIN)/python -m pytest $(PARALLEL) $(if $(filter drills,$(EXPENSIVE_CHECKS)),tests,-m 'not drill')
+
+verify-all: EXPENSIVE_CHECKS = drills frameworks client-ts console charts bench-once
+verify-all: verify
+	$(BIN)/python -m tools.verified record
+
+stress: $(VENV)/dev.stamp
+	@$(if $(ARGS),,echo 'name the tests: make stress ARGS=tests/log/test_driver.py' >&2; exit 2)
+	@while :; do :; done & trap "kill $$!" EXIT; \
+	for round in $$(seq $(ROUNDS)); do echo "round $$round of $(ROUNDS)" >&2; $(BIN)/python -m pytest -q -x $(ARGS); done
 
 durations: $(VENV)/dev.stamp
 	@$(BIN)/python -m tests.running.durations
@@ -187,7 +200,7 @@ bench-once: $(VENV)/dev.stamp
 	$(BIN)/python -m benchmarks.speed.bench_knowledge --quick
 
 coverage: $(VENV)/dev.stamp
-	THOROUGH=1 CONTAINERS=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) --cov $(ARGS)
+	THOROUGH=1 COVERED=1 $(BIN)/python -m pytest $(PARALLEL) tests --cov $(ARGS)
 	@echo "covered of engram/, without the client: $$($(BIN)/coverage report --include='engram/*' --precision=1 --format=total) %"
 
 fix: $(VENV)/dev.stamp

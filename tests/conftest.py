@@ -6,6 +6,7 @@ import itertools
 import os
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import coverage
@@ -46,16 +47,21 @@ def pytest_collection() -> None:
     gc.disable()
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Run only the quick tests if neither a path nor `-m` says which."""
+    if not config.option.markexpr and not config.option.file_or_dir:
+        config.option.markexpr = "not (slow or node or drill)"
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leave out what takes long unless it is asked for, and let properties tell what they found."""
+    """Give properties time to report what they found, and mark the tests that use the node of the client's tests."""
+    client_tests = Path(__file__).parent / "client"
     for item in items:
         if is_hypothesis_test(getattr(item, "obj", None)) and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(SHRINK_S))
-    if os.environ.get("THOROUGH"):
-        return
-    for item in items:
-        if item.get_closest_marker("thorough") is not None:
-            item.add_marker(pytest.mark.skip(reason="NOT CHECKED: it takes long; `make verify` does, as CI does"))
+        if "node" in getattr(item, "fixturenames", ()) and item.path.is_relative_to(client_tests):
+            item.add_marker(pytest.mark.node)
 
 
 MEASURED_EXAMPLES = 10

@@ -197,9 +197,17 @@ class ServerProcess:
         return self._process.returncode is not None
 
 
-_ports = itertools.cycle(range(20_000, 32_000))
-for _ in range(os.getpid() * 4_999 % 12_000):  # processes that test at the same time begin at different ports
-    next(_ports)
+def _port_range() -> list[int]:
+    """Return the ports of this process. A port is probed and bound later, so each worker of pytest-xdist has a range of its own."""
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    size = 12_000 // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    offset = (
+        os.getpid() * 4_999
+    )  # processes that share a range, such as the children of a test, begin at different ports
+    return [20_000 + worker * size + (offset + step) % size for step in range(size)]
+
+
+_ports = itertools.cycle(_port_range())
 
 
 def find_free_port() -> int:

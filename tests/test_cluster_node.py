@@ -16,7 +16,7 @@ from tests.fake_openai import FakeOpenAI, hangs
 from tests.node.test_server import samples
 
 PLAIN = ClusterOptions(heartbeat_ms=50, election_ms=300)
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture

@@ -151,6 +151,7 @@ class TestPages:
 
         assert [link for link in links if not link_resolves(page.parent / link[0] if link[0] else page, link[1])] == []
 
+    @pytest.mark.slow
     def test_pages_referenced_by_other_files_exist(self) -> None:
         files = [path for folder in NAMING for path in (PROJECT / folder).rglob("*") if path.suffix != ".js"]
         files = [path for path in files if path.is_file() and "golden" not in path.parts]

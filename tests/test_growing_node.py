@@ -14,7 +14,7 @@ from tests.server_process import ServerProcess, find_free_port
 
 PLAN = ClusterOptions(heartbeat_ms=50, election_ms=300)
 
-pytestmark = [pytest.mark.thorough, pytest.mark.timeout(480)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(480)]
 
 
 async def add_message(port: int, message_id: str) -> None:

@@ -13,7 +13,7 @@ SEED = "7"
 FEW = ("kill-node", "flush-redis", "pause-redis", "delete-projections", "delete-lancedb-running")
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(300)
 @pytest.mark.skipif(not HAS_REDIS, reason=f"NOT CHECKED: {NO_REDIS}")
 async def test_nobody_notices_when_projections_are_lost(tmp_path: Path) -> None:

@@ -46,6 +46,7 @@ def walk(port: int) -> int:
     return step_count
 
 
+@pytest.mark.node
 @pytest.mark.skipif(shutil.which("curl") is None, reason="the walk needs curl")
 def test_every_step_prints_what_the_readme_says(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:

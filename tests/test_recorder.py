@@ -12,6 +12,7 @@ from engram.events import Event, FactPinned, decode
 from engram.log.proposals import LogPosition
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Recorder
+from tests.deadlines import DEADLINE_S
 
 NOW_MS = 1_800_000_000_000
 EVENT = FactPinned(session_id="s1", at_ms=1, fact_id="f1", text="likes tea", tokens=2)
@@ -150,7 +151,9 @@ async def test_write_succeeds_after_a_failed_leadership_transfer() -> None:
 def stamps(*clock_ms: int, folded_ms: Sequence[int] = ()) -> list[int]:
     """Return the stamps at such times of the clock, each when so much was the latest in the log."""
     clock, folded = StoppedClock(0), [0]
-    stamping = Recorder(OneNodeLog(), FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
+    stamping = Recorder(
+        OneNodeLog(), FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S
+    )
     timestamps = []
     for clock.time_ms, folded[0] in zip_longest(clock_ms, folded_ms, fillvalue=0):
         timestamps.append(stamping.next_timestamp_ms())
@@ -179,7 +182,7 @@ def test_a_clock_that_was_never_set_is_not_believed() -> None:
 
 async def test_events_are_flagged_when_the_log_is_ahead_of_the_clock(caplog: pytest.LogCaptureFixture) -> None:
     log, clock, folded = OneNodeLog(), StoppedClock(NOW_MS), [NOW_MS + 60_000]
-    recording = Recorder(log, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=1)
+    recording = Recorder(log, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: folded[0], timeout_s=DEADLINE_S)
 
     await recording.record([EVENT])
     await recording.record([EVENT])

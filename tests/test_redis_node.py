@@ -15,7 +15,7 @@ from tests.projections.redis_scene import needs_redis
 from tests.redis_server import RedisServer
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
-pytestmark = [needs_redis, pytest.mark.thorough]
+pytestmark = [needs_redis, pytest.mark.node]
 
 PASSWORD = "Sehr%3AGeheim"
 WITHIN_S = 60.0
@@ -149,7 +149,7 @@ def certificates(tmp_path: Path) -> Path:
     return folder
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_server_behind_tls_is_used_and_its_certificate_checked(tmp_path: Path, certificates: Path) -> None:
     tls_port = find_free_port()
     options = (

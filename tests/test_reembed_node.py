@@ -20,7 +20,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 BATCH = INITIAL_BATCH_SIZE
 """Messages of the first request to an embedder, after which a move has begun."""
@@ -201,7 +201,7 @@ async def test_a_running_node_moves_there_and_back_through_a_kill(tmp_path: Path
             server.kill()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_after_a_move_the_old_settings_carry_on_and_other_ones_stop_the_start(
     tmp_path: Path, free_port: int
 ) -> None:
@@ -293,7 +293,7 @@ async def test_invalid_reembed_target_is_rejected_and_changes_nothing(tmp_path: 
             server.kill()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_configured_api_key_is_sent_only_to_the_configured_server(tmp_path: Path, free_port: int) -> None:
     async with FakeOpenAI(8) as ours, FakeOpenAI(8) as theirs:
         environ = {"EMBEDDER": "builtin", "OPENAI_BASE_URL": ours.url, "OPENAI_API_KEY": "sk-secret"}
@@ -317,7 +317,7 @@ async def test_configured_api_key_is_sent_only_to_the_configured_server(tmp_path
         assert "sk-secret" not in (tmp_path / "data" / "embedder.json").read_text()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_every_node_of_a_cluster_searches_by_both_and_the_next_leader_goes_on(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as openai:
         openai.always = gate = Gate(batches=1)
@@ -348,7 +348,7 @@ async def test_every_node_of_a_cluster_searches_by_both_and_the_next_leader_goes
                 assert (done["model"], done["done"], done["total"]) == (NEW, 150, 150)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_leader_that_lacks_the_new_embedder_takes_nothing_back(tmp_path: Path) -> None:
     async with FakeOpenAI(8) as openai:
         openai.always = gate = Gate(batches=1)

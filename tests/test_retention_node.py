@@ -11,7 +11,7 @@ import pytest
 from tests.cli.data_folder import DataFolder, conversation, message
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 WITHIN_S_MAX = 60.0
 REFUSED = "an attempt to say something else under the same id"

@@ -15,7 +15,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.node.test_server import samples
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 WITHIN_S = 60.0
 EAGER = {"CONSOLIDATION_THRESHOLD": "12", "CONSOLIDATION_TARGET_WINDOW": "5"}

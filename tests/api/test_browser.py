@@ -21,7 +21,7 @@ from tests.api.node import Node
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
 
 pytestmark = [
-    pytest.mark.thorough,
+    pytest.mark.node,
     pytest.mark.skipif(CHROMIUM is None, reason="NOT CHECKED: what pages may do in a browser; needs chromium"),
 ]
 

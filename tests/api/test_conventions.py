@@ -144,6 +144,7 @@ async def test_a_read_does_not_report_the_index_of_a_concurrent_write(http: Clie
     assert reading.result().headers["Engram-Index"] == "1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["/sessions", "/sessions/s1", "/sessions/s1/messages", "/sessions/s1/context"])
 @pytest.mark.usefixtures("impatient")
 async def test_a_read_waits_for_the_index_it_needs(http: ClientSession, path: str) -> None:
@@ -154,6 +155,7 @@ async def test_a_read_waits_for_the_index_it_needs(http: ClientSession, path: st
     assert (early.status, (await early.json())["code"]) == (503, "not_ready")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_requests_get_503_while_acknowledged_writes_are_being_folded(node: Node) -> None:
     node.floor_index = 2

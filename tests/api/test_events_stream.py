@@ -174,7 +174,7 @@ async def wait_until_closed(streams: OpenStreams) -> None:
     await wait_until(none_is_open, "the streams have ended", within_s=10)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_slow_client_holds_up_nobody_and_no_memory(http: ClientSession, node: Node, server: HttpServer) -> None:
     text = "long " * 40_000
     for number in range(40):

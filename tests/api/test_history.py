@@ -102,6 +102,7 @@ async def test_of_a_deleted_message_only_the_deletion_is_left(http: ClientSessio
     assert (1, "MessageDeleted") in await list_event_types(http)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_nothing_is_shown_while_an_erasure_is_due(http: ClientSession, node: Node) -> None:
     await add_message(http, "a secret", "m1")
@@ -118,6 +119,7 @@ async def never_ends() -> int:
     return 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["1", "2", "3", "7"])
 async def test_pages_add_up_to_the_whole_even_within_an_entry(http: ClientSession, limit: str) -> None:
     batch = [{"role": "user", "content": f"number {n}", "id": f"m{n}"} for n in range(4)]

@@ -20,7 +20,7 @@ async def seeded_session(http: ClientSession) -> None:
     assert (await http.post("/sessions/talk/messages", json={"messages": messages})).status == 200
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_every_query_is_answered_and_explained(subtests: pytest.Subtests, http: ClientSession) -> None:
     for (name, query), top_k in product(QUERIES.items(), (1, 200)):
         with subtests.test(route="search", query=name, top_k=top_k):
@@ -33,6 +33,7 @@ async def test_every_query_is_answered_and_explained(subtests: pytest.Subtests, 
             assert body["explain"]["beyond_top_k"] + len(body["results"]) == body["explain"]["messages"]
 
 
+@pytest.mark.slow
 async def test_a_context_for_any_query_stays_within_its_budget(subtests: pytest.Subtests, http: ClientSession) -> None:
     for (name, query), max_tokens in product(QUERIES.items(), (0, 60, 1000)):
         with subtests.test(route="get_context", query=name, max_tokens=max_tokens):

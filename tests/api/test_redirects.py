@@ -106,6 +106,7 @@ async def test_a_node_rebuilds_its_own_whoever_leads(follower: FakeCluster, http
     assert (response.status, (await response.json())["state"]) == (202, "running")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 async def test_a_read_is_served_locally(
     subtests: pytest.Subtests, follower: FakeCluster, http: ClientSession, method: str
@@ -248,6 +249,7 @@ def build_export(lines: int) -> bytes:
     return b"".join([*data, writer.encode_trailer(lines)])
 
 
+@pytest.mark.slow
 async def test_an_import_of_any_length_is_forwarded_in_parts(
     behind_a_balancer: Node, node: Node, http: ClientSession
 ) -> None:
@@ -260,6 +262,7 @@ async def test_an_import_of_any_length_is_forwarded_in_parts(
     assert (behind_a_balancer.store.applied_index, node.entries) == (second["index"], [])
 
 
+@pytest.mark.slow
 async def test_a_forwarded_import_names_the_invalid_line(behind_a_balancer: Node, http: ClientSession) -> None:
     lines = build_export(1200).splitlines(keepends=True)
     damaged = b"".join([*lines[:1100], b'{"index": 0}\n', *lines[1101:]])
@@ -454,7 +457,7 @@ async def test_expect_continue_is_redirected_at_once_and_closes_the_connection(
     assert (response.status, response.headers["connection"]) == (307, "close")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_body_that_goes_on_for_ever_does_not_hold_the_connection(
     follower: FakeCluster, server: HttpServer
 ) -> None:
@@ -479,6 +482,7 @@ async def leader(follower: FakeCluster, tmp_path: Path) -> AsyncIterator[Node]:
         await server.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expects", [False, True])
 async def test_a_client_that_follows_reaches_the_leader_with_its_body(
     leader: Node, http: ClientSession, node: Node, *, expects: bool

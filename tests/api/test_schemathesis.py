@@ -9,7 +9,7 @@ import pytest
 
 from tests.server_process import PROJECT, ServerProcess
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 CONFIG = Path(__file__).with_name("schemathesis.toml")
 ARGUMENTS = [

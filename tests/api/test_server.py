@@ -8,6 +8,7 @@ from engram.api.app import build_application
 from engram.api.server import HttpServer
 from tests.api.node import Node
 from tests.api.wire import read_response, request
+from tests.deadlines import DEADLINE_S
 
 
 def served(node: Node, host: str, *, stop_s: float = 1) -> HttpServer:
@@ -68,7 +69,7 @@ async def test_stopping_does_not_wait_for_idle_connections(node: Node) -> None:
     writer.write(request("GET", "/health"))
     assert (await read_response(reader)).status == 200
 
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE_S):
         await server.stop()
 
     assert await reader.read() == b""
@@ -100,7 +101,7 @@ async def test_a_server_without_connections_does_not_drain(node: Node) -> None:
     server = served(node, "127.0.0.1")
     await server.start()
 
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(DEADLINE_S):
         await server.drain(60)
 
     await server.stop()

@@ -220,6 +220,7 @@ def collector() -> Iterator[str]:
     server.server_close()
 
 
+@pytest.mark.slow
 def test_a_collector_gets_the_spans_with_its_headers(collector: str) -> None:
     tracer = Tracer(
         parse_collector_config(collector, "authorization=key", "memory", "1", 3), SystemClock(), lambda _: None

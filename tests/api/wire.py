@@ -7,6 +7,7 @@ from urllib.parse import quote
 import msgspec
 
 from engram.api.server import HttpServer
+from tests.deadlines import DEADLINE_S
 
 
 def encode_segment(text: str) -> str:
@@ -32,7 +33,7 @@ async def exchange(server: HttpServer, data: bytes, *, half_close: bool = False)
         writer.write(data)
         if half_close:
             writer.write_eof()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE_S):
             return await read_response(reader)
     finally:
         writer.close()

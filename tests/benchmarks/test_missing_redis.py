@@ -9,7 +9,7 @@ import pytest
 
 from tests.server_process import PROJECT
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 
 def test_benchmarks_that_need_redis_report_the_skip(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from tests.benchmarks.quality_sets import write_json
 from tests.fake_openai import FakeOpenAI
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 Main = Callable[[Sequence[str]], int]
 
@@ -58,7 +58,7 @@ def arguments(url: str, dataset: Path, out: Path, *others: str) -> list[str]:
     return ["--engram-url", url, "--dataset", str(dataset), "--output-dir", str(out), "--no-plot", *others]
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_longmemeval_starts_a_node_and_writes_its_results(tmp_path: Path) -> None:
     dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval())
     url = f"http://127.0.0.1:{find_free_port()}"
@@ -201,7 +201,7 @@ async def test_beams_evaluator_gets_its_own_files_with_the_answers(url: str, tmp
     assert len((out / "beam_hypothesis.jsonl").read_text().splitlines()) == 6
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_killed_run_resumes_where_it_stopped(url: str, tmp_path: Path) -> None:
     dataset = write_json(tmp_path / "lme.json", quality_sets.longmemeval(8))
     out = tmp_path / "out"

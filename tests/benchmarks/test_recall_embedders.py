@@ -44,7 +44,7 @@ def test_the_built_in_embedder_gives_each_message_one_vector_and_a_blank_one_non
     assert np.array_equal(vectors(embedder, TEXTS), embedder.embed([TEXTS[0], TEXTS[2]]).astype("<f2"))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_minilm_gets_long_messages_in_the_chunks_of_a_node_and_reads_a_query_with_its_weights() -> None:
     require_model(MINILM)
     embedder = chosen("--embedder", "minilm")

@@ -31,6 +31,7 @@ def server_context(folder: Path, problem: str) -> ssl.SSLContext:
     return context
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", CERTIFICATES)
 async def test_certificate_error_states_its_reason(
     problem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -42,6 +42,7 @@ def progress(output: io.StringIO) -> ProgressReporter:
     return ProgressReporter(Console(file=output, soft_wrap=True))
 
 
+@pytest.mark.slow
 async def test_intact_node_is_reported_as_intact(url: str, progress: ProgressReporter, output: io.StringIO) -> None:
     code = await remote_jobs.verify_running_node(url, progress)
 
@@ -49,6 +50,7 @@ async def test_intact_node_is_reported_as_intact(url: str, progress: ProgressRep
     assert output.getvalue().endswith("everything is as the log says, up to entry 1\n")
 
 
+@pytest.mark.slow
 async def test_each_difference_is_printed_on_a_line(
     url: str, progress: ProgressReporter, output: io.StringIO, tmp_path: Path
 ) -> None:
@@ -67,6 +69,7 @@ async def test_rejection_is_printed_with_its_code(url: str, progress: ProgressRe
         await remote_jobs.rebuild_running_node(url, "redis", progress)
 
 
+@pytest.mark.slow
 async def test_the_read_models_are_rebuilt_while_the_node_runs(
     url: str, progress: ProgressReporter, output: io.StringIO, tmp_path: Path
 ) -> None:

@@ -57,6 +57,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Served:
         return Served(server, modes, (data / "address").read_text(), server.stop())
 
 
+@pytest.mark.node
 def test_node_prints_its_address_and_stops_cleanly(served: Served) -> None:
     assert served.code == 0
     assert f"engram {__version__} serves {served.server.url}" in served.server.log
@@ -69,7 +70,7 @@ def test_no_thread_sets_a_variable_that_c_code_of_another_may_be_reading(served:
 IN_A_TERMINAL = "import os, pty, sys; os._exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))"
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("before", ["", "nohup"])
 def test_a_node_outlives_a_hangup_but_not_its_terminal(tmp_path: Path, before: str) -> None:
     """Services get SIGHUP to read their files again; `nohup` is there to outlive the terminal."""
@@ -112,7 +113,7 @@ def test_data_folder_has_the_address_while_the_node_serves(served: Served) -> No
     assert not (served.server.data / "address").exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_node_ends_with_its_standard_input(tmp_path: Path) -> None:
     """Another program has the other end of it: the system closes that when the program is gone, however it went."""
     with subprocess.Popen(
@@ -139,6 +140,7 @@ def test_a_node_ends_with_its_standard_input(tmp_path: Path) -> None:
     assert not (tmp_path / "data" / "address").exists()
 
 
+@pytest.mark.node
 def test_node_dumps_thread_stacks_on_signal_and_on_abort(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         os.kill(server.pid, signal.SIGUSR1)
@@ -154,7 +156,7 @@ def test_node_dumps_thread_stacks_on_signal_and_on_abort(tmp_path: Path) -> None
     assert "Fatal Python error: Aborted" in server.log.removeprefix(stack_dump)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_node_logs_its_data_folder_and_whether_it_is_new(tmp_path: Path, free_port: int) -> None:
     with ServerProcess(tmp_path, free_port) as server:
         server.stop()
@@ -167,7 +169,7 @@ def test_node_logs_its_data_folder_and_whether_it_is_new(tmp_path: Path, free_po
     assert "new" not in second
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_an_address_on_the_command_line_wins(tmp_path: Path, free_port: int) -> None:
     with socket.create_server(("127.0.0.1", free_port)):
         result = subprocess.run(
@@ -203,7 +205,7 @@ def test_outdated_sqlite_is_reported_in_one_line(run: Run, monkeypatch: pytest.M
     assert ") has 3.34.1: " in result.err
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize(
     ("argv", "way_out"),
     [
@@ -228,7 +230,7 @@ def test_command_on_a_locked_data_folder_prints_advice(
     assert way_out in result.err
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_all_settings_problems_are_reported_at_once(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port, {"SHORT_TERM_COUNT": "many", "ENGRAM_NONSENSE": "1"})
 
@@ -240,7 +242,7 @@ def test_all_settings_problems_are_reported_at_once(tmp_path: Path, free_port: i
     assert "Traceback" not in server.log
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_damaged_log_stops_the_node_with_code_1(tmp_path: Path, free_port: int) -> None:
     log_path = tmp_path / "data" / "raft" / "engram.db"
     log_path.parent.mkdir(parents=True)
@@ -254,7 +256,7 @@ def test_damaged_log_stops_the_node_with_code_1(tmp_path: Path, free_port: int) 
     assert "Traceback" not in server.log
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_fatal_error_is_logged_as_a_json_line(tmp_path: Path, free_port: int) -> None:
     log_path = tmp_path / "data" / "raft" / "engram.db"
     log_path.parent.mkdir(parents=True)
@@ -269,7 +271,7 @@ def test_fatal_error_is_logged_as_a_json_line(tmp_path: Path, free_port: int) ->
     assert str(log_path) in line["message"]
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_bug_ends_a_node_with_its_traceback_in_the_log(tmp_path: Path) -> None:
     program = """
 import asyncio, sys
@@ -304,7 +306,7 @@ except FatalError as error:
     assert outcome.stderr.splitlines()[-1] == "an unforeseen error, LookupError: the log has its traceback"
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_node_stopping_under_load_finishes_accepted_requests(tmp_path: Path) -> None:
     """Each request comes on a connection of its own, so that some are just being accepted."""
     server = ServerProcess(tmp_path, find_free_port(), {"ENGRAM_FRONTS": "auto"})
@@ -328,7 +330,7 @@ def test_node_stopping_under_load_finishes_accepted_requests(tmp_path: Path) -> 
     assert "Traceback" not in server.log, server.log
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("frontends", ["0", "1"])
 def test_node_signalled_as_it_begins_to_serve_exits_cleanly(tmp_path: Path, frontends: str) -> None:
     program = """
@@ -353,7 +355,7 @@ uvloop.run(serve())
     assert (outcome.returncode, "Traceback" in outcome.stderr) == (0, False), outcome.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_address_in_use_is_not_a_settings_error(tmp_path: Path, free_port: int) -> None:
     with socket.create_server(("127.0.0.1", free_port)):
         result = subprocess.run(
@@ -390,7 +392,7 @@ def test_node_signalled_before_startup_exits_cleanly(tmp_path: Path, number: sig
     assert not (tmp_path / "data").exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_closed_output_pipe_is_not_an_error(tmp_path: Path) -> None:
     reader, writer = os.pipe()
     os.close(reader)
@@ -408,7 +410,7 @@ def test_closed_output_pipe_is_not_an_error(tmp_path: Path) -> None:
     assert (result.returncode, result.stderr) == (0, "")
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no /dev/full")
 def test_unwritable_output_is_reported_in_one_line(tmp_path: Path) -> None:
     with Path("/dev/full").open("wb") as full:

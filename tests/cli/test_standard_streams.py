@@ -37,7 +37,7 @@ def source(request: pytest.FixtureRequest, folder: DataFolder) -> Iterator[list[
         yield ["--url", node.url]
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_backup_in_a_pipe_is_restored_and_a_closed_pipe_fails(source: list[str], run: Run) -> None:
     Path("a.pub").write_text(run("key", "pair", "a.key").out)
     for name, encrypt, decrypt in (
@@ -59,7 +59,7 @@ def test_a_backup_in_a_pipe_is_restored_and_a_closed_pipe_fails(source: list[str
     assert not Path("-").exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_backup_that_breaks_off_fails(folder: DataFolder) -> None:
     await folder.write(conversation())
     whole = (await asyncio.to_thread(engram, "backup", "-")).stdout
@@ -75,7 +75,7 @@ async def test_a_backup_that_breaks_off_fails(folder: DataFolder) -> None:
     assert (result.returncode, result.stdout) == (1, whole[: len(whole) // 2])
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_messages_on_standard_input_are_detected_and_get_the_time_of_the_import(folder: DataFolder, run: Run) -> None:
     result = engram("import", "-", "--user", "ann", stdin=b'{"role": "user", "content": "Hi"}\n')
 

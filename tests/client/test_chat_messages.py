@@ -17,6 +17,7 @@ from engram_client.wire import Context, Turn
 from tests.chat_apis.server import ModelServer
 
 
+@pytest.mark.slow
 def test_openai_sdk_accepts_context_messages_and_its_reply_is_stored(session: Session) -> None:
     session.add_all(
         [("user", "My boat is called Otter."), ("assistant", "Noted."), ("user", "What is my boat called?")]

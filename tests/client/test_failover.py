@@ -111,7 +111,7 @@ def print_statistics(writers: list[Writer]) -> None:
     print(f"{sum(len(writer.written) for writer in writers)} messages; the longest call took {longest_ms:.0f} ms")  # noqa: T201
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(300)
 async def test_writes_continue_when_leaders_are_killed(tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, ClusterOptions()) as cluster:
@@ -126,7 +126,7 @@ async def test_writes_continue_when_leaders_are_killed(tmp_path: Path) -> None:
         print_statistics(writers)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(300)
 async def test_writes_continue_when_the_leader_is_paused(tmp_path: Path) -> None:
     """Its connections stay open, and nothing comes."""

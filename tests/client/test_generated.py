@@ -3,6 +3,7 @@
 import json
 import re
 
+import pytest
 from msgspec.structs import fields
 
 from engram_client import wire
@@ -52,6 +53,7 @@ def needed_fields(name: str) -> set[str]:
     return {field.encode_name for field in fields(struct) if field.required}
 
 
+@pytest.mark.slow
 def test_generated_synchronous_client_is_up_to_date() -> None:
     twins = generate_sync_client.generate_sync_modules()
 

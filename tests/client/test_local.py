@@ -48,6 +48,7 @@ def other(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
         program.kill()
 
 
+@pytest.mark.node
 async def test_data_in_a_folder_survives_a_restart(tmp_path: Path) -> None:
     async with AsyncEngram.local(tmp_path) as engram:
         await engram.session("s").add("Hi")
@@ -57,7 +58,7 @@ async def test_data_in_a_folder_survives_a_restart(tmp_path: Path) -> None:
         assert [each.content async for each in engram.session("s").messages()] == ["Hi"]
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_two_programs_share_a_node_and_one_outlives_the_other(
     other: subprocess.Popen[bytes], tmp_path: Path
 ) -> None:
@@ -78,7 +79,7 @@ async def test_two_programs_share_a_node_and_one_outlives_the_other(
         assert address(tmp_path) != shared
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_node_ends_with_its_program_however_that_ends(other: subprocess.Popen[bytes], tmp_path: Path) -> None:
     other.send_signal(signal.SIGKILL)
 
@@ -98,6 +99,7 @@ def test_a_misspelt_setting_is_named_with_a_guess(tmp_path: Path) -> None:
         engram.session("s").add("Hi")
 
 
+@pytest.mark.node
 def test_other_variables_reach_the_node_too(tmp_path: Path) -> None:
     with Engram.local(tmp_path, HF_HOME="models") as engram:
         assert engram.session("s").add("Hi").status == "created"

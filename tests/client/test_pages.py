@@ -32,7 +32,7 @@ def run(page: Path, url: str, folder: Path, python: Path | None = None) -> str:
     return done.stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(PROJECT).as_posix())
 def test_the_program_of_a_page_runs(page: Path, node: ServerProcess, tmp_path: Path) -> None:
     printed = run(page, node.url, tmp_path)

@@ -24,7 +24,7 @@ def test_a_client_of_ones_own_has_the_same_node(engram, engram_node):
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_the_plugin_gives_each_test_a_client(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(TESTS)
     (tmp_path / "conftest.py").write_text('pytest_plugins = ["engram_client.testing"]')

@@ -16,7 +16,7 @@ from engram_client.tls import Verify
 from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 AUTHORITY = new_authority()
 

@@ -253,7 +253,7 @@ def run_scenario(engram: Engram, session_id: str) -> list[object]:
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_result_is_the_same_whichever_response_is_lost(
     engram: Engram, client_with_faults: Callable[..., tuple[Engram, Faulty]], session_id: str
 ) -> None:
@@ -291,7 +291,7 @@ with Engram(sys.argv[1]) as engram:
 """
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_forked_process_opens_connections_of_its_own(node: ServerProcess, session: Session) -> None:
     """In a process without threads: Python warns of forking others."""
     command = [sys.executable, "-c", FORKING, node.url, session.session_id]

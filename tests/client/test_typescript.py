@@ -2,7 +2,7 @@
 
 With Bun on PATH they run under it, too, and `OLD_NODE=/path/to/node` names a further Node, such as version 18.
 
-`KILLS=20 THOROUGH=1 make client-ts ARGS='-k killed -s'` kills more leaders than CI does, and shows how long the calls took.
+`KILLS=20 make client-ts ARGS='-k killed -s'` kills more leaders than CI does, and shows how long the calls took.
 """
 
 import asyncio
@@ -140,7 +140,7 @@ console.log(await session.add("Hi").catch((error) => error.message));
 
 
 @needs_node
-@pytest.mark.thorough
+@pytest.mark.node
 def test_client_trusts_the_authorities_of_its_runtime(installed: Path, tmp_path: Path) -> None:
     authority, port = new_authority(), find_free_port()
     pair, roots, program = (
@@ -193,7 +193,7 @@ async def write_on(processes: list[Process]) -> None:
 
 
 @needs_node
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(120 + 60 * KILLS)
 async def test_typescript_writes_continue_when_leaders_are_killed(package: Path, tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, ClusterOptions()) as cluster, writers(cluster, package) as processes:

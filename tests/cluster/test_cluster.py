@@ -23,7 +23,7 @@ HAS_RELEASE = (
 )
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", ROUNDS)
 async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(name: str, tmp_path: Path) -> None:
@@ -39,7 +39,7 @@ async def test_no_acknowledged_write_is_lost_or_doubled_and_all_nodes_agree(name
     assert outcome.digests_equal
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(not HAS_RELEASE, reason=f"NOT CHECKED: commit {RELEASED_REVISION} is not at hand")
 async def test_the_released_version_is_upgraded_node_by_node_and_nothing_is_lost(tmp_path: Path) -> None:

@@ -70,7 +70,7 @@ class Reader:
                     yield event_id, json.loads(value)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(150)
 async def test_a_stream_misses_nothing_and_doubles_nothing_over_two_failovers(tmp_path: Path) -> None:
     plan = ClusterOptions(heartbeat_ms=50, election_ms=300)

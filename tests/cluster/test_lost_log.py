@@ -9,7 +9,7 @@ from tests.cluster.cluster_process import Cluster, ClusterOptions
 from tests.cluster.http_requests import send_request
 from tests.cluster.waiting import wait_until
 
-pytestmark = [pytest.mark.thorough, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.drill, pytest.mark.timeout(300)]
 
 PATIENT = ClusterOptions(heartbeat_ms=100, election_ms=1000, environ={"ENGRAM_REPLACE_LOST_DISKS": "on"})
 

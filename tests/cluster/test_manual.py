@@ -183,7 +183,7 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
     reader.close()
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(1200)
 def test_cluster_runs_as_documented(reader: Reader) -> None:
     texts = ["alone"]
@@ -227,7 +227,7 @@ def _moved(line: str) -> str:
     return f"CLUSTER_PEERS=1:127.0.0.1:9001,3:127.0.0.1:9003 {moved}"
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(1200)
 def test_cluster_recovers_as_documented(reader: Reader) -> None:
     title = "Recover when a majority is lost"

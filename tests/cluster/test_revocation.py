@@ -82,7 +82,7 @@ async def revoke_amid_writes(client: Client, cluster: Cluster, operator: str, *,
     assert sum(writer.result() for writer in writers) > 0
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(300)
 async def test_once_a_revocation_is_acknowledged_no_node_serves_the_key(tmp_path: Path) -> None:
     # The cluster's own commands go on without a key; who has one is held to it.

@@ -70,7 +70,7 @@ async def write_some(
     return workload
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_workload_detects_loss_and_crash_loses_nothing(tmp_path: Path) -> None:
     node = Node(1, tmp_path, port=find_free_port(), raft_port=find_free_port(), announced_port=0)
     await asyncio.to_thread(node.start)
@@ -135,7 +135,7 @@ async def test_nodes_that_redirect_to_one_another_are_no_endless_loop() -> None:
     assert workload.outcomes()["redirected twice"] > 0
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_informed_client_skips_avoided_nodes() -> None:
     async with fake_node(hanging) as one, fake_node(accepting) as other:
         workload = Workload({1: one, 2: other}, random.Random(1), WorkloadOptions(writers=0, timeout_s=2))

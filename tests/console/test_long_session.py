@@ -2,7 +2,7 @@
 
 Prints how long a person waits, which is told and not asserted: the machine may have other work.
 
-    make console ARGS='tests/console/test_long_session.py -s' THOROUGH=1
+    make console ARGS='tests/console/test_long_session.py -s'
 """
 
 import json
@@ -111,7 +111,7 @@ def _report_times(what: str, times_ms: list[float]) -> None:
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(1200)
 def test_any_moment_of_a_long_session_takes_one_round_of_requests(
     browser: Browser, node: ServerProcess, page: Page
@@ -164,7 +164,7 @@ def _first_look(browser: Browser, node: ServerProcess) -> float:
         return float(page.evaluate(FIRST))
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(1200)
 def test_a_long_way_through_a_session_and_back_leaves_few_rows_and_misses_none(page: Page) -> None:
     open_screen(page, "#/sessions/long")

@@ -15,9 +15,7 @@ TRY_S_MAX = 1500
 """An image that has to be built from nothing takes ten minutes on a busy machine."""
 
 
-@pytest.mark.skipif(
-    not os.environ.get("CONTAINERS"), reason="NOT CHECKED: three nodes in containers; `make cluster` does, as CI does"
-)
+@pytest.mark.drill
 @pytest.mark.timeout(TRY_S_MAX)
 def test_three_nodes_in_containers_pass_every_criterion() -> None:
     names = [*(f"HTTP_PORT_{number}" for number in (1, 2, 3)), *(f"RAFT_PORT_{number}" for number in (1, 2, 3))]
@@ -38,6 +36,7 @@ def test_three_nodes_in_containers_pass_every_criterion() -> None:
         pytest.fail(f"exit code {outcome.returncode}:\n{outcome.stdout}", pytrace=False)
 
 
+@pytest.mark.node
 @pytest.mark.skipif(shutil.which("shellcheck") is None, reason="NOT CHECKED: scripts/*.sh; needs shellcheck")
 def test_shellcheck_finds_nothing_in_the_scripts() -> None:
     outcome = subprocess.run(

@@ -25,9 +25,7 @@ if touch /usr/local/x 2>/dev/null; then echo 'the image can be written to'; exit
 """
 
 
-@pytest.mark.skipif(
-    not os.environ.get("CONTAINERS"), reason="NOT CHECKED: the image's commands; `make verify` does, as CI does"
-)
+@pytest.mark.drill
 @pytest.mark.timeout(600)
 def test_commands_run_as_a_user_that_can_write_nothing_else() -> None:
     """The cluster's test has built the image, where it can be."""

@@ -32,7 +32,7 @@ class TestBuiltin(EmbedderContract):
         return local
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 class TestMiniLm(EmbedderContract):
     @pytest.fixture
     async def embedder(self) -> AsyncIterator[RemoteEmbedder]:

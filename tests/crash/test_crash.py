@@ -3,12 +3,15 @@
 import os
 from pathlib import Path
 
+import pytest
+
 from tests.crash.crash import Drill, Round
 
 ROUNDS = 2 if os.environ.get("THOROUGH") else 1
 SEED = 7
 
 
+@pytest.mark.slow
 def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
     rounds: list[Round] = []
 

@@ -96,7 +96,7 @@ def test_runbook_documents_each_alert() -> None:
         assert f"runbook: docs/runbook.md#{name.lower()}\n" in RULES.read_text()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @promtool
 @pytest.mark.parametrize("promtool_arguments", [("check", RULES), ("test", TESTS)], ids=["form", "meaning"])
 def test_the_alerts_fire_when_something_is_wrong_and_only_then(promtool_arguments: tuple[str, Path]) -> None:

@@ -8,6 +8,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+import pytest
+
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 UNIT = PROJECT / "deploy" / "systemd" / "engram-backup.service"
@@ -22,6 +24,7 @@ def commands(backups: Path, environ: Mapping[str, str]) -> Sequence[Sequence[str
     return [shlex.split(re.sub(r"\$(\w+)", lambda name: environ.get(name[1], ""), text)) for text in texts]
 
 
+@pytest.mark.node
 def test_each_night_a_backup_is_made_and_the_old_ones_go(tmp_path: Path) -> None:
     """With `DynamicUser=` the folder of a unit is a link (systemd.exec(5)), and the node asks for a key."""
     private, backups = tmp_path / "private", tmp_path / "engram-backups"

@@ -11,7 +11,7 @@ from tests.deployment.kubernetes import Cluster
 CLIENTS = 4
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 async def test_an_update_loses_no_write_and_refuses_none(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path)
     is_over = asyncio.Event()

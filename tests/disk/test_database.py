@@ -233,6 +233,7 @@ async def test_a_read_only_connection_sees_what_the_writer_commits_and_writes_no
                 await reader.run(add("own"))
 
 
+@pytest.mark.node
 async def test_a_file_that_is_locked_exclusively_opens_for_nobody_else(tmp_path: Path) -> None:
     async with opened(tmp_path / "a.db", *EXCLUSIVE_WAL) as database:
         await database.run(make_table)

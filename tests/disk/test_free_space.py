@@ -23,12 +23,13 @@ from engram.errors import DiskFullError, NoRoomError
 from engram.events import FactUnpinned
 from engram.projections.primary.store import PrimaryStore
 from engram.recorder import Recorder
+from tests.deadlines import DEADLINE_S
 from tests.node.test_server import request
 from tests.projections.histories import appended, to_entries
 from tests.server_process import ServerProcess
 from tests.test_recorder import ACCEPTED, EVENT, FixedVerdicts, OneNodeLog, StoppedClock
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.drill
 
 RESERVE_BYTES = 16 * MEBIBYTE
 
@@ -111,7 +112,12 @@ async def test_deletions_are_recorded_while_other_writes_are_refused() -> None:
 
     log = OneNodeLog()
     recorder = Recorder(
-        log, FixedVerdicts([ACCEPTED]), StoppedClock(1), last_at_ms=lambda: 0, timeout_s=1, check_free_space=refuse
+        log,
+        FixedVerdicts([ACCEPTED]),
+        StoppedClock(1),
+        last_at_ms=lambda: 0,
+        timeout_s=DEADLINE_S,
+        check_free_space=refuse,
     )
 
     with pytest.raises(DiskFullError):

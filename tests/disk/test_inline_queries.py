@@ -97,6 +97,7 @@ def count_often(connection: Connection) -> int:
     return row_count
 
 
+@pytest.mark.slow
 async def test_reader_sees_each_write_after_any_number_of_queries(tmp_path: Path) -> None:
     def remove_one(connection: Connection) -> None:
         connection.execute("DELETE FROM texts WHERE number = (SELECT min(number) FROM texts)")
@@ -233,7 +234,7 @@ async def test_another_connection_copies_the_write_ahead_log_into_the_file(tmp_p
         await writer.close()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_the_write_ahead_log_of_small_writes_does_not_grow_for_ever(tmp_path: Path) -> None:
     long = "x" * 100_000
 

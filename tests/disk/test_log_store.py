@@ -51,7 +51,7 @@ def ended(disk: Disk, log: SqliteLog) -> None:
         run_sync(log.close())
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("part", range(8))
 def test_no_disk_fault_loses_acknowledged_writes(part: int) -> None:
     first = FIRST_SEED + part * SEEDS_PER_TEST
@@ -60,7 +60,7 @@ def test_no_disk_fault_loses_acknowledged_writes(part: int) -> None:
         assert not failure, failure
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize(("seed", "fault"), [(0, Fault.POWER_CUT), (1, Fault.POWER_CUT), (2, Fault.SYNC_FAILS)])
 @pytest.mark.parametrize("part", range(4))
 def test_log_survives_a_fault_at_each_step(seed: int, fault: Fault, part: int) -> None:
@@ -303,7 +303,7 @@ def test_a_flipped_bit_in_a_vote_is_refused() -> None:
             opened()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_write_ahead_log_that_is_read_wrongly_is_noticed_and_left_as_it_is() -> None:
     """Whichever read of an opening it is."""
     noticed = 0

@@ -112,6 +112,7 @@ def survivor() -> Subject:
     return Subject("kept", random.Random(2))
 
 
+@pytest.mark.node
 def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: Subject) -> None:
     node.hear(doomed)
     node.hear(survivor)
@@ -132,7 +133,7 @@ def test_a_deleted_session_is_in_no_file(node: Node, doomed: Subject, survivor: 
     assert node.find_marker_locations(survivor.marker) >= {"raft", "projections.db", "lancedb"}
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_deleted_session_stays_erased_after_restoring_an_older_backup(
     node: Node, tmp_path: Path, doomed: Subject, survivor: Subject
 ) -> None:
@@ -156,7 +157,7 @@ def test_deleted_session_stays_erased_after_restoring_an_older_backup(
     assert node.find_marker_locations(doomed.marker) == set()
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_deleted_session_stays_erased_after_a_rebuild(node: Node, doomed: Subject, survivor: Subject) -> None:
     node.hear(doomed)
     node.hear(survivor)
@@ -172,7 +173,7 @@ def test_deleted_session_stays_erased_after_a_rebuild(node: Node, doomed: Subjec
     assert node.find_marker_locations(doomed.marker) == set()
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_deleted_message_is_in_no_file_and_its_neighbours_stay(
     node: Node, survivor: Subject, doomed: Subject
 ) -> None:
@@ -205,7 +206,7 @@ def test_a_deleted_message_is_in_no_file_and_its_neighbours_stay(
     assert node.find_marker_locations(doomed.marker) == set()
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_summary_goes_with_a_message_that_it_quotes(
     tmp_path: Path, free_port: int, survivor: Subject, doomed: Subject
 ) -> None:
@@ -234,7 +235,7 @@ def first_message_text(subject: Subject) -> str:
     return content
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_erasure_completes_after_a_crash_right_after_the_deletion(
     node: Node, doomed: Subject, survivor: Subject
 ) -> None:
@@ -252,7 +253,7 @@ def test_erasure_completes_after_a_crash_right_after_the_deletion(
     assert node.find_marker_locations(doomed.marker) == set()
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_deleted_tenant_is_in_no_file_though_the_node_is_killed_halfway(
     node: Node, doomed: Subject, survivor: Subject
 ) -> None:

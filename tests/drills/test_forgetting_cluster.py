@@ -18,7 +18,7 @@ from tests.cluster.http_requests import send_request as send_http_request
 from tests.cluster.waiting import wait_until
 from tests.drills.subjects import MESSAGES, Subject, find_marker_locations
 
-pytestmark = [pytest.mark.timeout(180), pytest.mark.thorough]
+pytestmark = [pytest.mark.timeout(180), pytest.mark.drill]
 
 PLAN = ClusterOptions(heartbeat_ms=100, election_ms=500, environ={"SNAPSHOT_LOG_THRESHOLD": "5"})
 FORGOTTEN_S_MAX = 60.0

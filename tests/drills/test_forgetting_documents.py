@@ -14,7 +14,7 @@ from tests.cli.data_folder import AT_MS
 from tests.drills.test_forgetting import Node
 from tests.server_process import ServerProcess
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.drill
 
 MARKERS = {name: f"{random.Random(name).getrandbits(128):032x}" for name in ("deleted", "replaced", "owned", "kept")}
 

@@ -18,6 +18,7 @@ def node(tmp_path: Path, free_port: int) -> Iterator[Node]:
         yield Node(server, tmp_path / "data")
 
 
+@pytest.mark.node
 def test_a_forgotten_statement_is_in_no_file(node: Node) -> None:
     def state(url: str, name: str, statement_id: str, **others: str) -> None:
         statement = {"relation": "code", "object": MARKERS[name], "id": statement_id, **others}

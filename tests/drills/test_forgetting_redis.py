@@ -12,7 +12,7 @@ from tests.drills.test_forgetting import Node
 from tests.redis_server import HAS_REDIS, NO_REDIS, RedisServer
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = [pytest.mark.skipif(not HAS_REDIS, reason=f"NOT CHECKED: {NO_REDIS}"), pytest.mark.thorough]
+pytestmark = [pytest.mark.skipif(not HAS_REDIS, reason=f"NOT CHECKED: {NO_REDIS}"), pytest.mark.drill]
 
 FORGOTTEN_S_MAX = 60.0
 """Redis follows when it is there; its files are written anew soon afterwards."""
@@ -82,7 +82,7 @@ def test_a_deleted_session_is_neither_in_redis_nor_in_its_files(
     assert not deployment.has_in_memory(doomed)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_deleted_message_and_an_unpinned_fact_leave_redis_and_its_files(
     deployment: NodeWithRedis, survivor: Subject, doomed: Subject
 ) -> None:
@@ -101,7 +101,7 @@ def test_a_deleted_message_and_an_unpinned_fact_leave_redis_and_its_files(
     assert deployment.has_in_memory(survivor)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_redis_that_was_away_forgets_when_it_is_back(
     deployment: NodeWithRedis, doomed: Subject, survivor: Subject
 ) -> None:
@@ -116,7 +116,7 @@ def test_a_redis_that_was_away_forgets_when_it_is_back(
     assert deployment.has_in_memory(survivor)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 def test_a_redis_that_was_restored_to_before_the_deletion_forgets_again(
     deployment: NodeWithRedis, doomed: Subject, survivor: Subject
 ) -> None:

@@ -16,7 +16,7 @@ import pytest
 from tests.drills.test_forgetting import LONG_TERM_S_MAX, Node
 from tests.server_process import ServerProcess
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.thorough]
+pytestmark = [pytest.mark.timeout(600), pytest.mark.drill]
 
 SESSIONS, MESSAGES, AGENTS = 1_000, 20, 4
 

@@ -24,6 +24,7 @@ def make_parameter(situation: Situation) -> object:
     return pytest.param(situation, id=f"{situation.theme}: {situation.title}", marks=marks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", [make_parameter(situation) for situation in SITUATIONS])
 def test_a_situation_gets_a_good_context(stage: Stage, situation: Situation) -> None:
     verdict = stage.judge(situation)
@@ -32,5 +33,6 @@ def test_a_situation_gets_a_good_context(stage: Stage, situation: Situation) -> 
         pytest.fail(verdict.report(), pytrace=False)
 
 
+@pytest.mark.slow
 def test_every_known_failure_is_a_situation() -> None:
     assert {situation.title for situation in SITUATIONS} >= EXPECTED_FAILURES

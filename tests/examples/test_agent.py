@@ -10,7 +10,7 @@ import pytest
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_the_agent_knows_on_friday_what_it_heard_on_monday(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, find_free_port()) as server:
         environ = {**os.environ, "ENGRAM_URL": server.url, "PYTHONPATH": str(PROJECT / "client")}

@@ -8,7 +8,7 @@ import pytest
 
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 
 @pytest.fixture(scope="module")

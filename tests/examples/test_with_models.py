@@ -14,7 +14,7 @@ from engram_client import Engram
 from tests.chat_apis.server import UNKNOWN, ModelServer
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 NEEDS = {
     "openai_sdk": "openai",

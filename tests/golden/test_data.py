@@ -14,7 +14,7 @@ from tests.cli.data_folder import DataFolder
 from tests.golden.story import SEARCHES
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 HERE: Final = Path(__file__).parent
 
@@ -119,7 +119,7 @@ async def test_node_on_released_files_gives_the_same_responses(stored: Stored, t
     assert mismatches == [], "\n".join(mismatches)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_node_that_was_in_a_cluster_is_in_it_again(stored: Stored, tmp_path: Path) -> None:
     stored.unpack("cluster.tar.xz", tmp_path)
     member = {"NODE_ID": "1", "RAFT_ADDR": f"127.0.0.1:{find_free_port()}"}

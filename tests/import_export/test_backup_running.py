@@ -18,7 +18,7 @@ from engram.import_export.export_format import ExportReader
 from engram.projections.primary.store import PrimaryStore
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 SECRET = "the vault opens with 4711"
 
@@ -86,7 +86,7 @@ def test_a_backup_of_a_running_node_restores_to_its_digests(server: ServerProces
     assert asyncio.run(digest_at(copy / "projections.db")) == source
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_restored_node_serves_and_takes_writes(server: ServerProcess, tmp_path: Path) -> None:
     async def query_node(url: str) -> tuple[int, int]:
         async with aiohttp.ClientSession(url) as http:
@@ -107,7 +107,7 @@ def test_a_restored_node_serves_and_takes_writes(server: ServerProcess, tmp_path
         assert asyncio.run(query_node(copy.url)) == (100, 100)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_backup_under_writes_and_deletions_restores(server: ServerProcess, tmp_path: Path) -> None:
     """That it is the log at one index is a property, see test_rows; here it is seen with all parts at work."""
     files: list[Path] = []
@@ -173,7 +173,7 @@ def test_backup_omits_earlier_deletions(server: ServerProcess) -> None:
     assert b"hello there 7" in export
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_export_has_all_events(server: ServerProcess, tmp_path: Path) -> None:
     async def fill() -> None:
         async with aiohttp.ClientSession(server.url) as http:
@@ -206,7 +206,7 @@ async def take_and_kill(http: aiohttp.ClientSession, pid: int) -> bytes:
     return bytes(received)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_stopped_node_leaves_no_backup_that_looks_complete(server: ServerProcess, tmp_path: Path) -> None:
     async def broken() -> bytes:
         async with aiohttp.ClientSession(server.url, read_bufsize=1024) as http:

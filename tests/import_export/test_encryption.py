@@ -123,6 +123,7 @@ def test_missing_truncated_or_reordered_parts_are_detected(change: Change, tmp_p
         decrypt_bytes(head + b"".join(change(parts)), key)
 
 
+@pytest.mark.slow
 def test_any_changed_header_byte_is_detected(key: Path) -> None:
     head, _ = split_ciphertext(EARLIER)
 

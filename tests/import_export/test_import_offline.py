@@ -43,7 +43,7 @@ def imported(*exports: bytes, size: int = 1 << 20) -> list[Entry]:
     return rows
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 500))
 def test_a_round_trip_gives_equal_digests(entries: list[Entry], size: int) -> None:
     async def digests(rows: Sequence[Entry]) -> tuple[dict[str, str], dict[str, str]]:
@@ -56,7 +56,7 @@ def test_a_round_trip_gives_equal_digests(entries: list[Entry], size: int) -> No
     assert [row.index for row in rows] == list(range(1, len(entries) + 1))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 8))
 def test_a_round_trip_of_what_is_left_after_erasures_gives_equal_digests(entries: list[Entry], every: int) -> None:
     async def digests() -> tuple[dict[str, str], dict[str, str], list[Entry]]:
@@ -70,7 +70,7 @@ def test_a_round_trip_of_what_is_left_after_erasures_gives_equal_digests(entries
     assert [row.index for row in rows] == list(range(1, len(entries) + 1))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, STEPS, st.integers(1, 12), st.integers(1, 4))
 @example(
     to_entries(
@@ -104,7 +104,7 @@ def test_a_round_trip_while_others_write_and_erase_gives_equal_digests(
     assert len(rows) >= min(begin, len(entries))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(0, 25))
 @example(to_entries([appended("m1"), appended("m1"), appended("m2"), session_deleted()]), 2)
 def test_export_and_its_continuation_equal_the_full_export(entries: list[Entry], cut: int) -> None:

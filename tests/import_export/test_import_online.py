@@ -73,7 +73,7 @@ async def get_json(url: str, path: str) -> Any:
         return await response.json()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_import_copies_a_node_into_a_running_one(nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path) -> None:
     source, target = nodes
     exported = engram("export", "--url", source.url, str(tmp_path / "all.jsonl"), cwd=tmp_path)
@@ -101,7 +101,7 @@ def without_indexes(value: Any) -> Any:
     return {name: without_indexes(each) for name, each in value.items() if "index" not in name}
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_conflict_is_reported_and_can_be_skipped(nodes: tuple[ServerProcess, ServerProcess], tmp_path: Path) -> None:
     source, _ = nodes
     file = tmp_path / "s1.jsonl"

@@ -20,7 +20,7 @@ ROWS = 6000
 KILLS = 5 if os.environ.get("THOROUGH") else 1
 SEED = 7
 
-pytestmark = [pytest.mark.timeout(180), pytest.mark.thorough]
+pytestmark = [pytest.mark.timeout(180), pytest.mark.node]
 """Each attempt is a process that takes a second to start, and more on a busy machine."""
 
 

@@ -95,7 +95,7 @@ ERASED_AHEAD = (
 """The second message is erased after the first was read, because of a deletion that is beyond where reading was to end."""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, STEPS, st.integers(1, 12), st.integers(1, 4))
 @example(*ERASED_AHEAD, 3, 1)
 def test_rows_equal_the_log_as_of_the_last_row(entries: list[Entry], steps: list[Step], begin: int, part: int) -> None:

@@ -103,7 +103,7 @@ def test_cached_tokenization_matches_that_of_the_whole_text(text: str) -> None:
     np.testing.assert_allclose(EMBEDDER.embed([text])[0], whole_text(text), atol=1e-6)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_word_cache_is_bounded_and_does_not_change_vectors() -> None:
     many = [
         " ".join(f"w{number}" for number in range(start, start + 1000))
@@ -122,7 +122,7 @@ def test_a_long_text_does_not_pad_a_short_one() -> None:
     np.testing.assert_array_equal(EMBEDDER.embed(texts)[0], EMBEDDER.embed(texts[:1])[0])
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("text", ["lake " * 200_000, "a" * 2**20, "x-" * 2**19, "\n" * 2**20, "😀" * 2**18])
 def test_the_longest_message_has_a_vector(text: str) -> None:
     (vector,) = EMBEDDER.embed([text])
@@ -151,6 +151,7 @@ def test_a_query_without_words_or_weight_is_zeros() -> None:
     assert not EMBEDDER.embed_query({"violin": 0.0}).any()
 
 
+@pytest.mark.node
 def test_another_process_shares_the_token_matrix() -> None:
     program = """
 import sys
@@ -169,6 +170,7 @@ assert not builtin_embedder.get_token_matrix.cache_info().currsize
     np.testing.assert_array_equal(np.frombuffer(done.stdout, np.float32), EMBEDDER.embed(["a boat on the lake"])[0])
 
 
+@pytest.mark.node
 def test_loading_leaves_the_root_logger_alone() -> None:
     program = "import logging; from engram.inference.builtin_embedder import BuiltinEmbedder; BuiltinEmbedder(); "
     program += "print(logging.getLogger().handlers, logging.getLogger('engram').level)"

@@ -36,7 +36,7 @@ def test_default_settings_select_the_builtin_embedder(tmp_path: Path) -> None:
     assert configured_vector_space(config(tmp_path)) == EmbeddingSpace(embedder.model, embedder.dimension)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_settings_can_select_minilm(tmp_path: Path) -> None:
     await asyncio.to_thread(minilm)
     settings = config(tmp_path, EMBEDDER="minilm")

@@ -36,6 +36,7 @@ def test_counts_are_those_of_cl100k_base(text: str, tokens: int) -> None:
     assert TOKENS.count(text) == tokens
 
 
+@pytest.mark.slow
 def test_the_encoding_is_tiktokens_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Given our file in place of its download, tiktoken checks the hash, and defines the same encoding."""
     monkeypatch.setenv("TIKTOKEN_CACHE_DIR", str(tmp_path))
@@ -58,6 +59,7 @@ def test_a_changed_or_missing_vocabulary_is_refused(tmp_path: Path) -> None:
         read_ranks(tmp_path / "absent")
 
 
+@pytest.mark.slow
 def test_vocabulary_is_not_copied_to_the_shared_temp_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TIKTOKEN_CACHE_DIR", raising=False)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
@@ -72,7 +74,7 @@ def test_the_name_of_a_special_token_is_ordinary_text() -> None:
     assert TOKENS.count("<|endoftext|>") > 1
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["a" * 2**20, " " * 2**20, "\n" * 2**20, "x-" * 2**19, "😀" * 2**18])
 def test_the_longest_message_is_counted(text: str) -> None:
     assert TOKENS.count(text) > 1000
@@ -119,7 +121,7 @@ def test_line_count_matches_the_encoder(text: str, is_written: bool) -> None:  #
         assert FORGETFUL.count_line(text) == len(ENCODING.encode_ordinary(f" {text}\n"))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("between", [" a boat on the lake," * 9, "漢字。" * 50, "\nx" * 99])
 def test_line_count_from_a_cached_text_is_exact_for_any_ending(between: str) -> None:
     ends = ["".join(three) for three in product(("", *ENDS), ("", *ENDS), ("", " a", ",", "\n"))]
@@ -146,7 +148,7 @@ def test_tail_gains_as_many_tokens_from_a_suffix_as_the_whole_text(text: str, en
     assert TOKENS.count(f"{text}\n{end}") - TOKENS.count(text) == TOKENS.count(f"{last}\n{end}") - TOKENS.count(last)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_no_letter_and_no_digit_is_joined_with_the_mark_behind_it() -> None:
     characters = list(map(chr, range(sys.maxunicode + 1)))
     marks = [character for character in characters if re.fullmatch(f"[{PUNCTUATION}]", character)]
@@ -190,6 +192,7 @@ def test_counted_text_is_not_encoded_again(monkeypatch: pytest.MonkeyPatch) -> N
     assert max(map(len, read)) < 20
 
 
+@pytest.mark.slow
 def test_short_text_cache_is_bounded_and_does_not_change_counts() -> None:
     many = [f"w{number}" for number in range(SHORT_TEXTS_MAX + 100)]
 

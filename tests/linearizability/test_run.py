@@ -17,7 +17,7 @@ PATIENT = replace(PLAN, heartbeat_ms=50, election_ms=300)
 HABITS = WorkloadOptions(timeout_s=1.0)
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(180)
 async def test_a_history_under_faults_is_linearizable_and_one_of_local_reads_is_not(tmp_path: Path) -> None:
     async with Cluster.running(tmp_path, PATIENT) as cluster:

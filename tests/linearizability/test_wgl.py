@@ -218,7 +218,7 @@ def test_violation_report_shows_preceding_operations() -> None:
     assert "would be answered: a" in explanation
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_the_checker_agrees_with_one_that_tries_every_order_of_messages(seed: int) -> None:
     rng = random.Random(seed)
@@ -230,7 +230,7 @@ def test_the_checker_agrees_with_one_that_tries_every_order_of_messages(seed: in
     assert 40 < sum(verdicts) < 360, "one-sided histories show nothing"
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_the_checker_agrees_with_one_that_tries_every_order_of_facts(seed: int) -> None:
     rng = random.Random(seed)

@@ -17,7 +17,7 @@ from tests.log.nodes import until
 HOUR_MS = 3_600_000
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.usefixtures("channels_end_here")
 async def test_leader_with_a_skewed_clock_gives_up_leadership_until_it_is_in_sync(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
@@ -41,6 +41,7 @@ async def test_leader_with_a_skewed_clock_gives_up_leadership_until_it_is_in_syn
         await wrong.commit(b"one")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("channels_end_here")
 async def test_member_counts_as_legacy_until_it_reports_its_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -56,6 +57,7 @@ async def test_member_counts_as_legacy_until_it_reports_its_time(
         await until(lambda: leader.replica.may_have_legacy_members)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("channels_end_here")
 async def test_members_report_state_digests_and_election_history(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

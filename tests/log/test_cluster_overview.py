@@ -34,6 +34,7 @@ async def test_member_with_an_empty_disk_reports_the_claiming_cluster_and_forms_
             assert raised.value.code == "already_clustered"
 
 
+@pytest.mark.slow
 async def test_a_member_restored_from_a_backup_takes_no_writes_of_its_own(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         restored = cluster[3]
@@ -64,6 +65,7 @@ async def test_a_removed_node_says_so_even_if_it_was_away_when_it_was_removed(tm
         await until(lambda: "was removed from cluster" in removed.cluster.status().trouble)
 
 
+@pytest.mark.slow
 async def test_last_of_three_nodes_reports_the_unreachable_addresses(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         last, *others = cluster.running
@@ -86,7 +88,7 @@ async def test_a_node_that_waits_for_an_election_is_in_no_trouble(tmp_path: Path
         assert cluster[1].cluster.status().trouble == ""
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_leader_logs_the_absence_and_return_of_a_member(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

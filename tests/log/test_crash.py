@@ -10,7 +10,7 @@ from tests.log.appender import payload
 from tests.log.logs import entry, opened, retained
 from tests.log.replicas import collected, running
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 PROJECT = Path(__file__).parents[2]
 

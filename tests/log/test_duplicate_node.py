@@ -30,6 +30,7 @@ async def copied(folder: Path) -> AsyncIterator[tuple[Nodes, Node, Node]]:
             await copy.crash()
 
 
+@pytest.mark.slow
 async def test_a_copy_is_refused_while_the_member_runs(tmp_path: Path) -> None:
     async with copied(tmp_path) as (cluster, first, copy):
         await first.start()
@@ -45,6 +46,7 @@ async def test_a_copy_is_refused_while_the_member_runs(tmp_path: Path) -> None:
         assert copy.replica.leader_id == 0
 
 
+@pytest.mark.slow
 async def test_moved_member_is_accepted_and_its_old_folder_is_refused_as_a_copy(tmp_path: Path) -> None:
     async with copied(tmp_path) as (cluster, first, moved):
         await moved.start()

@@ -55,6 +55,7 @@ async def test_a_node_in_no_cluster_adds_nobody(tmp_path: Path) -> None:
         assert cluster[2].log.state.cluster_id == ""
 
 
+@pytest.mark.slow
 async def test_only_the_node_with_memories_forms_the_cluster(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
@@ -84,7 +85,7 @@ async def test_of_several_nodes_with_memories_none_forms_a_cluster(tmp_path: Pat
         assert [node.log.state.cluster_id for node in cluster.running] == ["", "", ""]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_several_nodes_that_lead_alone_take_no_writes_once_they_know_of_each_other(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         one, other = [await cluster.with_memories(node_id, b"mine") for node_id in (1, 2)]
@@ -101,6 +102,7 @@ async def test_several_nodes_that_lead_alone_take_no_writes_once_they_know_of_ea
         assert one.cluster.status().trouble == ""
 
 
+@pytest.mark.slow
 async def test_a_node_with_memories_is_not_added_until_its_folder_is_empty(tmp_path: Path) -> None:
     async with formed(tmp_path, 1, 2) as cluster:
         await cluster.leader.commit(b"ours")
@@ -132,6 +134,7 @@ async def test_node_with_memories_refuses_a_cluster_that_believes_it_empty(tmp_p
         await other.commit(b"and more")
 
 
+@pytest.mark.slow
 async def test_interrupted_formation_is_resumed(tmp_path: Path) -> None:
     async with nodes(tmp_path) as cluster:
         alone = await cluster.with_memories(1, b"one")
@@ -149,6 +152,7 @@ async def test_interrupted_formation_is_resumed(tmp_path: Path) -> None:
         assert await cluster[3].payloads() == [b"one"]
 
 
+@pytest.mark.slow
 async def test_a_removed_node_forms_nothing_and_can_be_added_again(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         removed = next(node for node in cluster.running if not node.replica.is_leader)
@@ -164,6 +168,7 @@ async def test_a_removed_node_forms_nothing_and_can_be_added_again(tmp_path: Pat
         await cluster.until_equal()
 
 
+@pytest.mark.slow
 async def test_change_is_refused_without_a_live_majority_of_the_new_voters(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader
@@ -192,6 +197,7 @@ async def test_a_node_that_was_removed_while_a_change_waited_gets_no_vote(tmp_pa
         assert removed.id not in leader.replica.membership.ids
 
 
+@pytest.mark.slow
 async def test_a_node_with_another_disk_counts_for_no_majority(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader

@@ -30,7 +30,7 @@ def drop_requests(requester: Node, target_id: int, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(transport, "request_introduction", request)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_only_members_that_do_not_answer_are_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with formed(tmp_path) as cluster:
         leader = cluster.leader
@@ -41,6 +41,7 @@ async def test_only_members_that_do_not_answer_are_behind(tmp_path: Path, monkey
         assert await leader.cluster.find_lagging_members(index, 1.0) == [silent]
 
 
+@pytest.mark.slow
 async def test_lost_index_request_is_repeated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engram.log.cluster, "INDEX_REQUEST_TIMEOUT_S", 0.2)
     async with formed(tmp_path) as cluster:

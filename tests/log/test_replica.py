@@ -191,6 +191,7 @@ async def test_a_proposal_over_the_limit_is_refused_and_one_at_the_limit_is_not(
         assert len(entry.data) == PROPOSAL_BYTES_MAX
 
 
+@pytest.mark.slow
 async def test_proposals_are_refused_while_too_much_is_uncommitted(path: Path) -> None:
     data = b"x" * (4 * 1024 * 1024)
     async with running(path) as replica:

@@ -21,7 +21,7 @@ async def restart(cluster: Nodes, node: Node, tls: NodeTls) -> None:
     await cluster.until_equal()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_running_cluster_migrates_to_tls_in_two_rounds_of_restarts(tmp_path: Path) -> None:
     authority = new_authority()
 

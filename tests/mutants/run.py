@@ -81,7 +81,7 @@ class ProjectCopy:
 
     def run(self, tests: Sequence[str], limit_s: float, *, keep_bytecode: bool = False) -> Outcome:
         """Run `tests` up to the first that fails."""
-        command = [sys.executable, "-m", "pytest", "-q", "-x", "--tb=short"]
+        command = [sys.executable, "-m", "pytest", "-q", "-x", "--tb=short", "-m", "not drill"]
         command += ["-p", "no:cacheprovider", "-p", "tests.mutants.profile"]
         environment = {
             **os.environ,

@@ -13,7 +13,7 @@ import pytest
 from tests.certificates import HOST, CertificateFiles, client_ssl_context, issue_certificate, new_authority
 from tests.server_process import ServerDiedError, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 AUTHORITY = new_authority()
 FIRST, SECOND = issue_certificate(AUTHORITY), issue_certificate(AUTHORITY)

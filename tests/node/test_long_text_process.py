@@ -34,7 +34,7 @@ def loaded() -> tuple[TokenCounter, BuiltinEmbedder]:
     return TokenCounter(), BuiltinEmbedder()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("embeds", [True, False])
 async def test_child_process_computes_the_same_tokens_and_vectors(
     loaded: tuple[TokenCounter, BuiltinEmbedder], *, embeds: bool

@@ -111,6 +111,7 @@ PASSING = {
 # the history: test_retention_node.py; certificates: test_certificates.py; traces: test_tracing.py; fronts: test_frontends.py; keys: test_access.py; turns: test_fair_queue_http.py; damage: test_verification.py; what is left of a move: test_reembed_node.py
 
 
+@pytest.mark.node
 async def test_every_documented_metric_changes(
     tmp_path: Path, free_port: int, openai: FakeOpenAI, settings: dict[str, str]
 ) -> None:
@@ -140,7 +141,7 @@ async def test_every_documented_metric_changes(
             assert after[series] > before.get(series, 0.0), name
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_the_embedding_queue_shows_what_waits_and_empties_when_the_embedder_is_back(
     tmp_path: Path, free_port: int, openai: FakeOpenAI, settings: dict[str, str]
 ) -> None:
@@ -162,7 +163,7 @@ async def test_the_embedding_queue_shows_what_waits_and_empties_when_the_embedde
     assert status["embedding"] == "done"
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_what_waited_for_vectors_is_embedded_after_a_kill(
     tmp_path: Path, free_port: int, openai: FakeOpenAI, settings: dict[str, str]
 ) -> None:
@@ -182,7 +183,7 @@ async def test_what_waited_for_vectors_is_embedded_after_a_kill(
         await asyncio.to_thread(server.kill)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_vectors_of_another_model_stop_the_start_and_name_the_command(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port)
     with server:
@@ -194,7 +195,7 @@ def test_vectors_of_another_model_stop_the_start_and_name_the_command(tmp_path: 
         ServerProcess(tmp_path, free_port, other).start()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_second_node_on_the_same_folder_stops_at_once(tmp_path: Path, free_port: int) -> None:
     with (
         ServerProcess(tmp_path, free_port) as first,
@@ -204,7 +205,7 @@ def test_a_second_node_on_the_same_folder_stops_at_once(tmp_path: Path, free_por
     assert first.pid
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_node_that_refolds_its_log_hides_no_data_and_is_not_ready_until_done(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port)
     with server:
@@ -223,6 +224,7 @@ def test_node_that_refolds_its_log_hides_no_data_and_is_not_ready_until_done(tmp
     assert first == session_body
 
 
+@pytest.mark.node
 async def test_a_graceful_stop_finishes_what_is_in_flight_within_five_seconds(tmp_path: Path, free_port: int) -> None:
     server = ServerProcess(tmp_path, free_port)
     await asyncio.to_thread(server.start)
@@ -260,7 +262,7 @@ def is_running(pid: int) -> bool:
     return process.stdout.strip()[:1] not in {"", "Z"}  # an orphan may wait for ever to be reaped
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_the_process_that_feeds_lancedb_ends_with_its_node_however_that_ends(tmp_path: Path, free_port: int) -> None:
     with ServerProcess(tmp_path, free_port) as server:
         while not (killed := child_pids(server.pid)):

@@ -194,6 +194,7 @@ def test_two_nodes_in_one_process_count_apart() -> None:
     assert samples(other.render())["engram_memory_context_requests_total"] == 0
 
 
+@pytest.mark.slow
 async def test_event_loop_lag_is_measured() -> None:
     metrics = Metrics(version="1")
 

@@ -13,7 +13,7 @@ from engram.util.clock import SystemClock
 from tests.cluster.waiting import wait_until
 from tests.processes.test_supervisor import TARGET, WHO
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 WITHIN_S = 60.0

@@ -38,7 +38,7 @@ def working(
     return work
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_killed_process_is_restarted_and_ends_with_its_supervisor(
     caplog: pytest.LogCaptureFixture,
 ) -> None:

@@ -70,6 +70,7 @@ def wal_bytes(store: PrimaryStore) -> int:
     return file_size_bytes(get_wal_path(store.path))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("doomed", [[session_deleted()], [[deleted(f"m{number}") for number in range(60)]]])
 async def test_large_deletion_is_blanked_in_parts_with_little_disk_space(store: PrimaryStore, doomed: History) -> None:
     """A deletion may be asked for because the disk is full."""
@@ -205,6 +206,7 @@ async def test_an_unpinned_fact_leaves_the_log_with_its_repetitions(store: Prima
     ]
 
 
+@pytest.mark.slow
 async def test_a_very_long_session_is_erased_in_pieces(store: PrimaryStore) -> None:
     count = 2 * ENTRIES_MAX + 10
     log = await erased(store, [*(appended(f"m{n}") for n in range(count)), session_deleted()])
@@ -379,7 +381,7 @@ def secret_entries(seed: int) -> list[list[Event]]:
     return entries
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_no_byte_of_a_deleted_text_stays_in_the_files(tmp_path: Path, seed: int) -> None:
     entries = secret_entries(seed)
@@ -402,7 +404,7 @@ async def test_no_byte_of_a_deleted_text_stays_in_the_files(tmp_path: Path, seed
     assert not any(b"MARK" in entry.data for entry in log.committed)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_no_byte_of_a_deleted_message_stays_in_the_files(tmp_path: Path) -> None:
     rng = random.Random(1)
     messages = [appended(f"m{n}", f"MARK{n:03d} " * rng.choice([1, 5, 30, 150])) for n in range(600)]
@@ -423,7 +425,7 @@ async def test_no_byte_of_a_deleted_message_stays_in_the_files(tmp_path: Path) -
     assert leaked == set()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_no_byte_of_an_unpinned_fact_stays_in_the_files(tmp_path: Path) -> None:
     """Facts of all sizes, some in overflow pages; some unpinned in the batch that pinned them, and some in one entry."""
     rng = random.Random(1)

@@ -55,11 +55,11 @@ async def feed_the_rest(folder: Path) -> list[str]:
     return message_ids
 
 
-THOROUGHLY = [pytest.param(die_at, marks=pytest.mark.thorough) for die_at in (2, 7)]
+LATER_CRASHES = [pytest.param(die_at, marks=pytest.mark.node) for die_at in (2, 7)]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("die_at", [1, *THOROUGHLY])
+@pytest.mark.node
+@pytest.mark.parametrize("die_at", [1, *LATER_CRASHES])
 async def test_a_feed_killed_between_two_writes_goes_on_without_a_gap_or_a_double(tmp_path: Path, die_at: int) -> None:
     await asyncio.to_thread(run_until_it_dies, tmp_path, die_at)
 
@@ -68,7 +68,7 @@ async def test_a_feed_killed_between_two_writes_goes_on_without_a_gap_or_a_doubl
     assert message_ids == sorted(f"m{index}" for index in range(1, ROWS + 1))
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_feed_killed_anywhere_goes_on_without_a_gap_or_a_double(tmp_path: Path) -> None:
     chance = random.Random(4)
     for _ in range(4):
@@ -79,7 +79,7 @@ async def test_a_feed_killed_anywhere_goes_on_without_a_gap_or_a_double(tmp_path
     assert message_ids == sorted(f"m{index}" for index in range(1, ROWS + 1))
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_leftovers_of_a_killed_feed_are_removed_by_the_next_erasure(tmp_path: Path) -> None:
     await asyncio.to_thread(kill_after, tmp_path, 0.1)
     orphan = tmp_path / "memories.lance" / "data" / "orphan.lance"

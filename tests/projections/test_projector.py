@@ -14,6 +14,7 @@ from engram.projections.primary.store import PrimaryStore
 from engram.projections.projector import BATCH_DELAY_LAG_MAX, Projector
 from engram.projections.state_machine.state import Outcome, Verdict
 from tests.cluster.waiting import wait_until
+from tests.deadlines import DEADLINE_S
 from tests.projections.histories import Entry, MemoryLog, Status, appended, open_store, to_entries
 
 
@@ -124,10 +125,10 @@ async def test_waiting_for_an_index_ends_when_reads_see_it(store: PrimaryStore) 
     projector = Projector(log, store)
 
     async with running(projector):
-        await projector.wait_applied(2, timeout_s=5)
+        await projector.wait_applied(2, timeout_s=DEADLINE_S)
         async with asyncio.TaskGroup() as tasks:
             for index in (4, 3, 1):
-                tasks.create_task(projector.wait_applied(index, timeout_s=5))
+                tasks.create_task(projector.wait_applied(index, timeout_s=DEADLINE_S))
             await asyncio.sleep(0)
             log.append(appended("m3"))
             log.append(appended("m4"))
@@ -140,7 +141,7 @@ async def test_wait_applied_timeout_reports_the_applied_index(store: PrimaryStor
     projector = Projector(log, store)
 
     async with running(projector):
-        await projector.wait_applied(1, timeout_s=5)
+        await projector.wait_applied(1, timeout_s=DEADLINE_S)
 
         with pytest.raises(NotReadyError, match=r"entry 9 was not applied here within 0\.01 s; entry 1 was"):
             await projector.wait_applied(9, timeout_s=0.01)
@@ -196,7 +197,7 @@ async def test_a_store_may_be_ahead_of_what_is_known_to_be_committed(store: Prim
 
     async with running(projector):
         log.append(appended("m4"))
-        await projector.wait_applied(4, timeout_s=5)
+        await projector.wait_applied(4, timeout_s=DEADLINE_S)
 
     assert store.applied_index == 4
 
@@ -228,7 +229,7 @@ async def rest_begins(log: MemoryLog, store: PrimaryStore) -> None:
     async def rests() -> bool:
         return store.applied_index == log.applied_index
 
-    await wait_until(rests, "the projector rests", within_s=5)
+    await wait_until(rests, "the projector rests", within_s=DEADLINE_S)
 
 
 async def test_read_ends_the_batch_delay_of_a_follower(store: PrimaryStore, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -259,7 +260,7 @@ async def test_follower_folds_after_the_batch_delay_without_reads(store: Primary
         await rest_begins(log, store)
         log.append(appended("m2"))
 
-        await wait_until(is_folded, "the second entry is folded", within_s=5)
+        await wait_until(is_folded, "the second entry is folded", within_s=DEADLINE_S)
 
 
 async def test_lagging_follower_does_not_delay_batches(store: PrimaryStore, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -271,7 +272,7 @@ async def test_lagging_follower_does_not_delay_batches(store: PrimaryStore, monk
         return store.applied_index >= 2 * BATCH_DELAY_LAG_MAX
 
     async with running(follower.projector):
-        await wait_until(has_caught_up, "it folds batch after batch", within_s=5)
+        await wait_until(has_caught_up, "it folds batch after batch", within_s=DEADLINE_S)
 
 
 async def test_proposal_ends_the_batch_delay_of_a_former_follower(

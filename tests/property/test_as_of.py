@@ -231,7 +231,7 @@ def differences(
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES)
 def test_an_earlier_index_reads_as_it_read_then_if_nothing_was_forgotten_since(
     history: Sequence[Sequence[Event]],
@@ -254,7 +254,7 @@ def test_an_earlier_index_reads_as_it_read_then_if_nothing_was_forgotten_since(
     asyncio.run(check())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES)
 def test_what_was_forgotten_is_gone_from_the_past_too_before_and_after_the_log_is_clean(
     history: Sequence[Sequence[Event]],

@@ -110,7 +110,7 @@ async def read_log_content(path: Path) -> tuple[object, ...]:
         return state, await retained(log), log.staged_index, log.snapshot(), log.first_index()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOG_WORKS)
 async def test_log_write_is_atomic(tmp_path: Path, name: str) -> None:
     await prepare_log(tmp_path / "old.db")
@@ -151,7 +151,7 @@ async def read_state(store: PrimaryStore) -> tuple[object, ...]:
     return await store.digest(), store.applied_index, store.last_at_ms, erasures
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_store_batch_is_atomic(tmp_path: Path) -> None:
     entries = to_entries([*FIRST, *SECOND])
     old, new = entries[: len(FIRST)], entries[len(FIRST) :]

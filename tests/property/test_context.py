@@ -94,7 +94,7 @@ def budgets(draw: st.DrawFn, candidates: ContextCandidates) -> int:
     return draw(st.integers(0, 3) | st.integers(0, whole + 10) | near)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -107,7 +107,7 @@ def test_a_context_never_exceeds_its_budget(data: st.DataObject) -> None:
     assert sum(packed.section_tokens) == packed.tokens
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -135,7 +135,7 @@ def test_wrong_stored_counts_cannot_break_the_budget(data: st.DataObject) -> Non
     assert packed.tokens == TOKENS.count(packed.text) <= max_tokens
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_every_piece_is_shown_or_left_out_with_a_reason_exactly_once(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -175,7 +175,7 @@ def conversation_rows(candidates: ContextCandidates, packed: PackedContext) -> l
     return [row for row in candidates.conversation if row.ordinal in shown]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_every_gap_in_the_conversation_is_marked(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -192,7 +192,7 @@ def test_every_gap_in_the_conversation_is_marked(data: st.DataObject) -> None:
             assert len({row in packed.conversation for row in part}) == 1 or part[-1] is candidates.recent[-1]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_last_user_message_is_always_included(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -207,7 +207,7 @@ def test_last_user_message_is_always_included(data: st.DataObject) -> None:
         assert left_out == 0 or "left out …]" in shown.text or "[…]" in shown.text
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_memories_do_not_repeat_the_conversation_each_other_or_the_question(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -225,7 +225,7 @@ def test_memories_do_not_repeat_the_conversation_each_other_or_the_question(data
     assert firsts == sorted(firsts)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_memory_directly_follows_the_one_it_continues(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -238,6 +238,7 @@ def test_memory_directly_follows_the_one_it_continues(data: st.DataObject) -> No
             assert not is_continuation(row, earlier) or rows.index(row) == rows.index(earlier) + 1
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_omission_reasons_are_accurate(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -259,7 +260,7 @@ def test_omission_reasons_are_accurate(data: st.DataObject) -> None:
         assert reason == ("duplicate" if repeats else "budget" if passes else "threshold")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(st.data())
 def test_packing_is_deterministic(data: st.DataObject) -> None:
     candidates = data.draw(context_candidates())
@@ -268,7 +269,7 @@ def test_packing_is_deterministic(data: st.DataObject) -> None:
     assert pack_context(candidates, max_tokens, TOKENS) == pack_context(candidates, max_tokens, TOKENS)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(context_candidates())
 def test_a_budget_of_just_what_everything_needs_loses_nothing(candidates: ContextCandidates) -> None:
     whole = pack_context(candidates, 1_000_000, TOKENS)

@@ -54,7 +54,7 @@ async def redacted_entries(log: MemoryLog, index: int) -> list[Entry]:
     return [Entry(entry.index, entry.data, entry.term) for entry in await left.read(0, index)]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @example(to_entries([appended("m1"), pinned("f1"), appended("m2"), unpinned("f1"), deleted("m1")]), 0, 2)
 @example(to_entries([appended("m1"), appended("m2"), deleted("m1"), session_deleted("s")]), 3, 1)
 @given(HISTORIES, st.integers(0, 10), st.integers(1, 6))

@@ -38,7 +38,7 @@ from tests.projections.histories import (
 )
 from tests.property.test_as_of import MESSAGES, SESSIONS, TEXTS, chunks, other_events
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 @st.composite

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 import msgspec
+import pytest
 from aiohttp import ClientSession
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -136,6 +137,7 @@ async def check_sources(http: ClientSession, edges: Sequence[Any]) -> None:
         assert source["quote"] in (await message.json())["content"]
 
 
+@pytest.mark.slow
 @example([Step(kind, "s1", item, "i1", "", place, month) for kind, item, place, month in WRITTEN_AND_DELETED])
 @example([Step(kind, "s1", item, None, "", place, month) for kind, item, place, month in WRITTEN_AND_DELETED[1:4]])
 @given(STEPS)

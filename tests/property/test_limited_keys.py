@@ -92,7 +92,7 @@ REQUESTS = st.lists(
 )  # fmt: skip
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @settings(deadline=None)
 @example(limits=LIMITS[0], steps=ALL)
 @example(limits=LIMITS[1], steps=ALL)

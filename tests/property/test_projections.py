@@ -186,7 +186,7 @@ async def fold_to_digests(entries: Sequence[Entry], *, batch: int = 1024) -> dic
         return digest
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 6))
 def test_any_split_into_batches_folds_to_the_same_state(entries: list[Entry], batch: int) -> None:
     async def both() -> tuple[dict[str, str], dict[str, str]]:
@@ -224,7 +224,7 @@ PINNED_TWICE_UNDER_ONE_ID = to_entries([[pinned("f1", "secret-a"), unpinned("f1"
 ORDINALS_BEHIND_A_DELETION = to_entries([appended("m1"), appended("m2"), deleted("m1"), appended("m3")])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 8))
 @example(ORDINALS_BEHIND_A_DELETION, 8)
 @example(THE_SAME_TEXT_PINNED_AGAIN_AT_ONCE, 8)
@@ -264,6 +264,7 @@ SAME_TEXT_UNDER_ANOTHER_ID = [
 FACTS_THAT_WERE_NEVER_PINNED = [[appended("m1", session_id="s1")], [pinned("f1", t, session_id="s1") for t in "ab"]]
 
 
+@pytest.mark.slow
 @given(st.lists(ENTRIES, max_size=25), st.sampled_from(EVERYTHING_FORGOTTEN), st.integers(1, 8))
 @example(SAME_TEXT_UNDER_ANOTHER_ID, EVERYTHING_FORGOTTEN[1], 8)
 @example(FACTS_THAT_WERE_NEVER_PINNED, EVERYTHING_FORGOTTEN[1], 1)
@@ -278,6 +279,7 @@ def test_nothing_of_what_was_written_is_left_once_all_of_it_is_forgotten(
     assert not any(isinstance(event, MessageAppended | MessageEmbedded | FactPinned) for event in left)
 
 
+@pytest.mark.slow
 @given(HISTORIES)
 def test_an_erased_history_has_nothing_left_to_erase(entries: list[Entry]) -> None:
     async def twice() -> tuple[MemoryLog, MemoryLog]:

@@ -73,7 +73,7 @@ async def fold_and_read(
     return results
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 6))
 def test_readers_see_neither_batches_nor_restarts(entries: list[Entry], batch: int) -> None:
     whole = asyncio.run(fold_and_read(entries))
@@ -81,6 +81,7 @@ def test_readers_see_neither_batches_nor_restarts(entries: list[Entry], batch: i
     assert asyncio.run(fold_and_read(entries, batch=batch, restarts=True)) == whole
 
 
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 3))
 def test_what_was_read_before_changes_no_answer(entries: list[Entry], batch: int) -> None:
     assert asyncio.run(fold_and_read(entries, batch=batch, reads_after_each_batch=True)) == asyncio.run(
@@ -88,7 +89,7 @@ def test_what_was_read_before_changes_no_answer(entries: list[Entry], batch: int
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 8))
 def test_readers_cannot_tell_an_erased_history_from_the_full_one(entries: list[Entry], every: int) -> None:
     log, _ = asyncio.run(fold_and_erase(entries, every))

@@ -113,7 +113,7 @@ async def settle_and_compare(harness: RedisHarness) -> None:
     assert await harness.differences() == []
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @given(STEPS)
 def test_reads_match_the_primary_store_under_any_redis_fault(
     server: RedisServer, steps: list[list[Event] | RedisFault]

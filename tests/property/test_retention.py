@@ -105,7 +105,7 @@ REPEATED_BESIDE_SOMETHING_NEW = Case(
 )
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(cases())
 @example(REPLACED_BEHIND_THE_HORIZON)
 @example(REPEATED_BESIDE_SOMETHING_NEW)
@@ -127,7 +127,7 @@ def test_a_reduced_history_folds_to_the_same_state_at_every_index_from_the_horiz
     asyncio.run(check())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(cases())
 def test_what_is_reduced_by_a_store_that_folded_the_reduced_history_is_what_the_first_one_left(case: Case) -> None:
     """A node that was rebuilt, or has the history from another one, goes on where that one stopped."""
@@ -158,7 +158,7 @@ async def erase_all(log: MemoryLog, store: PrimaryStore) -> None:
         pass
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(cases(), st.lists(st.sampled_from(["reduce", "erase"]), max_size=4), st.integers(1, 8))
 def test_retention_and_erasure_do_not_interfere(case: Case, order: list[str], every: int) -> None:
     """They take turns while the history grows, in any order; what is left folds to what was folded."""
@@ -182,7 +182,7 @@ def test_retention_and_erasure_do_not_interfere(case: Case, order: list[str], ev
     asyncio.run(check())
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.sampled_from(EVERYTHING_FORGOTTEN), st.integers(1, 8))
 def test_nothing_of_a_reduced_history_is_left_once_all_of_it_is_forgotten(
     history: list[list[Event]], deletions: list[list[Event]], every: int

@@ -149,7 +149,7 @@ async def folded(log: RetriedLog) -> tuple[list[list[Verdict]], dict[str, tuple[
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(retried_logs())
 def test_every_write_counts_once_whoever_led_and_however_often_it_was_tried(log: RetriedLog) -> None:
     model = Model()
@@ -162,6 +162,7 @@ def test_every_write_counts_once_whoever_led_and_however_often_it_was_tried(log:
     assert facts == {fact_id: text for fact_id, (text, _) in model.facts.items()}
 
 
+@pytest.mark.slow
 @given(retried_logs())
 def test_retry_returns_the_index_of_the_first_write(log: RetriedLog) -> None:
     """As long as nothing is deleted: then every answer to a write that stands names the same entry."""

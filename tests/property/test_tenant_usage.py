@@ -50,7 +50,7 @@ def recounted(path: Path) -> dict[str, TenantUsage]:
         return {row[0]: TenantUsage(*row[1:]) for row in connection.execute(RECOUNT)}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(HISTORIES, st.integers(1, 8), st.data())
 def test_tenant_usage_matches_a_recount_after_crashes_and_replays(
     entries: list[Entry], every: int, data: st.DataObject

@@ -132,7 +132,7 @@ STEPS = st.builds(
 NAMES: Sequence[Names] = ((OURS, THEIRS), (THEIRS, OURS))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @settings(deadline=None)
 @example(steps=ALL, names=NAMES[0])
 @example(steps=ALL, names=NAMES[1])

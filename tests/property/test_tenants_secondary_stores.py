@@ -52,7 +52,7 @@ def server(tmp_path: Path) -> Iterator[RedisServer]:
         yield started
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @needs_redis
 async def test_redis_isolates_tenants(server: RedisServer, tmp_path: Path) -> None:
     async with (
@@ -101,7 +101,7 @@ def _add_message_request(session_id: str, item: str, text: str) -> ApiRequest:
     return ApiRequest("add_messages", (session_id,), body=message)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_lancedb_session_selection_ignores_other_tenants(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engram.recall.scope_pruning, "NEAREST_ROWS", 4)
     query, needle, hay = "oil and ice", "oil and ice, and a cat", "the boat sails"

@@ -17,10 +17,11 @@ from tests.recall.rows import TOKENS
 CONVERSATIONS_MAX = {"LoCoMo": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(
     "name",
-    ["LoCoMo", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("LongMemEval", "BEAM"))],
+    ["LoCoMo", *(pytest.param(name, marks=pytest.mark.slow) for name in ("LongMemEval", "BEAM"))],
 )
 def test_the_evidence_is_shown(name: str) -> None:
     if not (DATA / FILES[name]).exists():

@@ -104,7 +104,7 @@ def search_and_check(query: str, top_k: int = ORDINALS_MAX, indexes: Sequence[Se
     return [row.ordinal for row in hits]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_every_query_finds_every_message_once(subtests: pytest.Subtests) -> None:
     for name, query in HOSTILE.items():
         with subtests.test(query=name):
@@ -114,7 +114,7 @@ def test_every_query_finds_every_message_once(subtests: pytest.Subtests) -> None
             assert search_and_check(query) == ordinals
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_no_more_is_found_than_asked_for(subtests: pytest.Subtests) -> None:
     limits = (-1, 0, 1, 2, len(TALK), 200)
 
@@ -127,6 +127,7 @@ def test_no_more_is_found_than_asked_for(subtests: pytest.Subtests) -> None:
             }
 
 
+@pytest.mark.slow
 def test_what_is_read_out_of_a_query_is_bounded(subtests: pytest.Subtests) -> None:
     for name, query in HOSTILE.items():
         with subtests.test(query=name):

@@ -31,9 +31,10 @@ def test_all_measures_are_zero_without_a_correct_hit() -> None:
     assert compute_measures(["x"], frozenset({"a"})) == (0.0, 0.0, 0.0, 0.0, 0.0, 0.0)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name == "LoCoMo" else pytest.mark.thorough) for name in FILES]
+    "name", [pytest.param(name, marks=() if name == "LoCoMo" else pytest.mark.slow) for name in FILES]
 )
 def test_the_recipe_reaches_its_aims(name: str) -> None:
     talks = conversations(name)
@@ -44,7 +45,7 @@ def test_the_recipe_reaches_its_aims(name: str) -> None:
     assert {aim: value for aim, value in measured.items() if value < aim.minimum} == {}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["LoCoMo", "BEAM"])
 def test_the_recipe_finds_clearly_more_than_plain_methods(name: str) -> None:
     lines = measure(name, conversations(name)[:1], EMBEDDER)

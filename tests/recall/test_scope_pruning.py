@@ -155,6 +155,7 @@ def hit_ids(result: SearchResult) -> list[str]:
     return [hit.message.message_id for hit in result.hits]
 
 
+@pytest.mark.slow
 async def test_a_needle_in_an_old_session_is_found_by_its_meaning(wide_scope: WideScope) -> None:
     search_result = await wide_scope.search()
 

@@ -27,11 +27,13 @@ def slow(regexes: list[Regex]) -> list[str]:
     return [f"{regex.name}: {regex.pattern} on {attack}" for regex, attack in attacks if attack]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", modules())
 def test_the_patterns_of_a_module_take_linear_time(module: str) -> None:
     assert slow(list(discover(module).regexes)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("builder", BUILDERS)
 def test_patterns_built_at_run_time_take_linear_time(builder: str) -> None:
     assert slow([Regex(builder, pattern) for pattern in patterns_in(BUILDERS[builder])]) == []
@@ -51,6 +53,7 @@ def test_patterns_are_found_in_variables_tables_and_functions() -> None:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pattern", "method"),
     [

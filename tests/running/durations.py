@@ -9,7 +9,7 @@ import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 import pytest
 
@@ -19,52 +19,44 @@ FOLDERS_MAX: Final = 12
 SLOWEST_MAX: Final = 30
 
 
-class Took(NamedTuple):
-    """What a test took when it ran last, with the fixtures that it was the first to need."""
-
-    seconds: float
-    is_thorough: bool
-    """Whether only `make verify` runs it."""
-
-
 def module(test: str) -> str:
     """Return the path of a test's module."""
     return test.partition("::")[0]
 
 
-def read(folder: Path) -> dict[str, Took]:
+def read(folder: Path) -> dict[str, float]:
     """Return what is known of each test that is still there, by its id; nothing where no run was measured."""
     path = folder / FILE
     kept = json.loads(path.read_text()) if path.exists() else {}
-    return {test: Took(*took) for test, took in kept.items() if (folder / module(test)).exists()}
+    return {test: took for test, took in kept.items() if (folder / module(test)).exists()}
 
 
-def measured(reports: Iterable[object]) -> dict[str, Took | None]:
+def measured(reports: Iterable[object]) -> dict[str, float | None]:
     """Return what the tests of a run took; None: it was skipped."""
-    run: dict[str, Took | None] = {}
+    run: dict[str, float | None] = {}
     for report in reports:
         if not isinstance(report, pytest.TestReport) or isinstance(report, pytest.SubtestReport):
             continue  # a test's own time has that of its parts
-        before = run.get(report.nodeid, Took(0, is_thorough=False))
+        before = run.get(report.nodeid, 0.0)
         if report.skipped or before is None:
             run[report.nodeid] = None
         else:
-            run[report.nodeid] = Took(round(before.seconds + report.duration, 3), "thorough" in report.keywords)
+            run[report.nodeid] = round(before + report.duration, 3)
     return run
 
 
-def merged(earlier: Mapping[str, Took], run: Mapping[str, Took | None]) -> dict[str, Took]:
+def merged(earlier: Mapping[str, float], run: Mapping[str, float | None]) -> dict[str, float]:
     """Return what is known after a run: what was known stays of tests that it skipped, and of modules that it left out."""
     modules = {module(test) for test in run}
     kept = {test: took for test, took in earlier.items() if test in run or module(test) not in modules}
     return kept | {test: took for test, took in run.items() if took is not None}
 
 
-def by_folder(durations: Mapping[str, Took]) -> list[str]:
+def by_folder(durations: Mapping[str, float]) -> list[str]:
     """Return a table: the folders that take longest, and the others in one line."""
     seconds = defaultdict[str, list[float]](list)
     for test, took in durations.items():
-        seconds["/".join(Path(module(test)).parts[:-1][:2])].append(took.seconds)
+        seconds["/".join(Path(module(test)).parts[:-1][:2])].append(took)
     rows = sorted(((sum(each), len(each), folder) for folder, each in seconds.items()), reverse=True)
     rest = rows[FOLDERS_MAX:]
     others = [(sum(row[0] for row in rest), sum(row[1] for row in rest), f"{len(rest)} others")] if rest else []
@@ -75,10 +67,10 @@ def by_folder(durations: Mapping[str, Took]) -> list[str]:
     ]
 
 
-def slowest(durations: Mapping[str, Took]) -> list[str]:
+def slowest(durations: Mapping[str, float]) -> list[str]:
     """Return a table of the tests that take longest."""
-    tests = sorted(durations, key=lambda test: -durations[test].seconds)[:SLOWEST_MAX]
-    return ["seconds  test", *(f"{durations[test].seconds:7.1f}  {test}" for test in tests)]
+    tests = sorted(durations, key=lambda test: -durations[test])[:SLOWEST_MAX]
+    return ["seconds  test", *(f"{durations[test]:7.1f}  {test}" for test in tests)]
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

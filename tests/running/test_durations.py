@@ -6,29 +6,29 @@ from typing import Literal
 
 import pytest
 
-from tests.running.durations import FILE, FOLDERS_MAX, Took, by_folder, measured, merged, read, slowest
+from tests.running.durations import FILE, FOLDERS_MAX, by_folder, measured, merged, read, slowest
 
 Phase = Literal["setup", "call", "teardown"]
 Outcome = Literal["passed", "failed", "skipped"]
-LONG, SHORT = Took(20, is_thorough=True), Took(1, is_thorough=False)
+LONG, SHORT = 20, 1
 
 
-def report(test: str, when: Phase, seconds: float, outcome: Outcome = "passed", *marks: str) -> pytest.TestReport:
-    return pytest.TestReport(test, (test, 0, test), dict.fromkeys(marks, 1), outcome, None, when, duration=seconds)
+def report(test: str, when: Phase, seconds: float, outcome: Outcome = "passed") -> pytest.TestReport:
+    return pytest.TestReport(test, (test, 0, test), {}, outcome, None, when, duration=seconds)
 
 
 def test_a_test_took_what_it_needed_before_and_after_it_too() -> None:
     run = measured(
         [
-            report("a.py::one", "setup", 1, "passed", "thorough"),
-            report("a.py::one", "teardown", 0.5, "passed", "thorough"),
-            report("a.py::one", "call", 2, "failed", "thorough"),
+            report("a.py::one", "setup", 1, "passed"),
+            report("a.py::one", "teardown", 0.5, "passed"),
+            report("a.py::one", "call", 2, "failed"),
             report("a.py::two", "teardown", 0.5),
             report("a.py::two", "setup", 0.1, "skipped"),
         ]
     )
 
-    assert run == {"a.py::one": Took(3.5, is_thorough=True), "a.py::two": None}
+    assert run == {"a.py::one": 3.5, "a.py::two": None}
 
 
 def test_what_did_not_run_keeps_what_it_took() -> None:

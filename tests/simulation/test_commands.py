@@ -28,18 +28,20 @@ def unwatched(blockbuster: BlockBuster) -> Iterator[None]:
     blockbuster.activate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", load_regression_seeds("commands"))
 def test_regression_seeds_of_operator_commands_pass(seed: int) -> None:
     check(run_commands(seed))
 
 
+@pytest.mark.slow
 def test_random_operator_commands_lose_no_acknowledged_write() -> None:
     first = fresh_seed()
     for seed in range(first, first + FRESH):
         check(run_commands(seed))
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(HUNG_S + 10)
 def test_many_random_command_orders_lose_no_acknowledged_write() -> None:
     options = ["--commands", "--seed", str(fresh_seed()), "--count", str(FRESH_THOROUGH), "--jobs", "2"]
@@ -57,6 +59,7 @@ def test_many_random_command_orders_lose_no_acknowledged_write() -> None:
     assert f"{FRESH_THOROUGH} seeds, 0 failed" in run.stdout
 
 
+@pytest.mark.slow
 def test_same_seed_repeats_commands_and_responses() -> None:
     first, second = run_commands(11), run_commands(11)
 

@@ -50,17 +50,19 @@ def fresh_seed() -> int:
     return random.SystemRandom().randrange(2**40)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", load_regression_seeds("core"))
 def test_regression_seeds_pass(seed: int) -> None:
     check(run_seed(seed))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", load_regression_seeds("projections"))
 def test_regression_seeds_with_projections_pass(seed: int) -> None:
     check(run_seed(seed, projections=True))
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(HUNG_S + 10)
 def test_invariants_hold_under_random_faults() -> None:
     """In processes of their own: coverage, which CI measures in this one, makes them five times as slow."""
@@ -79,7 +81,7 @@ def test_invariants_hold_under_random_faults() -> None:
     assert f"{FRESH} seeds, 0 failed" in run.stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.parametrize("part", range(PARTS))
 def test_projections_converge_after_random_faults(part: int) -> None:
     first, started_s = fresh_seed(), time.perf_counter()
@@ -89,6 +91,7 @@ def test_projections_converge_after_random_faults(part: int) -> None:
             break
 
 
+@pytest.mark.node
 @pytest.mark.parametrize("options", [[], ["--projections"]])
 def test_same_seed_gives_identical_trace(options: list[str]) -> None:
     command = [sys.executable, "-m", "tests.simulation.run", "--seed", "11", "--digest", *options]

@@ -7,7 +7,7 @@ import pytest
 from tests.soak.run import SoakOptions, run
 
 
-@pytest.mark.thorough
+@pytest.mark.drill
 @pytest.mark.timeout(300)
 async def test_a_node_keeps_its_promises_for_half_a_minute(tmp_path: Path) -> None:
     log_lines: list[str] = []

@@ -34,6 +34,7 @@ async def post_embeddings(url: str, body: Any) -> tuple[int, Any]:
         return response.status, await response.json()
 
 
+@pytest.mark.slow
 async def test_a_nodes_own_client_gets_the_embedders_vectors(url: str, embedder: BuiltinEmbedder) -> None:
     client = OpenAIEmbedder(
         model="any",

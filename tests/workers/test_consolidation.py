@@ -178,6 +178,7 @@ async def remote(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
     await summarizer.close()
 
 
+@pytest.mark.slow
 async def test_the_oldest_messages_of_a_long_conversation_are_summarized(rig: Rig) -> None:
     await rig.add_messages(THRESHOLD + 1)
 
@@ -374,6 +375,7 @@ async def test_messages_whose_summary_was_forgotten_are_summarized_again(rig: Ri
     assert "Hello 3;" not in (await rig.summaries())[0].text
 
 
+@pytest.mark.slow
 async def test_sessions_are_processed_page_by_page(rig: Rig) -> None:
     worker = rig.worker_of(MockSummarizer(), claim_max=2)
     rig.clock.wall_ms = AT_MS
@@ -416,6 +418,7 @@ async def test_messages_that_a_model_refuses_are_tried_fewer_at_a_time_and_given
     assert not await worker.consolidate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reply", ["[2026-05-01]", "user:", "Hello, I am a new assistant.", "The team is new. " * 40])
 async def test_extractive_fallback_is_used_if_the_model_gives_no_summary(
     reply: str, rig: Rig, server: FakeOpenAI, remote: OpenAISummarizer
@@ -450,6 +453,7 @@ async def test_truncated_answers_are_no_outage_and_the_error_says_what_to_set(
     assert [summary.model for summary in await rig.summaries()] == ["extractive"]
 
 
+@pytest.mark.slow
 async def test_a_slow_server_gets_as_much_as_it_summarizes_in_time(rig: Rig, server: FakeOpenAI) -> None:
     server.chat_always = delay_per_character(0.00002)
     slow = OpenAISummarizer(model="fake-model", base_url=server.url, api_key=None, clock=Clock(), deadline_s=0.4)
@@ -561,6 +565,7 @@ def test_summarizer_gets_the_local_dates_of_the_user() -> None:
     assert [each.day for each in transcript_lines(rows)] == ["2026-05-02", "2026-05-02"]
 
 
+@pytest.mark.slow
 def test_tool_results_are_not_attributed_to_the_user() -> None:
     original = '{"role":"user","content":[{"type":"tool_result","tool_use_id":"t1","content":"12 degrees"}]}'
     rows = [message(1, "How cold is it?"), message(2, "12 degrees")._replace(original=original)]

@@ -94,7 +94,7 @@ async def fill(node: Node) -> None:
         await node.log.add_message(f"m{index}", f"Saying number {index} is about the {index * 7}th house.")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_pending_messages_are_embedded_and_then_found(node: Node) -> None:
     await fill(node)
     before = await node.read("Saying number 3 is about the 21th house.")

@@ -78,6 +78,7 @@ def test_verify_hour_can_be_set_or_turned_off(value: str, expected: int | None) 
     assert parse_hour(value) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["24", "-1", "three", ""])
 def test_invalid_verify_hour_is_refused(value: str) -> None:
     with pytest.raises(ValueError, match="`off` or an hour from 0 to 23"):

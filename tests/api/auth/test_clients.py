@@ -74,7 +74,7 @@ async def leader(cluster: FakeCluster, node: Node, tmp_path: Path) -> AsyncItera
         await server.stop()
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("client", CLIENTS)
 async def test_every_client_keeps_its_key(client: str, leader: Node, server: HttpServer) -> None:
     if client in NEEDED and shutil.which(NEEDED[client]) is None:

@@ -140,6 +140,7 @@ async def test_a_user_of_the_issuer_sees_and_writes_to_his_sessions_alone(client
     assert (await client.request("GET", "/sessions/s1", ann))[0] == 401
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("claims", "expected_detail"),
     [

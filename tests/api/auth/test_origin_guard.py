@@ -137,6 +137,7 @@ async def test_a_member_of_the_cluster_is_known_by_the_name_that_clients_are_sen
         await server.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["/health", "/ready", "/swagger-ui/", "/api-docs/openapi.json"])
 async def test_probes_and_links_reach_routes_that_reveal_no_memory(guarded: HttpServer, target: str) -> None:
     """A load balancer's probe names any host, and a link in a foreign page says that it is foreign."""

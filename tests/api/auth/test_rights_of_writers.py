@@ -22,6 +22,7 @@ async def test_a_writer_does_not_learn_what_its_statement_ends_or_joins(keyed: K
     ] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("right", "method", "path", "body"),
     [

@@ -12,7 +12,7 @@ import pytest
 from engram.api.auth.credentials import BASE62_DIGITS, SEED_BYTES
 from tests.server_process import ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 OPERATOR = "an operator's key, forty characters long"
 

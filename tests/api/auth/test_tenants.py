@@ -11,10 +11,11 @@ from engram.workers.tenant_removal import TenantRemovalWorker
 from tests.api.auth.keyed import KeyedClient
 from tests.api.fake_cluster import FakeCluster
 from tests.api.node import Node, StoppedClock
+from tests.deadlines import DEADLINE_S
 
 
 def removal(node: Node) -> TenantRemovalWorker:
-    recorder = Recorder(node.log, node.projector, StoppedClock(), last_at_ms=lambda: 0, timeout_s=5)
+    recorder = Recorder(node.log, node.projector, StoppedClock(), last_at_ms=lambda: 0, timeout_s=DEADLINE_S)
     return TenantRemovalWorker(node.store, recorder)
 
 

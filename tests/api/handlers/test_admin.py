@@ -28,6 +28,7 @@ async def test_the_job_state_is_none_before_the_first_job(http: aiohttp.ClientSe
     assert (response.status, job["state"], job["what"]) == (200, "none", None)
 
 
+@pytest.mark.slow
 async def test_a_verification_starts_and_finishes(http: aiohttp.ClientSession) -> None:
     async with http.post("/sessions/s1/messages", json=MESSAGE):
         pass
@@ -79,6 +80,7 @@ async def test_search_matches_the_log_after_a_rebuild(http: aiohttp.ClientSessio
     assert await search("Oslo") == ["Ann moved to Oslo"]
 
 
+@pytest.mark.slow
 async def test_a_difference_in_a_document_names_its_namespace(http: aiohttp.ClientSession, node: Node) -> None:
     await http.put("/documents/users.ann/home", json={"value": {"city": "Porto"}})
     writer = await Database.open(node.store.path, ())

@@ -169,6 +169,7 @@ async def test_the_voters_are_set(
     assert cluster.done == [("change_membership", *done)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "expected_target", "leader_id"),
     [(None, None, 2), ({}, None, 2), ({"node_id": None}, None, 2), ({"node_id": 3}, 3, 3)],
@@ -221,6 +222,7 @@ async def test_a_cluster_error_is_returned_with_its_reason(
 LINEARIZABLE = [{"params": {"consistency": "linearizable"}}, {"headers": {"Engram-Consistency": "linearizable"}}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", LINEARIZABLE)
 @pytest.mark.usefixtures("impatient")
 async def test_a_linearizable_read_waits_for_the_leaders_read_index(

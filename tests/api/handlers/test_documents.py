@@ -242,6 +242,7 @@ async def test_a_leader_skips_a_put_only_if_its_leadership_is_confirmed(
     assert await read_error(await http.put(HOME, json=PORTO)) == (503, "no_leader")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_deletion_in_a_batch_and_its_retries_wait_for_the_erasure(http: ClientSession, node: Node) -> None:
     await batch(http, ("put", "k", PORTO))
@@ -332,6 +333,7 @@ async def test_a_bad_operation_names_the_value_and_the_limit(
     assert expected_detail in (await response.json())["detail"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["search", "batch", "namespaces"])
 async def test_a_namespace_may_be_called_like_a_route(http: ClientSession, name: str) -> None:
     path = f"/documents/{name}/home"

@@ -46,6 +46,7 @@ async def test_a_filter_at_its_limits_works(http: ClientSession) -> None:
     assert len((await send_request(http, "POST", "/documents/search", {"filter": condition}))["results"]) == 1
 
 
+@pytest.mark.slow
 async def test_a_filter_that_looks_at_too_many_values_is_refused(http: ClientSession) -> None:
     await put(http, 1, {"n": [0] * 100_000})
 
@@ -54,6 +55,7 @@ async def test_a_filter_that_looks_at_too_many_values_is_refused(http: ClientSes
     assert "more than 2000000 documents and values" in await detail(http, "/documents/search", {"filter": condition})
 
 
+@pytest.mark.slow
 async def test_a_large_response_is_refused_and_can_be_read_in_pages(http: ClientSession) -> None:
     await put(http, 70, {"t": "tea", "text": "x" * 250_000})
 
@@ -99,6 +101,7 @@ async def test_unpaged_responses_have_a_size_limit(http: ClientSession, monkeypa
     assert len((await send_request(http, "POST", "/sessions/s/search", {**search, "top_k": 1}))["results"]) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["{" + ",".join(["n[*]"] * 32) + "}", "{" + ",".join("n" * 64) + "}"])
 async def test_index_paths_that_multiply_a_document_are_refused(http: ClientSession, path: str) -> None:
     value = {"n": [0] * 100_000}

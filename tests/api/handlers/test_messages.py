@@ -314,7 +314,7 @@ async def test_an_invalid_idempotency_key_is_refused(http: ClientSession, own: d
     assert (response.status, (await response.json())["code"]) == (400, "invalid_id")
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("letter", ["ä", "中", "🙂", "\x01"], ids=["two bytes", "three", "four", "escaped"])
 async def test_a_message_of_a_mebibyte_is_taken_however_it_is_escaped(http: ClientSession, letter: str) -> None:
     text = "a" + letter * ((2**20 - 16) // len(letter.encode())) + " the end"
@@ -362,7 +362,7 @@ class TestTakingOut:
 
 
 class TestClearing:
-    @pytest.mark.thorough
+    @pytest.mark.slow
     async def test_clearing_messages_keeps_the_owner_and_facts(self, http: ClientSession, node: Node) -> None:
         owner = {"user_id": "ann"}
         for batch in range(3):

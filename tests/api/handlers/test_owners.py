@@ -136,6 +136,7 @@ async def test_a_follower_answers_by_itself(follower: ClientSession) -> None:
     assert list_sessions_by_section(await get_context(follower, user_id="ann", min_index="6"))["core"] == ["s1", "s2"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_a_follower_does_not_answer_before_it_has_what_a_client_saw(follower: ClientSession) -> None:
     responses = [

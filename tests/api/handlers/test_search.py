@@ -233,6 +233,7 @@ async def test_yesterday_is_in_the_users_time_zone(http: ClientSession, now: str
     assert hit["text"] == "I swam in the cold lake."
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_tokyo")
 @pytest.mark.parametrize(
     ("now", "day"),

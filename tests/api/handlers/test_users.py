@@ -145,6 +145,7 @@ async def test_forgetting_a_user_ends_every_session_by_one_event(node: Node, htt
     }
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("impatient")
 async def test_forgetting_and_its_retry_wait_for_the_erasure(node: Node, http: aiohttp.ClientSession) -> None:
     await add_message(http, "s1", "a secret", user_id="ann")
@@ -270,6 +271,7 @@ async def test_events_name_the_user_or_the_namespace_and_not_the_id_that_engram_
     assert events[-1]["user_digest"] == user_digest("default", "ben").hex()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_split", [False, True])
 @pytest.mark.parametrize("was_here", [False, True])
 async def test_an_older_export_does_not_bring_a_forgotten_user_back(

@@ -22,6 +22,7 @@ from engram.api.http.aiohttp_private import HttpProtocol, with_connection_close
 from engram.node.frontends.server import ListeningSite
 from tests.api.wire import read_response, request
 from tests.cluster.waiting import wait_until
+from tests.deadlines import DEADLINE_S
 
 IDLE_S = 1000.0
 
@@ -46,7 +47,7 @@ class Connection(NamedTuple):
         async def is_idle() -> bool:
             return self.protocol.is_awaiting_request
 
-        await wait_until(is_idle, describe_change("is_awaiting_request"), within_s=5)
+        await wait_until(is_idle, describe_change("is_awaiting_request"), within_s=DEADLINE_S)
 
 
 @asynccontextmanager
@@ -132,6 +133,7 @@ async def test_a_connection_is_idle_since_its_last_response() -> None:
         assert 0 <= line.protocol.idle_until_s - IDLE_S - requested_s < 5, describe_change("idle_until_s")
 
 
+@pytest.mark.slow
 async def test_queued_requests_are_detected_by_their_bodies() -> None:
     async with connected() as line:
         line.writer.write(request("GET", "/") + request("POST", "/", b"{}") + request("POST", "/", b"[]")[:-1])

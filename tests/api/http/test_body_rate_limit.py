@@ -36,6 +36,7 @@ def test_a_sender_below_the_rate_never_waits() -> None:
         assert coming.consume(rng.randrange(MEGABYTE), now_s) == 0
 
 
+@pytest.mark.slow
 async def test_long_bodies_arrive_whole_and_a_short_request_is_answered_meanwhile(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -61,6 +61,7 @@ def test_a_standstill_lasts_until_something_changes() -> None:
     assert standstill.stalled_seconds("b", 10) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["/sessions/s1/messages", "/export"])
 async def test_a_client_that_reads_nothing_is_disconnected(filled_node: Node, target: str) -> None:
     async with serving(filled_node, QUICK) as server:
@@ -79,6 +80,7 @@ async def test_a_client_that_reads_nothing_is_disconnected(filled_node: Node, ta
     writer.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", HANG_UPS, ids=[each.name for each in HANG_UPS])
 def test_an_aborted_request_is_released_at_once(tmp_path: Path, how: HangUp) -> None:
     async def claim() -> None:
@@ -111,6 +113,7 @@ async def test_a_request_that_does_not_end_ends_the_connection(node: Node, sent:
         writer.close()
 
 
+@pytest.mark.slow
 async def test_an_idle_connection_outlasts_a_request_that_does_not_end(node: Node) -> None:
     async with serving(node, QUICK._replace(head_s=1)) as server:
         idle_reader, idle = await used(server)
@@ -138,6 +141,7 @@ async def test_the_longest_idle_connection_is_evicted_at_the_limit(node: Node) -
             each.close()
 
 
+@pytest.mark.slow
 async def test_an_evicted_connection_is_cut_off_if_its_client_reads_nothing(node: Node) -> None:
     """What closes it waits for that client to take its answer."""
     async with serving(node, ConnectionLimits(stalled_s=0.5, check_interval_s=0.02, connections=1, idle_s=0)) as server:

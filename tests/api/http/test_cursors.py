@@ -43,7 +43,7 @@ def test_a_cursor_of_another_list_is_refused() -> None:
             decode_cursor(cursor, other)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("route", ["messages", "history"])
 async def test_a_page_ends_before_it_has_too_many_bytes(http: ClientSession, route: str) -> None:
     """What many clients ask for at once has to fit the memory, and nothing of the list is left out for that."""

@@ -15,7 +15,7 @@ from engram.api.openapi.unions import rewrite_unions
 from engram.api.routes import ROUTES
 from engram.api.server import HttpServer
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 PACKAGE = "generated_engram"
 

@@ -36,7 +36,7 @@ EXPECTED_OUTPUT = {
     "status": 404,
 }
 
-pytestmark = [pytest.mark.thorough, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.node, pytest.mark.timeout(600)]
 
 
 def require_tool(*commands: str) -> None:

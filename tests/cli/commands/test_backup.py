@@ -53,6 +53,7 @@ def test_restore_has_the_rows_and_digests_of_the_source(folder: DataFolder, run:
     assert asyncio.run(folder.digest()) == expected
 
 
+@pytest.mark.slow
 def test_a_restored_node_folds_to_the_same_digests(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:

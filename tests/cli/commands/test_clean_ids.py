@@ -60,6 +60,7 @@ def test_without_yes_sessions_are_only_listed(filled: DataFolder, run: Run) -> N
     assert asyncio.run(sessions(filled)) == before
 
 
+@pytest.mark.slow
 def test_sessions_are_renamed_and_forgotten_user_ids_are_in_no_file(filled: DataFolder, run: Run) -> None:
     assert files_containing(filled, BEN)
 

@@ -115,6 +115,7 @@ async def test_init_forms_the_cluster_on_the_addressed_node(nodes: Nodes) -> Non
     assert result.err == "cluster c1 has nodes 1, 2, 3, 4 (learner); node 1 leads\n"
 
 
+@pytest.mark.slow
 async def test_nodes_that_were_just_started_are_waited_for(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     starting: Iterator[Exception | None] = iter([NotReadyError("node 3 does not answer"), NotReadyError("nor 2"), None])
     initialize = nodes.follower.initialize
@@ -131,6 +132,7 @@ async def test_nodes_that_were_just_started_are_waited_for(nodes: Nodes, monkeyp
     assert len(result.err.splitlines()) == 2
 
 
+@pytest.mark.slow
 async def test_node_that_never_starts_is_reported(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:
@@ -189,6 +191,7 @@ async def test_adding_an_existing_voter_changes_no_votes(nodes: Nodes) -> None:
     assert (result.code, nodes.leader.done) == (0, [("add_learner", 3, "node-3:9001", None)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("node_id", "voters"), [(3, [1, 2]), (1, [2, 3]), (4, [1, 2, 3])])
 async def test_remove_uses_the_membership_of_the_leader(nodes: Nodes, node_id: int, voters: list[int]) -> None:
     nodes.follower.http.pop(3)  # what a follower knows may be old, and must not throw anybody out
@@ -353,6 +356,7 @@ async def test_a_standalone_node_has_no_cluster_to_show(nodes: Nodes, tmp_path: 
     assert result.err.endswith("NODE_ID and RAFT_ADDR make it part of a cluster (not_clustered)\n")
 
 
+@pytest.mark.slow
 async def test_tls_request_is_not_sent_to_the_plain_port_of_the_leader(
     folder: DataFolder, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

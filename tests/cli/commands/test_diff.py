@@ -14,6 +14,7 @@ from engram.events import FactUnpinned, MessageDeleted, VisibilityChanged, encod
 from tests.api.node import running_node
 from tests.cli.conftest import Run
 from tests.cli.data_folder import AT_MS, TEXT, DataFolder, conversation, document, message
+from tests.deadlines import DEADLINE_S
 from tests.projections.histories import appended, summarized
 
 
@@ -26,7 +27,7 @@ async def url(tmp_path: Path) -> AsyncIterator[str]:
         await server.start()
         for number in (1, 2):
             node.log.propose(encode([appended(f"m{number}", f"hello {number}", session_id="s/1")]))
-        await node.projector.wait_applied(2, timeout_s=5)
+        await node.projector.wait_applied(2, timeout_s=DEADLINE_S)
         yield server.url
         await server.stop()
 
@@ -110,7 +111,7 @@ async def test_document_diff_works_against_a_running_node(run: Run, url: str) ->
     assert result.out.splitlines()[1:] == ['+        3 document home: {"city":"Porto"}']
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("argv", "complaint"),
     [

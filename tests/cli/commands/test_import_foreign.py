@@ -119,7 +119,7 @@ def test_archives_of_one_export_are_imported_together(folder: DataFolder, run: R
     assert "ann" not in str(rows[3][1])
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_later_export_adds_only_new_messages_to_a_running_node(folder: DataFolder, run: Run, tmp_path: Path) -> None:
     later = json.loads(CONTENT)
     reply = {

@@ -82,6 +82,7 @@ def imported(run: Run, content: object, *options: str) -> dict[tuple[str | None,
     return texts_by_owners(run("export", "-").out)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", RECORDS)
 def test_each_record_goes_to_the_owners_that_it_names(folder: DataFolder, run: Run, kind: str) -> None:
     records = [RECORDS[kind](f"text {n}", **owner) for n, (owner, _) in enumerate(SPELLINGS)]
@@ -201,7 +202,7 @@ def import_into(run: Run, url: str, name: str, content: object, *options: str) -
     return result.code, result.err
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_a_session_of_another_user_in_the_node_gets_nothing(run: Run, url: str) -> None:
     for user in ("ann", "bob", "ann", "bob"):
         assert import_into(run, url, "a.json", [message(user, id="1", session_id="s/1", user_id=user)])[0] == 0
@@ -211,7 +212,7 @@ def test_a_session_of_another_user_in_the_node_gets_nothing(run: Run, url: str) 
     assert texts_by_owners(run("export", "--url", url, "-").out) == {("ann", None): ["ann"], ("bob", None): ["bob"]}
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_messages_imported_by_an_earlier_version_are_not_duplicated(run: Run, url: str) -> None:
     times = {"createdAt": "2026-03-04T09:30:00Z", "updatedAt": "2026-03-05T09:30:00Z"}
     newest_first = [message(text, timestamp=1_700_000_000 - n) for n, text in enumerate(("late", "early"))]

@@ -12,7 +12,7 @@ import pytest
 from engram_client import Engram
 from tests.server_process import PROJECT, ServerProcess, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 MANUAL = PROJECT / "docs" / "security.md"
 

@@ -81,6 +81,7 @@ def past(folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch) -> Past:
     return Past(folder, run, monkeypatch)
 
 
+@pytest.mark.slow
 def test_restored_node_has_no_data_deleted_since_the_backup(past: Past) -> None:
     code, stderr = past.restore(*past.deletions)
 
@@ -90,6 +91,7 @@ def test_restored_node_has_no_data_deleted_since_the_backup(past: Past) -> None:
     assert "default.jsonl has 3 deletions that are later than the backup" in stderr
 
 
+@pytest.mark.slow
 def test_data_not_deleted_since_the_backup_is_restored(past: Past) -> None:
     past.restore(*past.deletions)
 
@@ -156,6 +158,7 @@ def test_deletions_that_begin_too_late_are_refused_and_nothing_is_written(past: 
     assert not past.copy.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("content", "code", "expected_message"),
     [

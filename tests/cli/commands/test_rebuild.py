@@ -66,6 +66,7 @@ def test_lancedb_is_rebuilt_from_projections_that_were_behind(folder: DataFolder
     assert len(asyncio.run(stored_ids(folder.lance_path))) == 5
 
 
+@pytest.mark.node
 @needs_redis
 def test_rebuild_restores_redis_from_the_projections(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free_port: int
@@ -110,7 +111,7 @@ def test_there_is_no_redis_to_rebuild_where_none_is_set(folder: DataFolder, run:
     assert "REDIS_URL is not set" in result.err
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("argv", [["rebuild"], ["rebuild", "all"]])
 def test_default_target_is_all(folder: DataFolder, run: Run, argv: list[str]) -> None:
     asyncio.run(folder.write(conversation()))

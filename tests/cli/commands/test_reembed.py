@@ -31,6 +31,7 @@ async def read_space(folder: DataFolder) -> tuple[str, int, int]:
         await store.close()
 
 
+@pytest.mark.slow
 def test_every_message_gets_vectors_of_the_model_that_is_set(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(messages=7, model="another-model")))
 
@@ -43,7 +44,7 @@ def test_every_message_gets_vectors_of_the_model_that_is_set(folder: DataFolder,
     assert run("verify").code == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_second_reembed_embeds_nothing(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write(conversation(model="another-model")))
     run("reembed")
@@ -72,7 +73,7 @@ def test_new_dimension_creates_a_new_table(folder: DataFolder, run: Run, monkeyp
     assert len(asyncio.run(stored_ids(folder.lance_path, "small-model", 8))) == 3
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_reembed_resumes_after_ctrl_c(folder: DataFolder) -> None:
     await folder.write(conversation(messages=40))
     async with FakeOpenAI(dimension=8) as server:
@@ -106,7 +107,7 @@ def start(folder: DataFolder, environ: dict[str, str]) -> subprocess.Popen[str]:
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_unreachable_embedder_is_reported_and_nothing_is_lost(
     folder: DataFolder, run: Run, monkeypatch: pytest.MonkeyPatch, closed_port: int
 ) -> None:

@@ -16,7 +16,7 @@ from tests.fake_openai import FakeOpenAI
 from tests.server_process import ServerProcess
 from tests.test_reembed_node import BATCH, NEW, Gate, wait_until_reembedded, write
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 PROJECT = Path(__file__).parents[3]
 
@@ -80,7 +80,7 @@ async def test_command_shows_the_migration_and_reattaches_after_a_stop(
     assert (watching, watch_output) == (0, f"200 of 200 messages have vectors of {NEW}, 0 were refused\n")
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_refused_messages_are_counted_and_set_the_exit_code(
     server: ServerProcess, openai: FakeOpenAI, tmp_path: Path
 ) -> None:
@@ -92,7 +92,7 @@ async def test_refused_messages_are_counted_and_set_the_exit_code(
     assert stderr.endswith(f"199 of 200 messages have vectors of {NEW}, 1 were refused\n")
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_different_migration_is_rejected_while_one_runs(
     server: ServerProcess, openai: FakeOpenAI, tmp_path: Path
 ) -> None:
@@ -111,7 +111,7 @@ async def test_different_migration_is_rejected_while_one_runs(
     assert (done["model"], done["done"]) == (NEW, 200)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_rejection_by_the_node_is_reported(server: ServerProcess, tmp_path: Path, closed_port: int) -> None:
     url = ["--url", server.url]
     away = ["--embedder", "openai", "--model", NEW, "--dimension", "8", "--base-url", f"http://127.0.0.1:{closed_port}"]

@@ -179,7 +179,7 @@ def test_a_fact_that_is_forgotten_is_not_brought_back_by_its_duplicate(folder: D
     assert json.loads(run("replay", "--to", "4", "--session", "s1", "--json").out)["facts"] == []
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize(
     ("before", "left"),
     [
@@ -240,7 +240,7 @@ def test_serving_prints_nothing(folder: DataFolder, run: Run) -> None:
     assert "--serve prints nothing" in result.err
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_the_past_is_served_and_cannot_be_written(folder: DataFolder) -> None:
     await folder.write([message("s1", "m1", "Ann moved to Oslo"), message("s1", "m2", "Ann moved to Rome")])
     command = (sys.executable, "-m", "engram", "replay", "--to", "2", "--serve")

@@ -163,6 +163,7 @@ def test_the_first_row_that_lancedb_lacks_is_named(folder: DataFolder, run: Run)
     assert "run `engram rebuild lancedb`" in result.err
 
 
+@pytest.mark.slow
 def test_a_document_that_lancedb_lost_is_a_problem(folder: DataFolder, run: Run) -> None:
     asyncio.run(folder.write([document("home", '{"city":"Porto"}'), document("pet", '{"cat":"Tom"}')]))
     run("rebuild", "lancedb")

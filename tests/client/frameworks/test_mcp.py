@@ -158,7 +158,7 @@ async def test_a_host_in_this_process_remembers(node: ServerProcess, user: str, 
         await check_remembers(host)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("era", ERAS)
 async def test_a_host_on_standard_input_remembers(node: ServerProcess, user: str, era: str) -> None:
     async with Client(child(node.url, user), mode=era) as host:
@@ -734,7 +734,7 @@ async def test_resources_and_prompts_say_the_same_as_tools(host: Client, user: s
     assert text_of(without_topic.content).endswith("stopped.")
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_two_hosts_share_the_node_of_a_folder(tmp_path: Path) -> None:
     """The first one starts it; when it ends, the other starts another."""
     arguments = ("--local", str(tmp_path / "memory"))
@@ -747,7 +747,7 @@ async def test_two_hosts_share_the_node_of_a_folder(tmp_path: Path) -> None:
         assert "Otter" in await call(second, "recall")
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_a_node_that_does_not_start_says_why(tmp_path: Path) -> None:
     (tmp_path / "memory").write_text("a file, no folder")
 

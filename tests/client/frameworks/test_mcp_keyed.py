@@ -51,7 +51,7 @@ def guarded(node: ServerProcess, **settings: str) -> StdioServerParameters:
     return parameters.model_copy(update={"env": {**(parameters.env or {}), **settings}})
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(200)
 async def test_a_host_has_its_key_and_its_authority_from_the_environment(
     node: ServerProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -36,5 +36,6 @@ def test_citation_is_replaced_by_its_title() -> None:
     assert strip_markup(f"Open. {cited}", {"content_references": references}) == "Open. ([Bakery](https://example.org))"
 
 
+@pytest.mark.slow
 def test_unclosed_marks_take_linear_time() -> None:
     assert strip_markup("\ue200cite\ue202x" * 200_000, {}) == ""

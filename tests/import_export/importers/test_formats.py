@@ -69,6 +69,7 @@ def mixed(rng: random.Random, shape: Any) -> Any:
     return {**own, **others} if rng.random() < 0.2 else {**others, **own}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [7])
 @pytest.mark.parametrize("kind", FORMATS)
 def test_only_an_unusable_owner_stops_an_import_of_unexpected_shapes(kind: str, seed: int) -> None:

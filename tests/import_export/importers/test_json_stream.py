@@ -22,6 +22,7 @@ def cut(data: bytes, size: int) -> Iterator[bytes]:
     return (data[start : start + size] for start in range(0, len(data), size))
 
 
+@pytest.mark.slow
 @given(
     expected=RECORDS,
     size=st.integers(1, 40),
@@ -36,6 +37,7 @@ def test_records_of_a_list_are_the_same_however_they_arrive(
     assert list(iter_records(cut(data, size))) == expected
 
 
+@pytest.mark.slow
 @given(expected=RECORDS, cut_off=st.floats(0, 1, exclude_max=True), size=st.integers(1, 40))
 def test_a_list_that_was_cut_off_gives_what_came_before_and_an_error(
     expected: list[dict[str, object]], cut_off: float, size: int

@@ -65,7 +65,7 @@ def test_model_that_is_not_a_cross_encoder_is_refused(tmp_path: Path) -> None:
         CrossEncoder.load(write_model(tmp_path, with_head(labels=3)))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_logits_match_the_model_card() -> None:
     require_model(MINILM)
     texts = [

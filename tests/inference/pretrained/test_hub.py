@@ -9,7 +9,7 @@ from engram.errors import ConfigError
 from engram.inference.pretrained.sentence_model import SentenceModel
 from tests.inference.pretrained.hub import minilm, require_model
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def test_another_architecture_is_refused_before_its_weights_are_downloaded(

@@ -10,7 +10,7 @@ import pytest
 from engram.inference.pretrained.sentence_model import CHUNK_BYTES_MAX, MINILM_DIMENSION, MINILM_NAME, SentenceModel
 from tests.inference.pretrained.hub import minilm, require_model
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 EARLIER = Path(__file__).parents[2] / "golden" / "minilm.npy"
 """What version 0.1.0 made of the texts below, with rounded weights out of another's package."""

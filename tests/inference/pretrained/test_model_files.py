@@ -50,12 +50,14 @@ def test_missing_folder_is_not_looked_up_on_the_hub(location: str) -> None:
         resolve_model_folder(location, ())
 
 
+@pytest.mark.slow
 def test_a_model_that_was_downloaded_needs_no_network(hub_cache: Path) -> None:
     folder = add_to_cache(hub_cache, "someone/a-model", ["config.json", "model.safetensors"])
 
     assert resolve_model_folder("someone/a-model", ["config.json", "model.safetensors"]) == folder
 
 
+@pytest.mark.slow
 def test_cached_model_is_used_without_contacting_the_hub(hub_cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Left to itself, the hub's client tells it once a day who asks, whether a file is there or not."""
     folder = add_to_cache(hub_cache, "someone/a-model", ["config.json"])

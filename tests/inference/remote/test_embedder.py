@@ -138,7 +138,7 @@ async def test_each_text_gets_its_normalized_vector(embedder: OpenAIEmbedder) ->
     assert vectors.dtype == np.float32
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 def test_once_prepared_no_request_waits_for_an_import() -> None:
     program = """
 import asyncio, random, sys
@@ -257,6 +257,7 @@ async def test_redirect_to_another_host_is_not_followed(server: FakeOpenAI, naps
     await embedder.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [408, 409, 429, 500, 502, 503])
 async def test_temporary_failures_are_retried(
     status: int, embedder: OpenAIEmbedder, server: FakeOpenAI, naps: Naps
@@ -279,6 +280,7 @@ async def test_malformed_response_is_retried(
     assert len(naps.taken_s) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [hangs, drips])
 async def test_request_to_a_hanging_server_ends_at_the_deadline(fault: Fault, server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.2)
@@ -301,6 +303,7 @@ async def test_unreachable_server_is_a_temporary_failure(free_port: int, naps: N
     await embedder.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.02, 0.1])
 async def test_a_slow_server_gets_as_many_texts_as_it_embeds_in_time(
     seconds: float, server: FakeOpenAI, naps: Naps
@@ -333,6 +336,7 @@ async def test_no_query_is_sent_right_after_one_timed_out(server: FakeOpenAI, na
     await embedder.close()
 
 
+@pytest.mark.slow
 async def test_a_text_that_takes_longer_gets_more_time(server: FakeOpenAI, naps: Naps) -> None:
     embedder = connect(server.url, naps, deadline_s=0.5, clock=SystemClock())
     server.always = delay_per_text(0.6)
@@ -394,7 +398,7 @@ async def test_tries_are_bounded(embedder: OpenAIEmbedder, server: FakeOpenAI) -
     assert len(server.requests) == 5
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize(
     "fault",
     [refuses(400), refuses(401), refuses(403), refuses(404), refuses(413), refuses(418), is_too_wide, is_not_finite],
@@ -412,6 +416,7 @@ async def test_permanent_failures_are_not_retried(
     assert naps.taken_s == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [refuses(400), refuses(500), is_malformed, is_too_wide, resets])
 async def test_errors_contain_neither_the_text_nor_the_response(
     fault: Fault, embedder: OpenAIEmbedder, server: FakeOpenAI

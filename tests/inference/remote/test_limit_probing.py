@@ -59,7 +59,7 @@ async def test_wrong_dimension_error_states_both_numbers(server: FakeOpenAI, emb
     assert caught.value.is_outage
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("texts_max", [100, 32, 25, 10, 1])
 async def test_a_server_gets_as_many_texts_as_it_takes(
     texts_max: int, server: FakeOpenAI, embedder: OpenAIEmbedder
@@ -78,7 +78,7 @@ async def test_a_server_gets_as_many_texts_as_it_takes(
     assert probing_requests <= len(later_batch_sizes) + 10
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tokens_max", "sentence", "status"),
     [(512, CHINESE, 413), (512, LOG_LINE, 500), (256, ENGLISH, 400), (256, CHINESE, 422), (256, LOG_LINE, 400)],
@@ -113,6 +113,7 @@ async def test_the_vector_of_a_text_in_pieces_is_their_mean(server: FakeOpenAI, 
     np.testing.assert_allclose(actual, mean / np.linalg.norm(mean), atol=1e-5)
 
 
+@pytest.mark.slow
 async def test_several_limits_are_detected_together(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(texts=10, tokens=512, takes_dimensions=False, status=400)
     texts = chunks(CHINESE, 48)
@@ -140,7 +141,7 @@ async def test_a_request_that_is_too_large_as_a_whole_is_made_smaller(
     assert len(server.requests) - probing_requests <= 5
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_mixed_texts_fit_the_detected_limits(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.limits = Limits(texts=10, tokens=256, status=500)
     mixed = [*chunks(ENGLISH, 8), *chunks(CHINESE, 8), *chunks(LOG_LINE, 8), *chunks("=-/.,;: ", 8), *chunks("é", 4)]

@@ -62,6 +62,7 @@ async def test_long_message_is_truncated_with_a_note(server: FakeOpenAI, summari
     assert server.prompts[0].endswith("xx [7 more characters]")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "thoughts",
     [
@@ -106,6 +107,7 @@ async def test_failures_have_our_own_error_messages(
     assert len(server.chats) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [hangs, drips])
 async def test_a_server_that_does_not_answer_in_time_has_failed(server: FakeOpenAI, fault: Fault) -> None:
     summarizer = connect(server, deadline_s=0.2)
@@ -118,7 +120,7 @@ async def test_a_server_that_does_not_answer_in_time_has_failed(server: FakeOpen
     await summarizer.close()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reply", "words"),
     [(" \n", "without a text"), ("x" * (SUMMARY_BYTES_MAX + 1), f"wrote {SUMMARY_BYTES_MAX + 1} bytes")],
@@ -160,7 +162,7 @@ async def test_missing_finish_reason_is_accepted(server: FakeOpenAI, summarizer:
     assert await summarizer.summarize(MESSAGES) == "Ann moved to Oslo."
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["I moved to Oslo last week, and it rains. ", "我上周搬到了奥斯陆。", "17 of 4711 "])
 async def test_summary_of_a_truncated_prompt_is_rejected(
     server: FakeOpenAI, summarizer: OpenAISummarizer, text: str
@@ -233,6 +235,7 @@ async def timed_out(server: FakeOpenAI) -> AsyncIterator[OpenAISummarizer]:
     await summarizer.close()
 
 
+@pytest.mark.slow
 async def test_token_limit_grows_for_a_reasoning_model(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.thinks_tokens, server.refused_fields = 3000, {"max_tokens"}
 
@@ -243,6 +246,7 @@ async def test_token_limit_grows_for_a_reasoning_model(server: FakeOpenAI, timed
     ]
 
 
+@pytest.mark.slow
 async def test_token_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.thinks_tokens = 20_000
     with pytest.raises(SummarizerError, match="did not finish"):
@@ -252,6 +256,7 @@ async def test_token_limit_is_dropped_if_none_is_enough(server: FakeOpenAI, time
     assert sent_limits(server) == [*({"max_tokens": limit} for limit in (1000, 4000, 16_000)), {}]
 
 
+@pytest.mark.slow
 async def test_token_limit_is_omitted_if_the_server_refuses_it(server: FakeOpenAI, timed_out: OpenAISummarizer) -> None:
     server.refused_fields = {"max_tokens", "max_completion_tokens"}
 

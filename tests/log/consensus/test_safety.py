@@ -172,13 +172,13 @@ def keeps_voters(voters: frozenset[int], changes: tuple[Change, ...]) -> bool:
     return len(after) >= 2
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_safety_holds_under_random_faults(seed: int) -> None:
     BadDay(seed).run(MOVES)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_cluster_recovers_from_random_faults(seed: int) -> None:
     day = BadDay(seed, as_in_production=True)

@@ -188,6 +188,7 @@ async def written_and_erased(path: Path, entries: int) -> None:
         await log.rewrite(dict.fromkeys(range(1, log.last_index() + 1), b"gone"))
 
 
+@pytest.mark.slow
 async def test_startup_reclaims_the_space_of_erased_entries(path: Path) -> None:
     await written_and_erased(path, 6000)
     before_bytes = await asyncio.to_thread(files.file_size_bytes, path)
@@ -209,6 +210,7 @@ async def test_log_without_much_free_space_is_not_rebuilt(path: Path) -> None:
         assert await asyncio.to_thread(files.file_size_bytes, path) == before_bytes
 
 
+@pytest.mark.slow
 async def test_a_start_on_a_full_disk_leaves_the_log_as_it_is(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     await written_and_erased(path, 6000)
     before_bytes = await asyncio.to_thread(files.file_size_bytes, path)

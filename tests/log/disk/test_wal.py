@@ -120,7 +120,7 @@ def test_a_transaction_of_which_some_frames_never_came_was_not_durable(tmp_path:
         assert ending.frames == recovered(tmp_path, written.database, torn) == written.commits[-2]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_bit_in_any_transaction_but_the_last_is_found(written: Written) -> None:
     for number in range(1, written.commits[-2] + 1):
         for bit in bits_of_frame(number):
@@ -130,7 +130,7 @@ def test_a_bit_in_any_transaction_but_the_last_is_found(written: Written) -> Non
             assert ending.frames < number
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_bit_in_the_last_transaction_is_found_by_the_mark(written: Written) -> None:
     last = written.commits[-1]
     for number in range(written.commits[-2] + 1, last + 1):

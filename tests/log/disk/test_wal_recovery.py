@@ -57,6 +57,7 @@ async def test_a_flipped_bit_is_named_and_nothing_is_changed(killed: Path, index
     assert {path.name: path.read_bytes() for path in (killed, get_wal_path(killed), get_marker_path(killed))} == before
 
 
+@pytest.mark.node
 async def test_log_is_reported_as_locked_while_another_process_writes(tmp_path: Path) -> None:
     """Not that it is damaged: what is read of a file that is being written may be in no order."""
     path = tmp_path / "raft.db"

@@ -23,6 +23,7 @@ def member(node_id: int) -> Introduction:
     )
 
 
+@pytest.mark.slow
 async def test_the_last_node_leads_again_with_all_it_has_and_takes_others_in(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         last, *lost = cluster.running

@@ -28,7 +28,7 @@ async def restarted(cluster: Nodes) -> None:
     await cluster.until_led()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_voter_that_comes_back_with_an_empty_disk_gets_the_log_and_its_vote(tmp_path: Path) -> None:
     async with formed(tmp_path) as cluster:
         healing(cluster)
@@ -73,7 +73,7 @@ async def removed(cluster: Nodes) -> Node:
     return lost
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_next_leader_completes_an_interrupted_replacement(
     tmp_path: Path, interrupted: Callable[[], None]
 ) -> None:
@@ -86,7 +86,7 @@ async def test_next_leader_completes_an_interrupted_replacement(
         await until(lambda: lost.replica.membership.voters == {1, 2, 3, 4, 5}, within_s=60)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_member_returns_though_all_nodes_restart_after_its_removal(
     tmp_path: Path, interrupted: Callable[[], None]
 ) -> None:
@@ -103,7 +103,7 @@ async def test_a_member_returns_though_all_nodes_restart_after_its_removal(
         await until(lambda: lost.replica.membership.voters == {1, 2, 3}, within_s=60)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_member_that_an_operator_removes_meanwhile_stays_out(
     tmp_path: Path, interrupted: Callable[[], None]
 ) -> None:

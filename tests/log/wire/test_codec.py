@@ -109,6 +109,7 @@ SNAPSHOT_RESPONSES = st.builds(
 VOTE = Message(type=MessageType.VOTE, to=2, sender=1, term=3)
 
 
+@pytest.mark.slow
 @given(st.lists(MESSAGES, max_size=5), st.none() | HELLOS)
 def test_a_batch_comes_back_as_it_was_sent(messages: list[Message], hello: Hello | None) -> None:
     assert decode_batch(encode_batch(messages, hello)) == MessageBatch(hello, messages)
@@ -180,6 +181,7 @@ def test_arbitrary_bytes_are_read_or_refused(data: bytes) -> None:
             decode(data)
 
 
+@pytest.mark.slow
 @given(st.lists(MESSAGES, min_size=1, max_size=3), st.data())
 def test_damaged_bytes_are_read_or_refused(messages: list[Message], data: st.DataObject) -> None:
     frame = bytearray(encode_batch(messages))

@@ -136,6 +136,7 @@ async def test_a_node_that_has_all_the_rows_still_gets_the_message(row_count: in
         assert leader.follower_mailbox.arrived == [snapshot(100)]
 
 
+@pytest.mark.slow
 async def test_messages_pass_while_rows_travel() -> None:
     """On a connection of their own, and with their own flow control."""
     async with leading(Leader(rows(400, 64 * KIB))) as leader:
@@ -151,6 +152,7 @@ async def test_messages_pass_while_rows_travel() -> None:
         assert await leader.until_sent() == [True]
 
 
+@pytest.mark.slow
 async def test_snapshot_rows_are_rate_limited() -> None:
     """3 MiB at 8 MiB/s: the first part leaves at once, the rest in the time that it takes."""
     options = PeerOptions(snapshot_bytes_per_s=8 * MIB)
@@ -166,6 +168,7 @@ async def test_snapshot_rows_are_rate_limited() -> None:
 # What breaks.
 
 
+@pytest.mark.slow
 async def test_broken_transfer_is_resumed() -> None:
     restarted_mailbox = Mailbox()
     leader = Leader(rows(400, 64 * KIB))
@@ -213,6 +216,7 @@ async def test_a_snapshot_for_a_node_that_is_no_peer_is_reported() -> None:
         assert leader.error == "node 2 is not a peer"
 
 
+@pytest.mark.slow
 async def test_slow_receiver_blocks_the_sender_until_the_timeout() -> None:
     """128 MiB of rows for a node that takes none: what both ends and the way between them hold is little of it."""
     data = bytes(MIB)
@@ -272,6 +276,7 @@ def welcomed(store_id: str = "store-2") -> SnapshotResponse:
 AFTER = SnapshotResponse(after=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("responses", "error"),
     [
@@ -334,6 +339,7 @@ async def test_newer_snapshot_replaces_a_waiting_one() -> None:
         assert third_mailbox.arrived == [snapshot(90, to=3)]
 
 
+@pytest.mark.slow
 async def test_a_newer_snapshot_ends_the_transfer_for_an_older_and_goes_on_from_it() -> None:
     async with leading(Leader(rows(200, 64 * KIB))) as leader:
         inbox = leader.follower_mailbox
@@ -513,6 +519,7 @@ async def test_rows_that_are_not_those_of_the_snapshot_are_refused(entries: list
         assert door.mailbox.arrived == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("frame", "complaint"),
     [

@@ -142,6 +142,7 @@ def expected(caller: str, method: str) -> str:
     return "UNAVAILABLE: "
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", REQUESTS)
 async def test_a_node_is_who_its_certificate_says(method: str, certificate_folders: CertificateFolders) -> None:
     inbox = Mailbox()
@@ -216,6 +217,7 @@ async def test_dialer_accepts_only_the_certificate_of_the_expected_node(
 # Changing over.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first_has", "is_plain"), [("nothing", True), ("both", False), ("required", False)])
 async def test_node_migrating_to_tls_talks_to_plaintext_and_tls_nodes(
     first_has: str, certificate_folders: CertificateFolders, *, is_plain: bool
@@ -263,6 +265,7 @@ async def test_port_in_use_is_an_error_during_the_tls_migration(certificate_fold
 # Renewing.
 
 
+@pytest.mark.slow
 async def test_another_authority_takes_over_without_a_restart(certificate_folders: CertificateFolders) -> None:
     """First all trust both, then all get certificates of the new one, then nobody trusts the old one."""
     inbox = Mailbox()

@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 from engram.log.wire.tls_mux import TlsMultiplexer
+from tests.deadlines import DEADLINE_S
 from tests.server_process import find_free_port
 
 
@@ -21,6 +22,6 @@ async def test_stopping_the_multiplexer_closes_just_accepted_connections(turns: 
         await sorter.stop()
 
         client.settimeout(0)
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(DEADLINE_S):
             with suppress(ConnectionResetError):
                 assert await asyncio.get_running_loop().sock_recv(client, 1) == b""

@@ -280,6 +280,7 @@ PING_S = 5
 """After so long without a word gRPC asks whether a peer is still there: grpc_io.py."""
 
 
+@pytest.mark.node
 async def test_killed_peer_is_noticed_without_sending() -> None:
     mailbox = Mailbox()
     first = make_transport(1, mailbox)
@@ -340,6 +341,7 @@ async def test_a_stranger_that_the_listener_lets_in_is_heard() -> None:
         assert [(hello.sender, hello.address) for hello in pair.inbox.greetings] == [(1, f"{HOST}:0")]
 
 
+@pytest.mark.slow
 async def test_stop_never_blocks_on_peers() -> None:
     pair = Pair()
     async with running(pair.first, pair.second):
@@ -372,6 +374,7 @@ async def test_silent_host_times_out() -> None:
             assert one.status()[2].last_error == "not welcomed within 0.1 s"
 
 
+@pytest.mark.slow
 async def test_clients_that_vanish_at_any_moment_do_no_harm() -> None:
     mailbox = Mailbox()
     mailbox.admits_strangers = True
@@ -550,6 +553,7 @@ async def test_a_node_in_no_cluster_does_not_join_one_that_does_not_know_its_dis
         assert inbox.greetings == []
 
 
+@pytest.mark.slow
 async def test_of_two_clusters_that_greet_at_once_the_first_wins() -> None:
     one, inbox = newcomer()
     first, second = knowing(1, "first"), knowing(3, "second", PeerOptions(handshake_timeout_s=0.2))
@@ -640,6 +644,7 @@ def greeting(stream: int) -> bytes:
     return encode_batch((), make_hello(stream=stream))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("frames", "complaint"),
     [
@@ -720,6 +725,7 @@ class Broken(Mailbox):
         raise self._error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [ZeroDivisionError(), TimeoutError(), MalformedMessageError(), grpc.aio.UsageError()])
 async def test_a_listener_that_fails_on_a_message_stops_the_transport(error: Exception) -> None:
     first, second = make_transport(1, Mailbox()), make_transport(2, Broken(error))
@@ -781,7 +787,7 @@ def have_applied(nodes: Sequence[Node], entry: bytes) -> bool:
     return all(node.applied and node.applied[-1] == entry for node in nodes)
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 async def test_three_nodes_elect_a_leader_and_replicate() -> None:
     entries = [b"%d" % number for number in range(1_000)]
     async with cluster() as nodes:
@@ -791,6 +797,7 @@ async def test_three_nodes_elect_a_leader_and_replicate() -> None:
         assert [node.refused for node in nodes] == [[]] * 3
 
 
+@pytest.mark.slow
 async def test_two_of_three_nodes_go_on_without_their_leader() -> None:
     async with cluster() as nodes:
         leader = await elected(nodes)
@@ -834,6 +841,7 @@ async def test_shielded_task_cancelled_before_its_start_is_closed() -> None:
     assert inspect.getcoroutinestate(begun) == inspect.CORO_CLOSED
 
 
+@pytest.mark.node
 def test_grpc_recognizes_the_features_that_are_disabled() -> None:
     """It says so on stderr when a newer version does not; see `engram/__init__.py`."""
     script = "import engram, grpc; grpc.insecure_channel('127.0.0.1:1').close()"

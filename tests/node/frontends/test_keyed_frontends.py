@@ -10,7 +10,7 @@ import pytest
 from tests.node.frontends.test_frontends import FRONTENDS, Client, Response, frontend_pids, wait_until
 from tests.server_process import ServerProcess, coverage_environ, find_free_port
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 OPERATOR = "an operator's key of the settings, long enough"
 
@@ -118,7 +118,7 @@ def test_main_process_serves_rate_limited_tenants(node: Node, clients: Sequence[
     assert {(response.status, response.process) for response in responses} == {(200, node.main_process)}
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.timeout(300)
 def test_key_use_on_a_frontend_is_recorded(node: Node, clients: Sequence[Client]) -> None:
     key_id, key = node.make_key(["read"])

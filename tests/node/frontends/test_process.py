@@ -4,6 +4,8 @@ import socket
 import subprocess
 import sys
 
+import pytest
+
 from engram.node.frontends.shared_state import SharedState
 from tests.server_process import PROJECT
 
@@ -16,6 +18,7 @@ CHILD = [
 ]
 
 
+@pytest.mark.node
 def test_frontend_exits_cleanly_if_the_node_stops_during_startup() -> None:
     of_node, handing = socket.socketpair()
     with of_node:

@@ -67,6 +67,7 @@ async def passing(node: Node) -> AsyncIterator[HttpServer]:
                 taking.cancel()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", HANG_UPS, ids=[each.name for each in HANG_UPS])
 def test_aborted_request_is_released_at_once(tmp_path: Path, how: HangUp) -> None:
     async def claim() -> None:

@@ -37,7 +37,7 @@ from tests.projections.histories import (
     vector,
 )
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.node
 
 MARKER = "MARKER-4711"
 SPACE = EmbeddingSpace("model-a", 4)

@@ -49,6 +49,7 @@ async def harness(tmp_path: Path) -> AsyncIterator[DocumentHarness]:
     await store.close()
 
 
+@pytest.mark.slow
 async def test_document_is_copied_after_an_hour_without_changes(harness: DocumentHarness) -> None:
     at_ms = harness.clock.now_ms()
     version = await harness.put("home", {"city": "Porto", "likes": ["green tea"]}, tenant="acme")
@@ -110,6 +111,7 @@ async def test_deletion_erases_replaced_values(harness: DocumentHarness) -> None
     assert document_keys(harness.rows()) == ["other"]
 
 
+@pytest.mark.slow
 async def test_a_row_does_not_keep_an_old_value_for_days(harness: DocumentHarness) -> None:
     await harness.put("mood", {"count": 0})
     await harness.after(HOUR_S)
@@ -158,6 +160,7 @@ async def test_a_document_written_while_a_clock_was_ahead_holds_up_no_other(harn
     assert document_keys(harness.rows()) == ["early", "other"]
 
 
+@pytest.mark.slow
 async def test_many_documents_go_in_batches_and_none_twice(harness: DocumentHarness) -> None:
     total = 2 * BATCH_ROWS + 5
     await harness.put("first", {"a": "x"})
@@ -277,6 +280,7 @@ async def until(is_so: Callable[[], bool]) -> None:
             await pause(POLL_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "deletion",
     [

@@ -34,7 +34,7 @@ def test_written_rows_count_as_possibly_stored() -> None:
     assert (before, frontier.possibly_stored_rows([row(1), row(2)])) == ([], [row(1)])
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_ordinal_cache_keeps_only_the_latest_sessions() -> None:
     frontier = HighestOrdinalCache()
     rows = [row(number, session_id=f"s{number}") for number in range(ORDINAL_CACHE_SESSIONS_MAX + 10)]

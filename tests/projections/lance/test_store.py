@@ -173,7 +173,7 @@ async def test_a_search_sees_its_scope_only(store: LanceStore, scope: SearchScop
     assert await search_message_ids(store, scope) == expected
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_an_index_changes_no_answer(store: LanceStore) -> None:
     rows = [row(index, session_id=f"s{index % 9}") for index in range(1, INDEX_ROWS_MIN + 1)]
     await store.add(rows)
@@ -213,7 +213,7 @@ async def test_a_forgotten_message_is_in_no_file(store: LanceStore, tmp_path: Pa
     assert await search_message_ids(store, ALL) == ["m2", "m3"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_forgotten_session_leaves_no_file_that_held_it(store: LanceStore, tmp_path: Path) -> None:
     # Text in a large file is compressed, so that its bytes cannot be looked for: the files themselves must go. One
     # session of many is far below the tenth of a fragment from which LanceDB would rewrite it by itself.
@@ -253,6 +253,7 @@ async def test_forgetting_again_is_harmless(store: LanceStore) -> None:
     assert await search_message_ids(store, ALL) == ["m2"]
 
 
+@pytest.mark.slow
 async def test_old_versions_do_not_pile_up(store: LanceStore, tmp_path: Path) -> None:
     for index in range(1, 30):
         await store.add([row(index)])
@@ -402,7 +403,7 @@ async def test_invalid_uri_raises_lance_error() -> None:
     await store.stop()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_any_order_of_operations_keeps_exactly_the_expected_rows(store: LanceStore) -> None:
     chance = random.Random(20)
     expected: dict[tuple[str, str], EmbeddedRow] = {}

@@ -59,6 +59,7 @@ async def test_documents_not_yet_copied_are_no_difference(harness: DocumentHarne
     assert await findings(harness) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -78,6 +79,7 @@ async def test_a_difference_is_named(harness: DocumentHarness, change: partial[N
     assert await findings(harness) == [expected]
 
 
+@pytest.mark.slow
 async def test_a_document_that_was_never_forgotten_is_found(harness: DocumentHarness) -> None:
     await harness.happen(RecordDeleted(session_id=ANN, at_ms=9, name=record_name("", "c")))
 

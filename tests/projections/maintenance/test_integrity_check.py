@@ -70,6 +70,7 @@ async def test_intact_file_has_no_findings(store: PrimaryStore) -> None:
     assert {"sessions", "messages", "contents", "vectors", "facts", "timeline"} <= set(tables)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("index", "without"),
     [
@@ -177,7 +178,7 @@ async def test_a_table_is_read_again_when_the_deletion_is_done(
     assert set(steps) == {1}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_table_that_could_not_be_checked_is_reported(
     store: PrimaryStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:

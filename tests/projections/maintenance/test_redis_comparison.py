@@ -54,6 +54,7 @@ async def test_a_rebuilt_store_differs_in_nothing(server: RedisServer, harness: 
     assert len(server.contents()) == 6
 
 
+@pytest.mark.node
 async def test_rebuild_reports_progress(server: RedisServer, harness: RedisHarness) -> None:
     for number in range(250):
         await harness.write(appended("m1", session_id=f"s{number}"))
@@ -90,6 +91,7 @@ async def test_rebuild_fails_if_the_server_is_unreachable(primary: PrimaryStore,
     await harness.redis.close()
 
 
+@pytest.mark.node
 @pytest.mark.parametrize(
     ("spoil", "claim"),
     [

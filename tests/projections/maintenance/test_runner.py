@@ -157,6 +157,7 @@ async def test_the_first_key_that_differs_is_named_with_its_entry(tmp_path: Path
     assert "hello" not in str(job.findings)
 
 
+@pytest.mark.slow
 async def test_an_index_of_sqlite_that_lacks_a_row_is_found_beside_a_node_that_runs(tmp_path: Path) -> None:
     async with running_node(tmp_path) as node:
         await asyncio.to_thread(drop_row_from_index, node.path, "messages_by_id", "message_id = 'm2'")
@@ -197,6 +198,7 @@ async def test_without_redis_there_is_none_to_rebuild(tmp_path: Path) -> None:
             node.maintenance.start_job("redis")
 
 
+@pytest.mark.slow
 async def test_lancedb_is_dropped_and_written_again(tmp_path: Path) -> None:
     history: History = [*HISTORY, [appended("m9"), embedded("m9")]]
     async with running_node(tmp_path, history) as node:
@@ -227,6 +229,7 @@ async def test_rebuild_repairs_altered_read_models(tmp_path: Path) -> None:
         assert await node.store.digest() == digests
 
 
+@pytest.mark.slow
 async def test_rebuild_includes_concurrent_writes_and_erasures(tmp_path: Path) -> None:
     async def go_on(log: MemoryLog, store: PrimaryStore) -> None:
         await store.apply([log.append(deleted("m200")), log.append(appended("a new one"))])
@@ -262,6 +265,7 @@ async def test_an_erasure_and_the_exchange_of_the_files_wait_for_each_other(tmp_
     assert (tmp_path / "projections.db").stat().st_ino != before
 
 
+@pytest.mark.slow
 async def test_rebuild_all_does_the_read_models_and_then_the_feeds(tmp_path: Path) -> None:
     history: History = [*HISTORY, [appended("m9"), embedded("m9")]]
     async with running_node(tmp_path, history) as node:
@@ -297,6 +301,7 @@ async def test_a_log_that_cannot_be_folded_fails_the_job_alone(tmp_path: Path) -
         assert "log entry 3" in job.error
 
 
+@pytest.mark.node
 @needs_redis
 async def test_redis_is_compared_and_written_again(tmp_path: Path) -> None:
     with RedisServer(tmp_path / "redis", find_free_port()) as server:

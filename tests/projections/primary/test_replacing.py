@@ -23,7 +23,7 @@ from tests.server_process import PROJECT
 ENTRIES = to_entries([appended(f"m{number}") for number in range(20)])
 
 KILLS = [
-    die_at if die_at in {IN_THE_MIDDLE, 4, 6} else pytest.param(die_at, marks=pytest.mark.thorough)
+    die_at if die_at in {IN_THE_MIDDLE, 4, 6} else pytest.param(die_at, marks=pytest.mark.node)
     for die_at in range(STEPS + 2)
 ]
 """Always: in the middle of a file, if one is written; when the old write-ahead log is gone; and when the new file has the
@@ -154,7 +154,7 @@ async def test_cancelled_replacement_leaves_a_working_store(tmp_path: Path, monk
         assert (await store.counts()).messages == 21
 
 
-@pytest.mark.thorough
+@pytest.mark.node
 @pytest.mark.parametrize("die_at", KILLS)
 def test_a_process_killed_at_any_step_leaves_one_file_or_the_other_whole(tmp_path: Path, die_at: int) -> None:
     command = [sys.executable, "-m", "tests.projections.replacing_child", str(tmp_path), str(die_at)]

@@ -606,6 +606,7 @@ async def test_boot_id_is_read_from_the_machine(tmp_path: Path) -> None:
     await survivor.close()
 
 
+@pytest.mark.slow
 async def test_a_file_that_is_mostly_blanked_is_compacted_when_it_is_opened(tmp_path: Path) -> None:
     store = await open_store(tmp_path)
     batch = [[appended(f"m{n}-{k}", "x" * 200) for k in range(500)] for n in range(21)]

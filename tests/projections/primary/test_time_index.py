@@ -17,6 +17,7 @@ from engram.projections.primary.time_index import (
     time_at_log_index,
 )
 from engram.recorder import Recorder
+from tests.deadlines import DEADLINE_S
 from tests.projections.histories import Entry, MemoryLog, appended, open_store, scratch_folder
 from tests.test_recorder import ACCEPTED, FixedVerdicts, OneNodeLog, StoppedClock
 
@@ -43,7 +44,9 @@ def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
         clock, proposed = StoppedClock(START_MS), OneNodeLog()
         latest_ms = 0
         for number, writer in enumerate(writers):
-            recorder = Recorder(proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=1)  # noqa: B023
+            recorder = Recorder(
+                proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=DEADLINE_S
+            )  # noqa: B023
             written_ms = START_MS + number * STEP_MS
             if writer == "import":
                 await recorder.record_in_order([[appended(f"m{number}", at_ms=START_MS - DAY_MS + number)]])
@@ -71,6 +74,7 @@ def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
     return asyncio.run(run())
 
 
+@pytest.mark.slow
 @example(["ahead", "ahead", "right", "ahead"], 1)
 @given(st.lists(st.sampled_from(["right", "right", "ahead", "import"]), min_size=1, max_size=150), st.integers(1, 150))
 def test_fast_clock_neither_hides_nor_reveals_entries(writers: list[Writer], batch: int) -> None:

@@ -67,7 +67,7 @@ class TestBackfill:
             STATE,
         ]
 
-    @pytest.mark.thorough
+    @pytest.mark.node
     async def test_more_sessions_than_a_step_takes_are_all_written(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -100,6 +100,7 @@ class TestBackfill:
             await harness.read(limit=2)
             await harness.read(limit=WINDOW)
 
+    @pytest.mark.node
     async def test_backfill_includes_concurrent_changes(self, server: RedisServer, primary: PrimaryStore) -> None:
         harness = RedisHarness(primary, server.url)
         for number in range(300):
@@ -113,6 +114,7 @@ class TestBackfill:
 
             assert await harness.differences() == []
 
+    @pytest.mark.node
     @pytest.mark.parametrize("is_written", [False, True])
     async def test_backfill_completes_after_its_last_write_failed(
         self, server: RedisServer, primary: PrimaryStore, monkeypatch: pytest.MonkeyPatch, *, is_written: bool
@@ -227,6 +229,7 @@ class TestFeeding:
 
 
 class TestLoss:
+    @pytest.mark.node
     async def test_a_flushed_server_is_noticed_by_a_reader_and_filled_again(
         self, server: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -293,6 +296,7 @@ class TestLoss:
 
             assert await harness.differences() == []
 
+    @pytest.mark.node
     async def test_another_server_under_the_same_address_is_filled(
         self, server: RedisServer, primary: PrimaryStore, tmp_path: Path
     ) -> None:
@@ -325,7 +329,7 @@ class TestLoss:
 
             assert epoch_of(durable.contents()[STATE]) == epoch_of(state)
 
-    @pytest.mark.thorough
+    @pytest.mark.node
     async def test_sessions_that_ended_while_redis_was_away_are_gone_when_it_is_back(
         self, durable: RedisServer, primary: PrimaryStore
     ) -> None:
@@ -496,7 +500,7 @@ class TestUnreachable:
                 await harness.until(lambda: "OutOfMemory" in str(harness.feed.status().last_error), "it is said")
                 await harness.read()
 
-    @pytest.mark.thorough
+    @pytest.mark.node
     async def test_a_full_server_answers_and_forgets(self, primary: PrimaryStore, tmp_path: Path) -> None:
         with RedisServer(tmp_path / "full", find_free_port(), appendonly=True) as server:
             harness = RedisHarness(primary, server.url)
@@ -590,11 +594,12 @@ class TestForgetting:
             await harness.feed.wait_until_written(index, 0.01)
             server.resume()
 
+    @pytest.mark.node
     @pytest.mark.parametrize(
         ("appendonly", "save"),
         [
-            pytest.param(True, "", marks=pytest.mark.thorough),
-            pytest.param(False, "3600 1", marks=pytest.mark.thorough),
+            pytest.param(True, "", marks=pytest.mark.node),
+            pytest.param(False, "3600 1", marks=pytest.mark.node),
             (True, "3600 1"),
         ],
         ids=["aof", "rdb", "both"],
@@ -622,6 +627,7 @@ class TestForgetting:
 
                 await harness.until(lambda: not list(server.files_with("SECRET")), "the secret is gone")
 
+    @pytest.mark.node
     async def test_file_rewrite_is_resumed_after_a_crash(self, durable: RedisServer, primary: PrimaryStore) -> None:
         first = RedisHarness(primary, durable.url)
         await first.write(appended("m1", "SECRET"))

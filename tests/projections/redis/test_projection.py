@@ -41,6 +41,7 @@ def commands(server: RedisServer, name: str) -> int:
         return int(client.info("commandstats").get(f"cmdstat_{name}", {"calls": 0})["calls"])
 
 
+@pytest.mark.node
 async def test_a_conversation_is_read_from_redis_in_one_transaction(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url)
     await harness.write(appended("m1"), embedded("m1"), pinned("f1"))
@@ -104,6 +105,7 @@ async def test_a_paused_server_costs_one_bounded_wait(server: RedisServer, prima
         assert harness.is_trusted()
 
 
+@pytest.mark.node
 async def test_concurrent_reads_of_a_hanging_server_wait_together(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url, options=IDLE, deadline_s=DEADLINE_S)
     await harness.write(appended("m1"))
@@ -116,6 +118,7 @@ async def test_concurrent_reads_of_a_hanging_server_wait_together(server: RedisS
         server.resume()
 
 
+@pytest.mark.node
 async def test_late_responses_are_never_given_to_other_reads(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url, deadline_s=0.02)
     for number in range(40):
@@ -131,6 +134,7 @@ async def test_late_responses_are_never_given_to_other_reads(server: RedisServer
                 assert conversation.recent[0].message_id == f"m{number}"
 
 
+@pytest.mark.node
 async def test_a_reader_that_gives_up_leaves_nothing_behind(server: RedisServer, primary: PrimaryStore) -> None:
     harness = RedisHarness(primary, server.url)
     for number in range(40):
@@ -168,6 +172,7 @@ async def test_write_is_seen_by_every_later_read(server: RedisServer, primary: P
                 await asyncio.sleep(0)
 
 
+@pytest.mark.node
 async def test_reads_of_a_server_that_is_flushed_again_and_again_are_right(
     server: RedisServer, primary: PrimaryStore
 ) -> None:

@@ -82,6 +82,7 @@ def memory_items(context: Any) -> Any:
     return next(part["items"] for part in context["sections"] if part["name"] == "memories")
 
 
+@pytest.mark.node
 def test_explain_names_the_match_that_brings_an_answer_a_correction_and_a_later_change(user: User) -> None:
     user.store_conversation(
         "02-02", "Our maths tutor is Ottilie Brandvold.", "She charges 35 euros.", "no wait, 40", "Noted."
@@ -226,6 +227,7 @@ def test_a_long_answer_is_cut_to_its_matching_passage_and_says_so(user: User) ->
     assert item["tokens"] < 400 < item["left_out_tokens"]
 
 
+@pytest.mark.slow
 def test_a_large_budget_completes_a_long_list(user: User) -> None:
     colours = ["amber", "teal", "scarlet", "ivory", "mauve", "olive", "indigo", "coral", "ochre", "slate"]
     shapes = ["round", "oval", "square", "flat", "tiny", "heavy"]
@@ -326,6 +328,7 @@ def test_a_search_for_relevant_hits_only_finds_by_word_by_meaning_and_by_time(us
     assert [hit["text"] for hit in hits] == ["My sister moved to Leipzig."]
 
 
+@pytest.mark.slow
 def test_a_search_for_relevant_hits_only_keeps_a_word_that_all_messages_have(user: User) -> None:
     user.call("DELETE", f"/sessions/{user.user_id}-01-05")
     topics = ("The hydrangea cuttings rooted", "Quarterly invoices went astray", "Ferry timetables changed in Gotland")

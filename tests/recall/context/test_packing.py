@@ -369,7 +369,7 @@ def test_core_facts_leave_budget_for_the_users_last_message() -> None:
     assert len(section_pieces(context, "core")) > 3
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("max_tokens", [12, 16, 25, 40, 64, 100, 1000, 4000])
 def test_a_pasted_log_is_shown_by_its_ends_in_any_budget(max_tokens: int) -> None:
     log = "\n".join(f"12:{number % 60:02} GET /{number} 200" for number in range(9_000))

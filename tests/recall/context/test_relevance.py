@@ -2,6 +2,8 @@
 
 from collections.abc import Collection
 
+import pytest
+
 from engram.recall.context.memory_selection import READ_TERMS_MAX, MemorySelector
 from engram.recall.context.query import ContextQuery
 from engram.recall.context.relevance import find_relevant_matches
@@ -73,6 +75,7 @@ def test_neither_the_conversation_nor_a_repeat_of_the_question_is_the_measure_fo
     assert [(match.row, match.rank) for match in matches] == [(0, 1), (1, 1), (2, 1), (3, 2)]
 
 
+@pytest.mark.slow
 def test_of_many_related_documents_only_the_first_are_read() -> None:
     selector = MemorySelector(ContextQuery("tea", None, is_personal=True), None, (), (), 0, 0, 200, 0)
 

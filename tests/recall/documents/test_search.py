@@ -7,6 +7,7 @@ from itertools import permutations
 from pathlib import Path
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -140,6 +141,7 @@ async def test_a_document_that_changes_during_a_search_is_found_as_it_is_now(tmp
         assert [hit.row.value for hit in search_result.hits] == ['{"text":"a train to Faro"}']
 
 
+@pytest.mark.slow
 async def test_a_document_deleted_while_its_index_loads_is_not_cached(tmp_path: Path) -> None:
     entries = to_entries(
         [*(put_event(f"k{n}", f"tea {n}") for n in range(600)), *(delete_event(f"k{n}") for n in range(20))]
@@ -168,6 +170,7 @@ async def test_an_expired_document_is_not_found(tmp_path: Path) -> None:
         assert await search_keys(store, searcher, None, now_ms=10) == ["b"]
 
 
+@pytest.mark.slow
 async def test_filtering_continues_until_the_page_is_full(tmp_path: Path) -> None:
     history = [put_event(f"k{n:03}", "tea with milk" if n % 2 else "tea", n=n) for n in range(600)]
     rare = PathComparison(("n",), "lt", 3)
@@ -207,6 +210,7 @@ CHANGES = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(CHANGES, max_size=20), st.integers(1, 5))
 def test_an_index_that_followed_every_change_answers_as_one_built_afresh(history: list[Event], batch: int) -> None:
     async def check() -> None:

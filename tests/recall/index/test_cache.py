@@ -221,6 +221,7 @@ async def test_an_index_that_is_loaded_while_messages_are_forgotten_is_not_kept(
         assert indexes.size_bytes == 0
 
 
+@pytest.mark.slow
 async def test_an_index_is_built_afresh_when_its_speakers_cannot_be_numbered_anew() -> None:
     reads = MemoryReads()
     for number in range(SPEAKERS_MAX + 1):

@@ -72,6 +72,7 @@ async def test_an_index_built_by_a_search_is_stored_however_short() -> None:
     indexes.close()
 
 
+@pytest.mark.slow
 async def test_a_long_session_is_stored_only_after_growing_by_its_share() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
@@ -128,7 +129,7 @@ async def test_a_session_that_lost_a_message_meanwhile_is_not_sealed() -> None:
     assert reads.held[1].blob is None
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN * GROWTH_DIVISOR * 2)
@@ -145,7 +146,7 @@ async def test_blobs_are_stored_again_after_the_read_models_are_rebuilt() -> Non
     indexes.close()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_the_persister_pauses_only_while_the_log_is_written() -> None:
     reads = MemoryReads()
     add_messages(reads, ROWS_MIN, 1)

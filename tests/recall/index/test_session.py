@@ -97,6 +97,7 @@ def test_folding_again_changes_nothing(conversation: tuple[list[MessageRow], lis
     assert index.to_bytes() == before
 
 
+@pytest.mark.slow
 @given(conversations())
 def test_an_index_comes_back_from_its_bytes(conversation: tuple[list[MessageRow], list[VectorRow]]) -> None:
     index = build_index(*conversation)
@@ -107,7 +108,7 @@ def test_an_index_comes_back_from_its_bytes(conversation: tuple[list[MessageRow]
     assert reopened.to_bytes() == index.to_bytes()
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @given(conversations(), st.integers(0, 20))
 def test_a_sealed_part_and_a_tail_answer_as_all_sealed(
     conversation: tuple[list[MessageRow], list[VectorRow]], sealed: int
@@ -163,6 +164,7 @@ def test_a_term_is_found_in_sealed_rows_and_in_the_tail() -> None:
     assert find_word_counts(index, "violin") == []
 
 
+@pytest.mark.slow
 def test_many_messages_are_sealed_on_the_way() -> None:
     index = SessionIndex.empty()
     for ordinal in range(2000):
@@ -173,6 +175,7 @@ def test_many_messages_are_sealed_on_the_way() -> None:
     assert index.size_bytes / 2000 < 200
 
 
+@pytest.mark.slow
 def test_rows_beyond_two_bytes_are_found() -> None:
     index = SessionIndex.empty()
     for start in range(0, 70_000, 10_000):

@@ -221,7 +221,7 @@ async def test_a_search_uses_both_embedders_and_is_degraded_when_one_fails() -> 
     assert [hit.message.text for hit in one.hits] == ["beta"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_minilm_reads_a_query_by_the_weights_of_its_words(minilm_embedder: PretrainedEmbedder) -> None:
     queries = QueryEmbedder([minilm_embedder])
     query = "Did the doctor take the train?"
@@ -236,7 +236,7 @@ async def test_minilm_reads_a_query_by_the_weights_of_its_words(minilm_embedder:
     assert float(of_train @ train) > float(of_doctor @ train)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_searcher_finds_by_minilm_and_the_builtin_one_at_once(minilm_embedder: PretrainedEmbedder) -> None:
     builtin = await asyncio.to_thread(BuiltinEmbedder)
     sentences = ["The physician gave her medication", "We sailed across the lake", "Quarterly taxes are due in May"]

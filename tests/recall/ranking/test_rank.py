@@ -408,7 +408,7 @@ HOSTILE = [
 ]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("query", HOSTILE, ids=lambda text: repr(text[:8]))
 @pytest.mark.parametrize("direction", [None, EAST, np.zeros(2, np.float32)], ids=["none", "some", "zero"])
 def test_no_query_gives_a_nan_score(query: str, direction: np.ndarray | None) -> None:

@@ -121,6 +121,7 @@ def test_turns_near_rows_are_those_that_have_one_around_them(drawn: tuple[TalkTu
     assert reached.tolist() == np.flatnonzero(expected).tolist()
 
 
+@pytest.mark.slow
 @given(rows())
 def test_a_table_of_turns_side_by_side_sums_as_the_rows_do(drawn: tuple[TalkTurns, npt.NDArray[np.float32]]) -> None:
     talk_turns, counts = drawn

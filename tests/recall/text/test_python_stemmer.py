@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from engram.recall.text.terms import Stemmer  # type: ignore[attr-defined]
 
 WORDS = {
@@ -36,6 +38,7 @@ print(json.dumps([Stemmer.__module__, stems]))
 """
 
 
+@pytest.mark.node
 def test_stems_are_the_same_without_pystemmer() -> None:
     words = {language: text.split() * 100 for language, text in WORDS.items()}
     expected = {language: list(map(Stemmer(language, 0).stemWord, each)) for language, each in words.items()}

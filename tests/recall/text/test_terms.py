@@ -3,6 +3,7 @@
 from collections import Counter
 from itertools import pairwise
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -149,6 +150,7 @@ def test_a_long_text_without_spaces_has_every_pair_also_where_it_is_read_in_part
     assert split_words(text) == [*text, *map("".join, pairwise(text))]
 
 
+@pytest.mark.slow
 def test_the_terms_of_a_long_text_are_counted_as_if_at_once() -> None:
     text_words = [f"word{number * 31 % 50_000}" for number in range(2 * PART_WORDS + 5)]
 

@@ -294,6 +294,7 @@ async def test_follower_adopts_the_embedder_of_the_newest_vectors(rig: Rig) -> N
     assert rig.around.used[-1] == (NEW, [OLD])
 
 
+@pytest.mark.slow
 async def test_leader_ignores_late_vectors_of_the_old_embedder(rig: Rig) -> None:
     await rig.write(texts(300), OLD)
     embedders = rig.embedders(Near(OLD))

@@ -56,7 +56,7 @@ def numbered(count: int) -> list[str]:
     return [f"text {number}" for number in range(count)]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("entry_messages", [1, 7, 500])
 async def test_every_message_gets_vectors_of_the_other_model_once(entry_messages: int) -> None:
     count = 2 * PAGE_MESSAGES + 3
@@ -89,7 +89,7 @@ async def test_messages_with_current_vectors_are_skipped(server: FakeOpenAI, emb
     assert server.texts == [*numbered(3), "one more"]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_refused_message_is_counted_and_stops_nobody(server: FakeOpenAI, embedder: OpenAIEmbedder) -> None:
     server.poison = "text 1500"
     memory = Memory(numbered(2000), entry_messages=400)

@@ -155,6 +155,7 @@ async def test_a_long_text_gets_a_vector_a_chunk_in_one_event(rig: Rig) -> None:
     assert max(len(chunk) for chunk in rig.server.texts) <= CHUNK_BYTES_MAX
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("window", [128, 256, 512])
 @pytest.mark.parametrize("sentence", ["Sentence {} of a few words. ", "{}, 17, 4; ", "我上周搬到了{}号。"])
 async def test_a_server_that_cuts_texts_off_silently_gets_only_what_it_reads(
@@ -251,6 +252,7 @@ async def test_a_long_message_is_embedded_without_the_part_that_is_refused(rig: 
     assert all("poison" not in text[chunk.start : chunk.end] for chunk in chunks)
 
 
+@pytest.mark.slow
 async def test_long_message_is_embedded_by_a_server_with_small_limits(rig: Rig) -> None:
     rig.server.limits = Limits(texts=10, tokens=512)
     memory = Memory(["".join(f"GET /orders/{number} took {number % 90} ms\n" for number in range(3000))])
@@ -301,7 +303,7 @@ async def test_a_message_that_succeeds_in_the_end_is_not_given_up(rig: Rig) -> N
     assert memory.abandoned == {}
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [refuses(500), refuses(429), refuses(429, "40"), refuses(401), refuses(404), resets])
 async def test_outage_does_not_count_against_messages(fault: Fault, rig: Rig) -> None:
     rig.server.always = fault
@@ -319,7 +321,7 @@ async def test_outage_does_not_count_against_messages(fault: Fault, rig: Rig) ->
     assert memory.waiting() == []
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 async def test_a_message_that_is_never_answered_does_not_hold_up_the_others(rig: Rig) -> None:
     hasty = Rig(rig.server, deadline_s=0.1)
     rig.server.poison, rig.server.always = "poison", hangs_on_poison
@@ -338,6 +340,7 @@ async def test_a_message_that_is_never_answered_does_not_hold_up_the_others(rig:
     await hasty.embedder.close()
 
 
+@pytest.mark.slow
 async def test_server_that_always_times_out_does_not_count_against_messages(rig: Rig) -> None:
     hasty = Rig(rig.server, deadline_s=0.05)
     rig.server.always = hangs
@@ -481,6 +484,7 @@ async def test_waits_grow_while_an_outage_lasts(rig: Rig) -> None:
     assert set(memory.vectors) == {"m0"}
 
 
+@pytest.mark.slow
 async def test_a_server_that_asks_for_a_long_wait_gets_it(rig: Rig) -> None:
     rig.server.faults.append(refuses(429, "300"))
     memory = Memory(["one"])
