@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from engram.errors import HandingOverError, NoLeaderError, NotLeaderError, OverloadedError, TimedOutError
 from engram.events import Event, FactPinned, decode
-from engram.log.proposals import LogPosition
+from engram.log.request_batching import LogPosition
 from engram.projections.state_machine.state import Outcome, Verdict
 from engram.recorder import Recorder
 from tests.deadlines import DEADLINE_S

@@ -20,7 +20,7 @@ from engram.inference.builtin_embedder import BuiltinEmbedder
 from engram.inference.factory import AnyEmbedder
 from engram.inference.tokens import TokenCounter
 from engram.ingest import TextPreparer
-from engram.log.proposals import LogPosition
+from engram.log.request_batching import LogPosition
 from engram.node.storage import create_origin_guard, make_embedder
 from engram.observability.metrics import Metrics
 from engram.projections.entries import ReadableLog

@@ -11,8 +11,8 @@ from engram.log.cluster import Cluster
 from engram.log.consensus.types import ConfState
 from engram.log.disk.sqlite import TAIL_CACHE_BYTES_MAX, SqliteLog
 from engram.log.options import ReplicaOptions
-from engram.log.proposals import LogPosition
 from engram.log.replica import Replica
+from engram.log.request_batching import LogPosition
 from engram.log.transport_adapter import TransportAdapter
 from engram.tls.nodes import NodeTls
 from engram.util.clock import SystemClock

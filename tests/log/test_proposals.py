@@ -8,7 +8,7 @@ from engram.log.consensus.config import RaftConfig
 from engram.log.consensus.rawnode import RawNode
 from engram.log.consensus.types import ConfState, DropReason, Message, MessageType, ProposalDroppedError, Role
 from engram.log.options import UNCOMMITTED_BYTES_MAX
-from engram.log.proposals import ProposalQueue
+from engram.log.request_batching import ProposalQueue
 from engram.util.clock import SystemClock
 from tests.log.consensus.memory_storage import MemoryStorage
 from tests.log.replicas import Transactions

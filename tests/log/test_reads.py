@@ -6,7 +6,7 @@ import pytest
 
 from engram.errors import NotReadyError
 from engram.log.consensus.types import ReadState
-from engram.log.proposals import PendingReads
+from engram.log.request_batching import PendingReads
 
 PREFIX = bytes(8)
 

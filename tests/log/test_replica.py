@@ -7,8 +7,8 @@ import pytest
 from engram.errors import NoLeaderError, NotReadyError, OverloadedError, TooLargeError
 from engram.log.consensus.types import Entry, Role
 from engram.log.options import PROPOSAL_BYTES_MAX, UNCOMMITTED_BYTES_MAX
-from engram.log.proposals import LogPosition
 from engram.log.replica import Replica
+from engram.log.request_batching import LogPosition
 from engram.util.clock import SystemClock
 from tests.log.logs import bytes_on_disk, opened, read_outside, retained
 from tests.log.replicas import Transactions, collected, committed_alone, payloads, running

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from engram.api.auth.credentials import generate_key
+from engram.api.auth.key_format import generate_key
 from engram.events import KeyMade
 from engram.node import auth_setup as admission_module
 from engram.node.auth_setup import AuthSetup

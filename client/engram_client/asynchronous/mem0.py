@@ -221,7 +221,7 @@ class AsyncMem0Store:
         location = parse_memory_id(memory_id)
         if location is None or await self._get_document(location) is None:
             raise _not_found_error(memory_id)
-        await self._documents_at(location).delete(location.key)
+        await self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
 
     async def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Mem0Item:
@@ -255,7 +255,7 @@ class AsyncMem0Store:
         version = await self._get_document(location)
         changes: list[Mem0Item] = []
         while version is not None and location is not None:
-            before = await self._documents_at(location).get(location.key, as_of=version.index - 1)
+            before = await self._documents_client_for(location).get(location.key, as_of=version.index - 1)
             changes.append(build_history_entry(memory_id, before, version))
             version = before
         return changes[::-1]
@@ -264,11 +264,11 @@ class AsyncMem0Store:
         """Return the namespaces that have memories: one for each user."""
         return await self.client.documents(self._collection).namespaces().all()
 
-    def _documents_at(self, location: MemoryLocation) -> AsyncDocuments:
+    def _documents_client_for(self, location: MemoryLocation) -> AsyncDocuments:
         return self.client.documents(self._collection, location.label)
 
     async def _get_document(self, location: MemoryLocation | None) -> DocumentView | None:
-        return None if location is None else await self._documents_at(location).get(location.key)
+        return None if location is None else await self._documents_client_for(location).get(location.key)
 
     async def _try_update(self, location: MemoryLocation | None, memory_id: str, changes: Payload) -> bool:
         """Update a memory; return False if someone else changed it concurrently."""
@@ -277,7 +277,9 @@ class AsyncMem0Store:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
         try:
-            await self._documents_at(location).put(location.key, payload, index=INDEXED_FIELDS, if_index=document.index)
+            await self._documents_client_for(location).put(
+                location.key, payload, index=INDEXED_FIELDS, if_index=document.index
+            )
         except ConflictError as error:
             if error.code != "document_changed":
                 raise

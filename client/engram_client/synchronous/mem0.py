@@ -220,7 +220,7 @@ class Mem0Store:
         location = parse_memory_id(memory_id)
         if location is None or self._get_document(location) is None:
             raise _not_found_error(memory_id)
-        self._documents_at(location).delete(location.key)
+        self._documents_client_for(location).delete(location.key)
         return {"message": "Memory deleted successfully!"}
 
     def delete_all(self, user_id: object = None, agent_id: object = None, run_id: object = None) -> Mem0Item:
@@ -254,7 +254,7 @@ class Mem0Store:
         version = self._get_document(location)
         changes: list[Mem0Item] = []
         while version is not None and location is not None:
-            before = self._documents_at(location).get(location.key, as_of=version.index - 1)
+            before = self._documents_client_for(location).get(location.key, as_of=version.index - 1)
             changes.append(build_history_entry(memory_id, before, version))
             version = before
         return changes[::-1]
@@ -263,11 +263,11 @@ class Mem0Store:
         """Return the namespaces that have memories: one for each user."""
         return self.client.documents(self._collection).namespaces().all()
 
-    def _documents_at(self, location: MemoryLocation) -> Documents:
+    def _documents_client_for(self, location: MemoryLocation) -> Documents:
         return self.client.documents(self._collection, location.label)
 
     def _get_document(self, location: MemoryLocation | None) -> DocumentView | None:
-        return None if location is None else self._documents_at(location).get(location.key)
+        return None if location is None else self._documents_client_for(location).get(location.key)
 
     def _try_update(self, location: MemoryLocation | None, memory_id: str, changes: Payload) -> bool:
         """Update a memory; return False if someone else changed it concurrently."""
@@ -276,7 +276,9 @@ class Mem0Store:
             raise _not_found_error(memory_id)
         payload = stamp_payload({**document.value, **changes})
         try:
-            self._documents_at(location).put(location.key, payload, index=INDEXED_FIELDS, if_index=document.index)
+            self._documents_client_for(location).put(
+                location.key, payload, index=INDEXED_FIELDS, if_index=document.index
+            )
         except ConflictError as error:
             if error.code != "document_changed":
                 raise

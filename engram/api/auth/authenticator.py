@@ -15,7 +15,7 @@ from typing import Final, Literal, NamedTuple
 from aiohttp import hdrs
 
 from engram.api.auth.claims import RIGHTS_CLAIMS
-from engram.api.auth.credentials import KEY_PREFIX, OPERATOR_KEY_ID, derive_operator_signer, parse_key
+from engram.api.auth.key_format import KEY_PREFIX, OPERATOR_KEY_ID, derive_operator_signer, parse_key
 from engram.api.auth.login import LOGIN_TTL_S, LoginThrottle, extract_cookie_tokens
 from engram.api.auth.oidc import OidcIssuer
 from engram.api.auth.rights import (
@@ -37,7 +37,7 @@ from engram.util.lru import LRU
 
 AuthSetting = Literal["auto", "optional", "off"]
 """When keys are required. `auto`: once there are any. `optional`: requests without one are still accepted. `off`: never, as a proxy in
-front authenticates."""
+frontend authenticates."""
 
 KEY_HEADER: Final = "X-API-Key"
 TENANT_HEADER: Final = "Engram-Tenant"

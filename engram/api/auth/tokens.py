@@ -14,7 +14,7 @@ from jwt.algorithms import OKPAlgorithm
 from jwt.types import SigOptions
 from msgspec import UNSET, Meta, UnsetType
 
-from engram.api.auth.credentials import TokenSigner, load_public_key
+from engram.api.auth.key_format import TokenSigner, load_public_key
 from engram.api.auth.rights import MEMORY_RIGHTS, Access, expand_rights
 from engram.errors import UnauthenticatedError
 from engram.events import Right, SessionRestriction

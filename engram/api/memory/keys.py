@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from engram.api.auth.credentials import PublicCredential, generate_key
+from engram.api.auth.key_format import PublicCredential, generate_key
 from engram.api.auth.rights import MEMORY_RIGHTS, SERVICE_RIGHTS, expand_rights
 from engram.api.memory.replicated_writes import ReplicatedWriter
 from engram.errors import ConflictError, ForbiddenError, InvalidError, NotFoundError, PendingError

@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.table import Table
 
 from engram.api.auth.authenticator import DAY_MS
-from engram.api.auth.credentials import parse_key
+from engram.api.auth.key_format import parse_key
 from engram.api.auth.tokens import TokenClaims, sign_token
 from engram.api.handlers.keys import KeyList, KeyMadeView, KeyView
 from engram.api.http.times import format_time

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from engram.import_export.importers import chatgpt, claude, letta, mcp_memory, mem0, plain_messages, zep
 from engram.import_export.importers.conversation import ForeignConversation
 from engram.import_export.importers.json_stream import Record
-from engram.import_export.importers.owners import assign_owners, find_owners
+from engram.import_export.importers.owners import find_owners, with_owners
 
 
 class ForeignFormat(NamedTuple):
@@ -24,7 +24,7 @@ def _per_record_reader(
     read: Callable[[Record], Iterator[ForeignConversation]],
 ) -> Callable[[Iterable[Record], str], Iterator[ForeignConversation]]:
     """Return a function that reads the records of a file one by one, and gives them the owners that they name."""
-    return lambda records, _: (assign_owners(each, find_owners(record)) for record in records for each in read(record))
+    return lambda records, _: (with_owners(each, find_owners(record)) for record in records for each in read(record))
 
 
 FORMATS: Final[Mapping[str, ForeignFormat]] = {

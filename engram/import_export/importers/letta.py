@@ -20,7 +20,7 @@ from engram.import_export.importers.conversation import (
     split_into_facts,
 )
 from engram.import_export.importers.json_stream import Record
-from engram.import_export.importers.owners import as_json_object, assign_owners, find_owners
+from engram.import_export.importers.owners import as_json_object, find_owners, with_owners
 from engram.import_export.importers.times import parse_time_ms
 
 _NON_CHAT_REASON: Final = "instructions, events, calls of tools, and what they answered"
@@ -58,9 +58,7 @@ def read_record(record: Record) -> Iterator[ForeignConversation]:
 def _assign_owners(conversation: ForeignConversation, agent: Record, file: Record) -> ForeignConversation:
     owners = find_owners(agent, file)
     name = sanitize_text(agent.get("name"))
-    return assign_owners(
-        conversation, owners._replace(agent_id=owners.agent_id or (name if is_valid_id(name) else None))
-    )
+    return with_owners(conversation, owners._replace(agent_id=owners.agent_id or (name if is_valid_id(name) else None)))
 
 
 def _is_agent(record: Record) -> bool:

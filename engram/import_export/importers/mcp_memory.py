@@ -18,7 +18,7 @@ from engram.import_export.importers.conversation import (
 )
 from engram.import_export.importers.json_stream import Record
 from engram.import_export.importers.metadata import filter_metadata
-from engram.import_export.importers.owners import RecordOwners, assign_owners, find_owners
+from engram.import_export.importers.owners import RecordOwners, find_owners, with_owners
 
 
 def matches_format(record: Record) -> bool:
@@ -39,7 +39,7 @@ def read_record(record: Record) -> Iterator[ForeignConversation]:
     for part in map(as_dict, parts):
         by_owners[find_owners(part, record)].append(part)
     for owners, owned in by_owners.items():
-        yield assign_owners(_convert_graph_parts(owned), owners)
+        yield with_owners(_convert_graph_parts(owned), owners)
 
 
 def _convert_graph_parts(parts: Sequence[Record]) -> ForeignConversation:

@@ -18,9 +18,9 @@ from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, fil
 from engram.import_export.importers.owners import (
     RecordOwners,
     as_json_object,
-    assign_owners,
     find_owners,
     snake_case_keys,
+    with_owners,
 )
 from engram.import_export.importers.times import parse_time_ms
 
@@ -60,7 +60,7 @@ def read_record(record: Record, default: RecordOwners = _NO_OWNERS) -> Iterator[
         left_out=left_out if text.strip() else {"without text": 1},
         previous=None if previous == _empty_conversation(memory) else previous,
     )
-    yield assign_owners(conversation, owners)
+    yield with_owners(conversation, owners)
 
 
 def _empty_conversation(record: Record) -> ForeignConversation:
@@ -81,7 +81,7 @@ def _convert_relation(relation: Record, graph: Record, default: RecordOwners) ->
         messages=[ForeignMessage(message_id=id_or_hash("", text), role="user", text=text)] if text else [],
         left_out={} if text else {"without text": 1},
     )
-    return assign_owners(conversation, default if owners == _NO_OWNERS else owners)
+    return with_owners(conversation, default if owners == _NO_OWNERS else owners)
 
 
 def read_records(records: Iterable[Record]) -> Iterator[ForeignConversation]:

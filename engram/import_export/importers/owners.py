@@ -78,7 +78,7 @@ def find_session_id(*records: Mapping[str, Any]) -> str | None:
     return None
 
 
-def assign_owners(
+def with_owners(
     conversation: ForeignConversation, owners: RecordOwners, session_id: str | None = None
 ) -> ForeignConversation:
     """Return a conversation with these owners, in the session `session_id` if that is given.

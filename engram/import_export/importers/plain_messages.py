@@ -32,11 +32,11 @@ from engram.import_export.importers.owners import (
     ParticipantTracker,
     RecordOwners,
     as_json_object,
-    assign_owners,
     find_owners,
     find_session_id,
     snake_case_keys,
     to_snake_case,
+    with_owners,
 )
 from engram.import_export.importers.spool import RecordSpool
 from engram.import_export.importers.times import UNREADABLE_TIME, parse_time_ms
@@ -189,7 +189,7 @@ def _convert_session(
                     previous, batch, owners, is_reversed=is_reversed or is_group_reversed
                 )
                 if conversation.messages or conversation.left_out:
-                    yield assign_owners(conversation, owners, session_id)
+                    yield with_owners(conversation, owners, session_id)
 
 
 def _group_by_owners(

@@ -22,10 +22,10 @@ from engram.import_export.importers.metadata import DROPPED_METADATA_REASON, fil
 from engram.import_export.importers.owners import (
     ParticipantTracker,
     as_json_object,
-    assign_owners,
     find_owners,
     find_session_id,
     snake_case_keys,
+    with_owners,
 )
 from engram.import_export.importers.times import parse_time_ms
 
@@ -59,7 +59,7 @@ def read_records(records: Iterable[Record]) -> Iterator[ForeignConversation]:
                     is_one_conversation=thread is not None,
                 )
                 thread = thread or sanitize_text(snake_case_keys(entry).get("thread_uuid")) or None
-            yield assign_owners(
+            yield with_owners(
                 conversation, owners, thread if thread is None or is_valid_id(thread) else id_or_hash(thread)
             )
 

@@ -2,10 +2,10 @@
 
 numpy is about as fast as a neural network runtime for these small models, and is installed anyway.
 
-* `files.py` finds a model's files, in a folder or on the hub.
+* `model_files.py` finds a model's files, in a folder or on the hub.
 * `tensors.py` and `onnx.py` read the weights, `architectures.py` describes the supported model types, and `bert.py` runs any of them.
   `loader.py` combines these into a loaded model.
-* `sentence_model.py` embeds texts with the prefixes and pooling that `pooling.py` reads from the model's files. `embedder.py` runs it in
+* `sentence_model.py` embeds texts with the prefixes and pooling that `model_settings.py` reads from the model's files. `embedder.py` runs it in
   threads for a node.
 * `cross_encoder.py` scores a text against a query. `reranker.py` runs it in threads for a node.
 """

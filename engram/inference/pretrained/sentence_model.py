@@ -13,7 +13,7 @@ from engram.inference.embedder import Matrix, l2_normalize
 from engram.inference.pretrained.architectures import ARCHITECTURES
 from engram.inference.pretrained.loader import SPECIAL_TOKEN_COUNT, PretrainedModel
 from engram.inference.pretrained.model_files import UnsupportedModelError, model_name
-from engram.inference.pretrained.pooling import (
+from engram.inference.pretrained.model_settings import (
     PoolingConfig,
     Prefixes,
     possible_prefixes,

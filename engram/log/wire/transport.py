@@ -159,7 +159,7 @@ class Transport:
                 self._sender.start(group)
                 self._is_ready.set()
                 await self._is_stopping.wait()
-                await self._drain_outboxes()
+                await self._flush_and_close_peers()
                 await server.stop()
                 self._shielded_tasks.cancel()
         finally:
@@ -355,7 +355,7 @@ class Transport:
         self._failure = self._failure or error
         self._is_stopping.set()
 
-    async def _drain_outboxes(self) -> None:
+    async def _flush_and_close_peers(self) -> None:
         self._sender.cancel()
         tasks = [task for peer in self._peers.values() if (task := peer.close()) is not None]
         if tasks:

@@ -4,8 +4,8 @@
 2. During the search, from the indexes alone, `relevance` filters the hits and `memory_selection` adds related messages.
 3. Once the texts are read, `memories` drops uninformative ones and cuts long ones to a passage (`passage_extraction`).
 4. `facts`, `knowledge`, `instructions` and `sections` build the list sections, and `tool_calls` pairs calls with their results. Together
-   with the hits and the conversation these are the candidates (`inputs`).
-5. `budget_fill` allocates the budget (`budget`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
+   with the hits and the conversation these are the candidates (`candidates`).
+5. `budget_fill` allocates the budget (`allocation`) at exact costs (`token_costs`). `packing` shortens long messages (`truncation`), renders
    the text (`render`), and starts over if it is too long.
-6. `response` adds the source of each piece (`items`) and, on request, the messages for a model's API (`chat_messages`).
+6. `response` adds the source of each piece (`response_items`) and, on request, the messages for a model's API (`chat_messages`).
 """

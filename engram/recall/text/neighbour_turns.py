@@ -51,7 +51,7 @@ def find_talk_turns(
 def sum_with_neighbours(values: npt.NDArray[Number], is_reply: Booleans) -> npt.NDArray[Number]:
     """Return for each row the sum of its value and those of the turns around it."""
     total = values.copy()
-    for distance, in_same_talk in _iter_neighbour_masks(is_reply):
+    for distance, in_same_talk in _iter_same_talk_by_distance(is_reply):
         np.add(total[distance:], values[:-distance], out=total[distance:], where=in_same_talk)
         np.add(total[:-distance], values[distance:], out=total[:-distance], where=in_same_talk)
     return total
@@ -62,13 +62,13 @@ def find_neighbouring_turns(rows: Numbers, turns: TalkTurns) -> Numbers:
     marked = np.zeros(len(turns.is_reply), np.bool_)
     marked[rows] = True
     reached = marked.copy()
-    for distance, in_same_talk in _iter_neighbour_masks(turns.is_reply):
+    for distance, in_same_talk in _iter_same_talk_by_distance(turns.is_reply):
         reached[distance:] |= marked[:-distance] & in_same_talk
         reached[:-distance] |= marked[distance:] & in_same_talk
     return np.flatnonzero(reached & (turns.counts > 1))
 
 
-def _iter_neighbour_masks(is_reply: Booleans) -> Iterator[tuple[int, Booleans]]:
+def _iter_same_talk_by_distance(is_reply: Booleans) -> Iterator[tuple[int, Booleans]]:
     """Yield each distance, and whether the row at that distance after each row is a turn of the same talk."""
     in_same_talk = is_reply[1:]
     for distance in range(1, min(TURNS_REACH, len(is_reply) - 1) + 1):

@@ -117,7 +117,7 @@ class BatchEmbedder:
         while waiting and total.outage is None:
             part = _pop_jobs(waiting, texts_max)
             part_result = await self._embed_jobs(part)
-            timeout = _as_timeout_error(part_result.outage)
+            timeout = _timeout_or_none(part_result.outage)
             if timeout is not None and len(part) > 1:
                 waiting.extendleft(reversed(part))  # one by one, to find out which it is
                 texts_max = 1
@@ -238,7 +238,7 @@ def _split_in_half(spans: Sequence[TextSpan]) -> list[Sequence[TextSpan]]:
     return [spans[middle:], spans[:middle]] if middle else []
 
 
-def _as_timeout_error(outage: EmbedderError | None) -> EmbedderError | None:
+def _timeout_or_none(outage: EmbedderError | None) -> EmbedderError | None:
     return outage if outage is not None and outage.kind == "timeout" else None
 
 

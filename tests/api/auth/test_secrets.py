@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from engram.api.auth.credentials import BASE62_DIGITS, SEED_BYTES
+from engram.api.auth.key_format import BASE62_DIGITS, SEED_BYTES
 from tests.server_process import ServerProcess, find_free_port
 
 pytestmark = pytest.mark.node

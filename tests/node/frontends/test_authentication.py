@@ -7,7 +7,7 @@ from typing import NamedTuple, TypeVar
 
 import pytest
 
-from engram.api.auth.credentials import generate_key
+from engram.api.auth.key_format import generate_key
 from engram.disk.database import Connection
 from engram.events import KeyMade, KeyRevoked
 from engram.node.frontends.authentication import FrontendAuthenticator

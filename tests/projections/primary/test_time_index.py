@@ -43,10 +43,12 @@ def run_lookups(writers: Sequence[Writer], *, batch: int = 1024) -> Lookups:
     async def run() -> Lookups:
         clock, proposed = StoppedClock(START_MS), OneNodeLog()
         latest_ms = 0
+
+        def last_at_ms() -> int:
+            return latest_ms
+
         for number, writer in enumerate(writers):
-            recorder = Recorder(
-                proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=lambda: latest_ms, timeout_s=DEADLINE_S
-            )  # noqa: B023
+            recorder = Recorder(proposed, FixedVerdicts([ACCEPTED]), clock, last_at_ms=last_at_ms, timeout_s=DEADLINE_S)
             written_ms = START_MS + number * STEP_MS
             if writer == "import":
                 await recorder.record_in_order([[appended(f"m{number}", at_ms=START_MS - DAY_MS + number)]])

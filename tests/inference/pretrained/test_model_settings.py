@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from engram.errors import ConfigError
-from engram.inference.pretrained.pooling import PoolingConfig, read_pooling_config
+from engram.inference.pretrained.model_settings import PoolingConfig, read_pooling_config
 from engram.inference.pretrained.sentence_model import SentenceModel
 from tests.inference.pretrained.tiny import CONFIG, MODULES, TOKENIZER, write_model
 
